@@ -1,7 +1,5 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [shapes] [index] [space] [changes] [views] [sources] [soak] [idle] [dimensions] [import] [keys] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
-
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
 """
@@ -12,6 +10,8 @@ import os
 import platform
 import sys
 import time
+from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
@@ -23,29 +23,21 @@ from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
 
 RESULTS = ROOT / "bench-results"
-# Takes 10 GB of the disk, and runs only when it is named.
-SCALE = "scale"
-# Needs writable control groups, and runs only when it is named.
-NODES = "nodes"
-# Needs network namespaces, and runs only when it is named.
-WAN = "wan"
-# Compares counts with thresholds that depend on the toolchain, and runs only when it is named.
-COST = "cost"
-# Installs ClickHouse's library and generates data, and runs only when it is named.
-SPACE = "space"
-# Writes 100 million rows, and runs only when it is named.
-INDEX = "index"
-# Loads millions of rows into two clusters, and runs only when it is named.
-SHAPES = "shapes"
-# Has its own options, and runs only when it is named.
-ROUNDS = "rounds"
-# Takes tens of GB of the disk, and runs only when it is named.
-CHANGES = "changes"
-# Installs Flink, and runs only when it is named.
-VIEWS = "views"
-# Has its own options, and runs only when it is named.
-SOURCES = "sources"
-NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "keys", "transactions", "python", "failover", "soak", "idle", "dimensions", *(name for name in BENCHMARKS if name != "flight"))
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One benchmark. `run` takes the parsed arguments, prints tables and returns the JSON report."""
+
+    name: str
+    summary: str
+    run: Callable
+    #: Adds the benchmark's own options to a parser.
+    options: Callable | None = None
+    #: Whether it runs when no benchmark is named.
+    default: bool = False
+    #: Takes the report, and returns a message if the run must fail.
+    failure: Callable | None = None
 
 
 def measure(benchmark, rounds):
@@ -68,12 +60,11 @@ def measure(benchmark, rounds):
     return runs, probes
 
 
-def run(name, rounds):
+def compare(name, rounds):
     benchmark = BENCHMARKS[name]
     began = time.monotonic()
     runs, probes = measure(benchmark, rounds)
-    report = {"benchmark": name, "machine": machine(), "rounds": rounds, "rows": []}
-    print(f"\n## {benchmark.title}\n")
+    report = {"machine": machine(), "rounds": rounds, "rows": []}
     for row in benchmark.rows:
         ours, peer = (summarise(runs[row.name][which]) for which in ("ours", "peer"))
         ratio, ratios = ratio_of(row, ours, peer)
@@ -94,143 +85,61 @@ def run(name, rounds):
         print(probe.table(results), flush=True)
     report["probes"] = [{"probe": type(probe).__name__, **vars(probe), "runs": runs} for probe, runs in probes.items()]
     report["seconds"] = time.monotonic() - began
-    write(name, report)
+    return report
 
 
-def run_memory(rounds):
-    print("\n## Memory of a Flight server\n")
-    write("memory", {"benchmark": "memory", "machine": machine(), "runs": memory.run(rounds)})
+def comparison(name):
+    """The entry of a benchmark that bench/rows.py defines."""
+    return Entry(name, BENCHMARKS[name].title, lambda given: compare(name, given.rounds), default=True)
 
 
-def run_tables(rounds):
-    print("\n## Tables\n")
-    write("tables", {"benchmark": "tables", "machine": machine(), "runs": tables.run(rounds)})
+def few_rounds(given):
+    return min(given.rounds, 3)
 
 
-def run_partitions(rounds):
-    print("\n## Partitioned tables\n")
-    write("partitions", {"benchmark": "partitions", "machine": machine(), **partitions.run(rounds)})
+def failed(what, separator):
+    return lambda report: report["failures"] and f"These {what} failed: {separator.join(report['failures'])}"
 
 
-def run_failover(rounds):
-    print("\n## Failover\n")
-    write("failover", {"benchmark": "failover", "machine": machine(), "pauses": pauses.run(), "runs": failover.run(rounds)})
+def wrong_results(report):
+    wrong = [name for cluster in report["clusters"] for name in cluster["wrong"]]
+    return wrong and f"Results differ from DuckDB's: {'; '.join(wrong)}"
 
 
-def run_sql(rounds):
-    print("\n## SQL\n")
-    write("sql", {"benchmark": "sql", "machine": machine(), "runs": sql.run(rounds)})
+def exceeded_thresholds(report):
+    advice = "If this is intended, run `make bench NAME=cost ARGS=--update-thresholds`."
+    return report["failures"] and "\n".join([*report["failures"], advice])
 
 
-def run_import(rounds):
-    print("\n## Import\n")
-    write("import", {"benchmark": "import", "machine": machine(), "runs": files.run(rounds)})
-
-
-def run_keys(rounds):
-    print("\n## Generated keys\n")
-    write("keys", {"benchmark": "keys", "machine": machine(), "runs": keys.run(rounds)})
-
-
-def run_transactions(rounds):
-    print("\n## Transactions\n")
-    write("transactions", {"benchmark": "transactions", "machine": machine(), "rows": transactions.run(rounds)})
-
-
-def run_python(rounds):
-    print("\n## Python client\n")
-    write("python", {"benchmark": "python", "machine": machine(), "rows": python_client.run(rounds)})
-
-
-def run_store(rounds):
-    print("\n## Storage engine\n")
-    write("store", {"benchmark": "store", "machine": machine(), "runs": store.run(rounds)})
-
-
-def run_scale():
-    print("\n## Large tables\n")
-    write(SCALE, {"benchmark": SCALE, "machine": machine(), **scale.run()})
-
-
-def run_nodes(options):
-    print("\n## Throughput by cluster size\n")
-    write(NODES, {"benchmark": NODES, "machine": machine(), **nodes.run(options)})
-
-
-def run_wan(options):
-    print("\n## Slow links and several paths\n")
-    write(WAN, {"benchmark": WAN, "machine": machine(), **wan.run(options)})
-
-
-def run_soak():
-    print("\n## A stream with retention\n")
-    write("soak", {"benchmark": "soak", "machine": machine(), **soak.run(soak.Load())})
-
-
-def run_idle():
-    print("\n## Many idle tables\n")
-    write("idle", {"benchmark": "idle", "machine": machine(), "runs": idle.run()})
-
-
-def run_dimensions(rounds):
-    print("\n## Large statements and table definitions\n")
-    write("dimensions", {"benchmark": "dimensions", "machine": machine(), "rows": dimensions.run(rounds)})
-
-
-def run_space(options):
-    print("\n## Compressed files\n")
-    write(SPACE, {"benchmark": SPACE, "machine": machine(), **space.run(options)})
-
-
-def run_index(options):
-    print("\n## Secondary indexes\n")
-    write(INDEX, {"benchmark": INDEX, "machine": machine(), **index.run(options)})
-
-
-def run_shapes(options):
-    print("\n## Everyday statements\n")
-    report = shapes.run(options)
-    write(SHAPES, {"benchmark": SHAPES, "machine": machine(), **report})
-    if wrong := [name for cluster in report["clusters"] for name in cluster["wrong"]]:
-        sys.exit(f"Results differ from DuckDB's: {'; '.join(wrong)}")
-
-
-def run_changes(options):
-    print("\n## Large changes\n")
-    report = changes.run(options)
-    write(CHANGES, {"benchmark": CHANGES, "machine": machine(), **report})
-    if report["failures"]:
-        sys.exit(f"These cases failed: {'; '.join(report['failures'])}")
-
-
-def run_views(options):
-    print("\n## Materialized views\n")
-    report = views.run(options)
-    write(VIEWS, {"benchmark": VIEWS, "machine": machine(), **report})
-    if report["failures"]:
-        sys.exit(f"These scenarios failed: {', '.join(report['failures'])}")
-
-
-def run_sources(options):
-    print("\n## Sources\n")
-    report = sources.run(options)
-    write(SOURCES, {"benchmark": SOURCES, "machine": machine(), **report})
-    if report["failures"]:
-        sys.exit(f"These scenarios failed: {', '.join(report['failures'])}")
-
-
-def run_rounds(options):
-    print("\n## Cost of a consensus round\n")
-    write(ROUNDS, {"benchmark": ROUNDS, "machine": machine(), **round_goals.run(options)})
-
-
-def run_cost(options):
-    print("\n## Cost of a committed entry\n")
-    report = cost.run(options)
-    write(COST, {"benchmark": COST, "machine": machine(), **report})
-    if report["failures"]:
-        advice = "If this is intended, run `make bench NAME=cost ARGS=--update-thresholds`."
-        sys.exit("\n".join([*report["failures"], advice]))
+# The default run has this order.
+ENTRIES = {entry.name: entry for entry in [
+    comparison("flight"),
+    Entry("memory", "Memory of a Flight server", lambda given: {"runs": memory.run(few_rounds(given))}, default=True),
+    Entry("store", "The storage engine, beside RocksDB", lambda given: {"runs": store.run(few_rounds(given))}, default=True),
+    Entry("tables", "Writes, reads and recovery of a table", lambda given: {"runs": tables.run(few_rounds(given))}, default=True),
+    Entry("partitions", "Partitioned tables, beside ordinary tables", lambda given: partitions.run(given.rounds), default=True),
+    Entry("sql", "SQL, beside DuckDB on a Parquet file", lambda given: {"runs": sql.run(few_rounds(given))}, default=True),
+    Entry("import", "CSV import, beside DuckDB", lambda given: {"runs": files.run(few_rounds(given))}, default=True),
+    Entry("keys", "Generated keys, beside keys from the client", lambda given: {"runs": keys.run(given.rounds)}, default=True),
+    Entry("transactions", "Transactions, beside PostgreSQL", lambda given: {"rows": transactions.run(few_rounds(given))}, default=True),
+    Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rows": python_client.run(given.rounds)}, default=True),
+    Entry("failover", "Failover, beside etcd", lambda given: {"pauses": pauses.run(), "runs": failover.run(few_rounds(given))}, default=True),
+    Entry("soak", "A stream with retention", lambda given: soak.run(soak.Load()), default=True),
+    Entry("idle", "Many idle tables", lambda given: {"runs": idle.run()}, default=True),
+    Entry("dimensions", "Large statements and table definitions", lambda given: {"rows": dimensions.run(few_rounds(given))}, default=True),
+    *(comparison(name) for name in BENCHMARKS if name != "flight"),
+    Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: scale.run()),
+    Entry("nodes", "Throughput by cluster size (requires root)", nodes.run, nodes.add_options),
+    Entry("wan", "Slow links and several paths (requires network namespaces)", wan.run, wan.add_options),
+    Entry("cost", "Cost of a committed entry, checked against its thresholds", cost.run, cost.add_options, failure=exceeded_thresholds),
+    Entry("space", "Compressed files, beside DuckDB and ClickHouse", space.run, space.add_options),
+    Entry("index", "Secondary indexes on 100 million rows", index.run, index.add_options),
+    Entry("shapes", "Everyday statements, beside DuckDB", shapes.run, shapes.add_options, failure=wrong_results),
+    Entry("rounds", "Cost of a consensus round, beside three bare processes", round_goals.run, round_goals.add_options),
+    Entry("changes", "Statements larger than memory, and ADD UNIQUE (tens of GB of disk)", changes.run, changes.add_options, failure=failed("cases", "; ")),
+    Entry("views", "Materialized views, with Nexmark beside Flink", views.run, views.add_options, failure=failed("scenarios", ", ")),
+    Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", ")),
+]}
 
 
 def write(name, report):
@@ -242,87 +151,38 @@ def machine():
     return {"cpus": os.cpu_count(), "system": platform.platform(), "load": os.getloadavg()}
 
 
+def listing():
+    lines = ["benchmarks (* marks the default run):"]
+    lines += [f"  {'*' if entry.default else ' '} {entry.name:<13}{entry.summary}" for entry in ENTRIES.values()]
+    return "\n".join([*lines, "", "For a benchmark's own options, name it: make bench NAME=cost ARGS=--help"])
+
+
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(NAMES))
+    parser = argparse.ArgumentParser(
+        description=__doc__.splitlines()[0], epilog=listing(), formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("names", nargs="*", metavar="NAME", help="the benchmarks to run")
     parser.add_argument("--rounds", type=int, default=5, help="runs of each row and side")
-    if ROUNDS in sys.argv and {NODES, WAN, COST} & set(sys.argv):
-        parser.error(f"the options of {ROUNDS} conflict with those of {NODES}, {WAN} and {COST}; run it separately")
-    if CHANGES in sys.argv and {NODES, WAN, ROUNDS, INDEX} & set(sys.argv):
-        parser.error(f"the options of {CHANGES} conflict with those of {NODES}, {WAN}, {ROUNDS} and {INDEX}; run it separately")
-    if VIEWS in sys.argv and {NODES, WAN, ROUNDS, INDEX, CHANGES, SHAPES, SPACE, COST} & set(sys.argv):
-        parser.error(f"the options of {VIEWS} conflict with those of other benchmarks; run it separately")
-    if SOURCES in sys.argv and {NODES, WAN, ROUNDS, INDEX, CHANGES, SHAPES, SPACE, COST, VIEWS} & set(sys.argv):
-        parser.error(f"the options of {SOURCES} conflict with those of other benchmarks; run it separately")
-    # Their options share names, such as --seconds and --scenarios.
-    (sources if SOURCES in sys.argv else views if VIEWS in sys.argv else changes if CHANGES in sys.argv else round_goals if ROUNDS in sys.argv else wan if WAN in sys.argv else nodes).add_options(parser)
-    if COST in sys.argv:
-        cost.add_options(parser)
-    if SPACE in sys.argv:
-        space.add_options(parser)
-    if INDEX in sys.argv:
-        index.add_options(parser)
-    if SHAPES in sys.argv:
-        shapes.add_options(parser)
+    # Benchmarks share option names, such as --seconds, so only the named ones add theirs.
+    for entry in ENTRIES.values():
+        if entry.options and entry.name in sys.argv:
+            try:
+                entry.options(parser)
+            except argparse.ArgumentError as error:
+                parser.error(f"{error.argument_name} is an option of {entry.name} and of another benchmark; run them separately")
     arguments = parser.parse_args()
     if arguments.rounds < 1:
         parser.error("--rounds must be at least 1")
-    if {NODES, WAN} <= set(arguments.names):
-        parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, SHAPES, ROUNDS, CHANGES, VIEWS, SOURCES}
+    unknown = set(arguments.names) - set(ENTRIES)
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, SHAPES, ROUNDS, CHANGES, VIEWS, SOURCES))}")
-    for name in arguments.names or NAMES:
-        if name == "memory":
-            run_memory(min(arguments.rounds, 3))
-        elif name == "tables":
-            run_tables(min(arguments.rounds, 3))
-        elif name == "partitions":
-            run_partitions(arguments.rounds)
-        elif name == "failover":
-            run_failover(min(arguments.rounds, 3))
-        elif name == "sql":
-            run_sql(min(arguments.rounds, 3))
-        elif name == "keys":
-            run_keys(arguments.rounds)
-        elif name == "import":
-            run_import(min(arguments.rounds, 3))
-        elif name == "transactions":
-            run_transactions(min(arguments.rounds, 3))
-        elif name == "python":
-            run_python(arguments.rounds)
-        elif name == SCALE:
-            run_scale()
-        elif name == NODES:
-            run_nodes(arguments)
-        elif name == WAN:
-            run_wan(arguments)
-        elif name == ROUNDS:
-            run_rounds(arguments)
-        elif name == CHANGES:
-            run_changes(arguments)
-        elif name == VIEWS:
-            run_views(arguments)
-        elif name == SOURCES:
-            run_sources(arguments)
-        elif name == COST:
-            run_cost(arguments)
-        elif name == "soak":
-            run_soak()
-        elif name == "idle":
-            run_idle()
-        elif name == "dimensions":
-            run_dimensions(min(arguments.rounds, 3))
-        elif name == SPACE:
-            run_space(arguments)
-        elif name == INDEX:
-            run_index(arguments)
-        elif name == SHAPES:
-            run_shapes(arguments)
-        elif name == "store":
-            run_store(min(arguments.rounds, 3))
-        else:
-            run(name, arguments.rounds)
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join(ENTRIES)}")
+    for name in arguments.names or [entry.name for entry in ENTRIES.values() if entry.default]:
+        entry = ENTRIES[name]
+        print(f"\n## {entry.summary}\n")
+        report = {"benchmark": name, "machine": machine(), **entry.run(arguments)}
+        write(name, report)
+        if entry.failure and (message := entry.failure(report)):
+            sys.exit(message)
 
 
 if __name__ == "__main__":
