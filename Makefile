@@ -3,7 +3,7 @@
 .DEFAULT_GOAL := help
 # Swift's dynamic exclusivity checks take a fifth of the instructions of a commit. The tests' build keeps them.
 RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
-.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -35,11 +35,27 @@ test-partitioned: ## run the end-to-end tests of tables, with partitioning
 test-rdma: ## test RDMA in three virtual machines
 	@Scripts/rdma.sh $(ARGS)
 
-package: ## build the Linux packages, and test their installation if root
+package: package-build ## build the Linux packages, and test their installation if root
+	@Scripts/package-check.sh --if-possible
+
+package-build: ## only build the Linux packages, in .build/packages
 	@Scripts/setup.sh package
 	$(RELEASE) --product marble
 	@Scripts/package.sh
+
+test-install: ## install the built packages in a fresh Debian (requires root)
+	@Scripts/setup.sh package
 	@Scripts/package-check.sh
+
+test-package: ## run the end-to-end tests against the built archive
+	@Scripts/setup.sh test
+	@Scripts/setup.sh engines
+	$(RELEASE)
+	@Scripts/package-test.sh $(ARGS)
+
+release-check: ## run every check that a release requires, in a fresh clone
+	@exec $(or $(PYTHON),python3) Scripts/release_check.py $(if $(COMMIT),--commit '$(COMMIT)') \
+		$(if $(DUCKDB),--duckdb '$(DUCKDB)') $(if $(STEPS),--steps $(STEPS)) $(ARGS)
 
 simulate: ## run clusters under faults in virtual time
 	@Scripts/setup.sh build
@@ -65,7 +81,7 @@ sanitize: ## run the unit tests under the thread and address sanitizers
 upgrade: ## test rolling upgrades from the earlier releases
 	@Scripts/setup.sh test
 	$(RELEASE) --product marble
-	@Scripts/upgrade.sh
+	@Scripts/upgrade.sh $(ARGS)
 
 fuzz: ## run the fuzz targets
 	@Scripts/setup.sh build

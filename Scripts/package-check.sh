@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Uses the packages in .build/packages as people do, in a fresh Debian with a systemd and a network of its own: starts a
 # node, writes and reads, upgrades, removes, purges. Only root can start a system.
+#
+# Fails without root or Debian's tools. With --if-possible it only warns, so that any user can build the packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,8 +15,9 @@ mkdir -p "$work"
 say() { echo "package-check: $*"; }
 
 if [ "$(id -u)" -ne 0 ] || ! command -v mmdebstrap >/dev/null; then
-    say "the packages weren't tried: that needs root and Debian"
-    exit
+    say "the installation was not tested, because that requires root and Debian's mmdebstrap" >&2
+    [ "${1:-}" != --if-possible ] || exit 0
+    exit 1
 fi
 # Who builds a package for themselves needs no address that others can write to.
 lintian --allow-root --fail-on error,warning \

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Builds the releases that a cluster may be upgraded from, and tests each beside this version.
+# Builds the releases that a cluster may be upgraded from, and tests each beside this version. Arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The releases, and between them the first builds with tables in files and with partitioned tables.
+# The releases, and two builds that were never released: 90a4a4a, the first with tables in files, and 77b5527, the first
+# with partitioned tables. Oldest first.
 releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0 77b5527 0177f23}
 
 earlier=()
@@ -15,12 +16,16 @@ for release in $releases; do
         # The releases share the build of their dependencies.
         swift build -c release --package-path "$folder/source" --scratch-path .build/earlier/build \
             -debug-info-format none -Xcc -O0 -Xcxx -O0 --product marble
-        cp .build/earlier/build/release/marble "$folder/marble"
+        # An interrupted copy must not pass for a finished build.
+        cp .build/earlier/build/release/marble "$folder/marble.partial"
+        mv "$folder/marble.partial" "$folder/marble"
         rm -r "$folder/source"
     fi
     earlier+=("$folder/marble")
 done
+# pytest would skip every test, and exit with 0.
+[ ${#earlier[@]} -gt 0 ] || { echo "upgrade: RELEASES names no commit" >&2; exit 1; }
 MARBLE_EARLIER=$(IFS=:; echo "${earlier[*]}") \
     .venv/bin/python -m pytest Tests/EndToEnd/test_mixed_versions.py \
     Tests/EndToEnd/test_large_catalog.py::test_a_cut_spans_two_releases \
-    Tests/EndToEnd/test_sql_isolation.py::test_writes_are_atomic_while_the_leader_runs_the_release_before
+    Tests/EndToEnd/test_sql_isolation.py::test_writes_are_atomic_while_the_leader_runs_the_release_before "$@"
