@@ -24,9 +24,12 @@ def test_the_version_is_newer_than_every_release():
 
 
 def test_every_release_has_stored_data_and_an_upgrade_test():
+    unreleased = {"90a4a4a", "77b5527"}
     archives = (ROOT / "Tests/EndToEnd/released").glob("*.tar.xz")
-    assert {each.name.split(".")[0] for each in archives} == set(RELEASES)
-    assert f"RELEASES:-{' '.join(RELEASES)}}}" in (ROOT / "Scripts/upgrade.sh").read_text()
+    assert {each.name.split(".")[0] for each in archives} == set(RELEASES) | unreleased
+    upgraded = re.search(r"RELEASES:-([^}]*)}", (ROOT / "Scripts/upgrade.sh").read_text())[1].split()
+    assert [each for each in upgraded if each not in unreleased] == list(RELEASES)
+    assert unreleased <= set(upgraded)
 
 
 def git(*arguments):
