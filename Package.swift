@@ -7,8 +7,14 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .treatAllWarnings(as: .error),
-    .define("Security", .when(traits: ["Network"])),
 ]
+
+/// The demo gets the effect of the trait `Plaintext` from a variable. A trait changes the flags of every module, so the tests' build
+/// could reuse none of the demo's.
+let securityTraits: Set<String> =
+    Context.environment["MARBLE_DEMO_BUILD"] == nil ? ["Network"] : ["Plaintext"]
+/// For the modules that use `#if Security`.
+let securitySettings = settings + [.define("Security", .when(traits: securityTraits))]
 
 /// Tests are built for release, as what they run is; optimising the tests themselves would take longer than they run.
 let testSettings =
@@ -18,7 +24,7 @@ let testSettings =
 /// fetches none.
 let networked = TargetDependencyCondition.when(traits: ["Network", "Plaintext"])
 /// What needs BoringSSL, which takes longer to compile than everything else. Only the demo leaves it out.
-let secured = TargetDependencyCondition.when(traits: ["Network"])
+let secured = TargetDependencyCondition.when(traits: securityTraits)
 let auth = Target.Dependency.target(name: "MarbleAuth", condition: secured)
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: networked)
@@ -143,7 +149,7 @@ let package = Package(
                 "MarbleProtobuf", coreMetrics, http1,
                 lifecycle, logging, locks, nioCore, nioPosix, tracing,
             ] + http2 + tls,
-            swiftSettings: settings),
+            swiftSettings: securitySettings),
         .target(
             name: "MarbleClient",
             dependencies: ["MarbleArrow", "MarbleFlight", "MarbleQuery", nioCore],
@@ -240,7 +246,7 @@ let package = Package(
                 "MarbleJSON", "MarbleRaft", "MarbleReplication", "MarbleStore", crypto, http1,
                 nioCore, nioPosix,
             ] + tls,
-            swiftSettings: settings),
+            swiftSettings: securitySettings),
         .target(
             name: "MarbleServer",
             dependencies: [
@@ -283,7 +289,7 @@ let package = Package(
                 .embedInCode("Page/modules/ticks.js"),
                 .embedInCode("Page/modules/views.js"),
             ],
-            swiftSettings: settings),
+            swiftSettings: securitySettings),
         .target(
             name: "MarbleEmbedded",
             dependencies: [
@@ -310,7 +316,7 @@ let package = Package(
                 logging, nioCore,
                 nioPosix, signals,
             ],
-            swiftSettings: settings),
+            swiftSettings: securitySettings),
         .executableTarget(
             name: "marble-sim", dependencies: ["MarbleSimulator", argumentParser],
             swiftSettings: settings),

@@ -2,21 +2,26 @@
 # Builds marble and runs `marble demo` with the given arguments.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. Scripts/compilers/flags.sh
+
+# A complete build is kept complete, because leaving features out would compile it again.
+build() {
+    if has_security .build; then
+        swift build -c release -Xswiftc -enforce-exclusivity=unchecked --product marble
+        return
+    fi
+    if ! has_security .build/quick; then
+        [ -e .build/quick/release/marble ] ||
+            echo "demo: building MarbleDB without TLS and authentication (make build includes them); this takes several minutes"
+        local -x MARBLE_DEMO_BUILD=1
+    fi
+    quick_build "$PWD/.build/quick" --product marble && mkdir -p .build/release && ln -f .build/quick/release/marble .build/release
+}
 
 Scripts/setup.sh check
 Scripts/setup.sh demo &
 setup=$!
-if [ -e .build/release/NIOSSL.build/NIOSSLHandler.swift.o ]; then
-    # `make build` has been here: keep its binary complete.
-    build=(swift build -c release -Xswiftc -enforce-exclusivity=unchecked --product marble)
-else
-    [ -e .build/release/marble ] ||
-        echo "demo: building MarbleDB without TLS and authentication (make build includes them); this takes several minutes"
-    . Scripts/compilers/flags.sh
-    quick_flags "$PWD/.build"
-    build=(swift_build "${quick[@]}" --product marble --traits Plaintext)
-fi
-"${build[@]}" || { wait; exit 1; }
+build || { wait; exit 1; }
 wait "$setup"
 
 # Without a path, marble looks beside itself, then where the system keeps libraries.

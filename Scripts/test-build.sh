@@ -5,11 +5,9 @@
 # SwiftPM's results depend on the sources' paths and times, so a new clone would compile everything again. The build
 # therefore uses a copy of the sources in the temporary folder, in which only files with new content are touched.
 # MARBLE_BUILD_CACHE names another folder for that; with `off`, or while another run uses the folder, it builds in place.
+# It also does so if `make demo` has built there and the cache is empty, and then compiles only what the demo lacks.
 
 . Scripts/compilers/flags.sh
-
-# The modules that change most often, and programs that only tests run.
-MARBLE_UNOPTIMIZED+=" MarbleServer MarbleSQLService MarbleViews marble_bench marble_sim counter notes flight_echo serve_table write_table"
 
 # Whether this run gets the cache, which must be this user's alone. It holds it until it exits.
 lock_cache() {
@@ -23,15 +21,16 @@ lock_cache() {
 # Sets `sources` and `scratch`, and exports MARBLE_BIN.
 choose_build() {
     local cache=${MARBLE_BUILD_CACHE:-${TMPDIR:-/tmp}/marble-build-$(id -u)} link=$PWD/.build/tests
+    [ ! -e .build/quick/release ] || [ -e "$cache/marbledb/.build/quick/release" ] || cache=off
     if lock_cache "$cache"; then
         cache=$(cd "$cache" && pwd -P)
-        sources=$cache/marbledb scratch=$cache/build
+        sources=$cache/marbledb scratch=$cache/marbledb/.build/quick
         # Another checkout must not take this one's programs for its own.
         local other
         other=$(readlink "$cache/user") && [ "$(readlink "$other")" = "$scratch" ] && rm "$other"
         ln -sfn "$link" "$cache/user"
     else
-        sources=$PWD scratch=$PWD/.build/tests-in-place
+        sources=$PWD scratch=$PWD/.build/quick
     fi
     mkdir -p "$scratch" .build
     rm -rf "$link"
@@ -47,12 +46,7 @@ build_for_tests() {
     fi
     (
         set -o pipefail
-        quick_flags "$scratch"
-        [ -z "${MARBLE_CLANG:-}" ] || export CC=$scratch/toolchain/clang
-        # clang refuses a precompiled header once the system's headers have changed.
-        rm -f "$scratch"/release/*.build/precompiled.h.pch
-        # BoringSSL takes twice as long to compile if it is optimized. Diagnostics name this checkout's files.
-        swift_build "${quick[@]}" --package-path "$sources" -Xswiftc -enable-testing \
-            -Xcc -O0 -Xcxx -O0 "$@" 2>&1 9>&- | sed -u "s|$sources/||g"
+        # Diagnostics name this checkout's files.
+        quick_build "$scratch" --package-path "$sources" "$@" 2>&1 9>&- | sed -u "s|$sources/||g"
     )
 }

@@ -94,8 +94,7 @@ with_oldest_duckdb() {
 }
 
 demo_build() {
-    quick_flags "$PWD/.build/plaintext"
-    swift_build "${quick[@]}" --product marble --traits Plaintext || return
+    MARBLE_DEMO_BUILD=1 quick_build "$PWD/.build/plaintext" --product marble || return
     MARBLE_PLAINTEXT=$PWD/.build/plaintext/release/marble \
         end_to_end_tests -m "" test_demo_build.py --junitxml "$results/demo-build.xml"
 }

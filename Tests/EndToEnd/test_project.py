@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -57,8 +58,20 @@ def test_the_set_up_names_the_python_that_it_requires(tmp_path):
     assert not (tmp_path / ".venv").exists()
 
 
-def test_the_product_marbledb_has_the_modules_that_programs_of_the_first_release_import(tmp_path):
-    command = ["swift", "package", "--package-path", ROOT, "--scratch-path", tmp_path, "dump-package"]
-    package = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+@pytest.fixture(scope="module")
+def package(tmp_path_factory):
+    scratch = tmp_path_factory.mktemp("package")
+    command = ["swift", "package", "--package-path", ROOT, "--scratch-path", scratch, "dump-package"]
+    return json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+
+
+def test_the_product_marbledb_has_the_modules_that_programs_of_the_first_release_import(package):
     (product,) = [each for each in package["products"] if each["name"] == "MarbleDB"]
     assert {"MarbleDB", "MarbleCluster"} <= set(product["targets"])
+
+
+def test_exactly_the_modules_that_test_the_condition_security_have_it(package):
+    defined = {each["name"] for each in package["targets"] if "Security" in json.dumps(each["settings"])}
+    sources = (ROOT / "Sources").rglob("*.swift")
+    users = [path for path in sources if re.search(r"#(else)?if .*\bSecurity\b", path.read_text())]
+    assert defined == {path.relative_to(ROOT).parts[1] for path in users}
