@@ -117,7 +117,7 @@ extension TableCapture {
     /// By place, the only rows that can be identical to one of a batch. A place is missing unless an index of its file determines
     /// them. Replicas have different indexes, and find the same rows with or without them.
     fileprivate func candidates(for rows: ArrowRecordBatch) -> [Int: [Int]] {
-        var (found, hashes): ([Int: [Int]], [[Int]: [UInt32]]) = ([:], [:])
+        var (found, probes): ([Int: [Int]], [[Int]: IndexProbes]) = ([:], [:])
         for (file, places) in placedFiles where rows.rowCount <= file.rowCount / 16 {
             let usable: [HashIndex] = file.indexes.all.filter { index in
                 index.subject.columns.allSatisfy {
@@ -130,14 +130,10 @@ extension TableCapture {
                 let index = usable.max(by: { $0.subject.columns.count < $1.subject.columns.count })
             else { continue }
             let columns: [Int] = index.subject.columns
-            if hashes[columns] == nil {
-                var entries: [RankedRow] = []
-                IndexValues(of: rows, columns: columns).appendHashes(to: &entries)
-                hashes[columns] = Set(entries.lazy.map { UInt32($0.rank) }).sorted()
-            }
-            guard let indexed: [Int] = try? index.rows(with: hashes[columns] ?? []) else {
-                continue
-            }
+            let own: IndexProbes = probes[columns] ?? IndexProbes(rows, columns: columns)
+            probes[columns] = own
+            let hashes: [UInt32] = own.hashes(for: places.compactMap { chunks[Int($0)]?.rows })
+            guard let indexed: [Int] = try? index.rows(with: hashes) else { continue }
             for place in places { found[Int(place)] = [] }
             for (batch, row) in indexed.map(index.locate) {
                 found[Int(places[places.startIndex + batch])]?.append(row)

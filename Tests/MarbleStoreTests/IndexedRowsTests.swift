@@ -58,6 +58,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [[0], [1], [1, 0]])
+    func `a removal looks up each row only in the file whose bounds include it`(columns: [Int])
+        throws
+    {
+        let rows: [Row] = (1000..<4000).map { Row(key: "k\($0)", value: Int64($0) - 2500) }
+        var stored: TableCapture = try capture(
+            stride(from: 0, to: 3000, by: 1000).map { Array(rows[$0..<$0 + 1000]) })
+        _ = try duplicate(in: stored, on: columns)
+        let removed: [Row] = [1999, 0, 999, 1000, 1500].map { rows[$0] }
+        let batch: ArrowRecordBatch = StoreFixtures.batch(removed)
+        let probes: IndexProbes = IndexProbes(batch, columns: columns)
+        #expect(stored.placedFiles.map { probes.hashes(for: $0.file.chunks).count } == [2, 3, 0])
+        var removal: RowMultiset = RowMultiset(batch)
+        try stored.remove(&removal, at: 0..<stored.chunkCount)
+        #expect(
+            try StoreFixtures.rows(stored, order: .stored) == rows.filter { !removed.contains($0) })
+    }
+
     @Test func `values that only share a hash are no duplicates`() throws {
         let rows: [Row] = (0..<400_000).map { Row(key: "k\($0)") }
         var entries: [RankedRow] = []
