@@ -198,6 +198,16 @@ def test_every_way_to_write_is_checked(node, table, positive):
     assert sql(node, f"from {table} order by id") == [(1, 1), (2, 2)]
 
 
+@KINDS
+def test_a_failed_copy_of_a_table_reports_no_committed_batches(node, table, clause):
+    sql(node, f"create table {table} (id int primary key, n bigint not null) {clause}")
+    sql(node, f"insert into {table} values (1, 1)")
+    with pytest.raises(REFUSED, match='column "n"') as error:
+        sql(node, f"alter table {table} alter n type int using null")
+    assert "committed" not in str(error.value)
+    assert sql(node, f"from {table}") == [(1, 1)]
+
+
 def test_a_batch_in_parts_is_checked_as_a_whole(node, table):
     sql(node, f"create table {table} (id int primary key, s text check (length(s) > 1), r double default random())")
     texts = ["x" * 100_000] * 180

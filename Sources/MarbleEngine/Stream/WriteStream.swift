@@ -266,7 +266,10 @@ package final class WriteStream: @unchecked Sendable {
     // MARK: Ending
 
     private func fail(_ error: EngineError) {
-        finish(error.inBatch(buffer.nextBatch), isResumable: error.reason == .noLeader)
+        // The earlier batches of a staging table are discarded with it.
+        finish(
+            StagingTable.isName(request.table) ? error : error.inBatch(buffer.nextBatch),
+            isResumable: error.reason == .noLeader)
     }
 
     private func finish(_ error: EngineError?, isResumable: Bool = false) {
