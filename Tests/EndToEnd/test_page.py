@@ -446,7 +446,7 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
     page.wait(lambda: page.texts("#move-list li") and len(page.nodes("State")) == 30, "the cluster")
     assert page.table("#members")[8] == {
         "Node": "9 localhost:5009", "State": "live", "Role": "learner, draining", "Zone": HOSTILE,
-        "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Disk free": "1.0 GiB of 100 GiB",
+        "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Disk free": "1.0 GiB of 100.0 GiB",
     }  # fmt: skip
     assert page.texts("#problems .critical strong") == [f"Node 9: {HOSTILE}."]
     marks = {int(row[""].split()[1]): row["8"] for row in page.table("#shard-map") if row["8"]}
@@ -454,7 +454,7 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
     frame = page.element("#shards [role=region]")
     assert frame.get_property("scrollWidth") == frame.get_property("clientWidth")
     assert [each.split("\n") for each in page.texts("#move-list li")] == [
-        ["Shard 8: node 9 → 20", "drain · copying · 128 MiB of 512 MiB"],
+        ["Shard 8: node 9 → 20", "drain · copying · 128.0 MiB of 512.0 MiB"],
         ["Shard 7: remove from node 9", "drain · planned"],
     ]
     assert page.element("#move-list progress").get_property("position") == 0.25
@@ -475,7 +475,7 @@ def test_failed_shards_are_named_and_old_reports_are_not_trusted(cluster, open_p
     assert page.texts("#problems p") == ["Shards have no quorum. Start node 10."]
     assert page.texts("#shard-map thead .critical") == ["8", "9", "38", "39"]
     assert page.texts("#shard-map thead .warning") == ["7", "10", "37", "40"]
-    assert page.nodes("Disk free")[10] == "was 60 GiB of 100 GiB"
+    assert page.nodes("Disk free")[10] == "was 60.0 GiB of 100.0 GiB"
 
     responses["balance"] |= {"view_age_ms": 300_000, "view_current": False}
     page.mock(**responses)
