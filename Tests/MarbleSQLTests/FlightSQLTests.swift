@@ -65,9 +65,8 @@ import Testing
         for position in 0..<bytes.readableBytes {
             // The type's name alone is a whole message.
             let prefix = bytes.slice(0..<position)
-            #expect(
-                refusal(of: prefix)?.code == (prefix == withoutFields ? nil : .invalidArgument),
-                "\(position) bytes")
+            let expected: FlightStatusCode? = prefix == withoutFields ? nil : .invalidArgument
+            #expect(refusal(of: prefix)?.code == expected, "\(position) bytes")
             // 0xFF is invalid as text, in a field's key and at the end, and too much as a length.
             var damaged = bytes
             damaged.setInteger(UInt8(0xFF), at: bytes.readerIndex + position)
