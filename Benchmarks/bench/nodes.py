@@ -32,6 +32,7 @@ from .quotas import CORES_MIN, QuotasUnavailable, writable_parent
 
 #: The least ratio to the rate of three nodes, for a partitioned table.
 GOALS = {5: 1.5, 10: 2.7}
+BATCH_GOALS = {5: 1.6, 10: 3}
 GROWTH = "growth"
 BATCHES_IN_FLIGHT, ENTRIES_IN_FLIGHT, LOOKUPS_IN_FLIGHT = 8, 512, 8
 LOOKUP_TABLE_BATCHES, LOOKUP_KEYS = 200, 20_000
@@ -236,7 +237,8 @@ def report(runs: dict[str, dict[int, Run]]) -> list[dict[str, Any]]:
     for name, by_size in runs.items():
         for size, run in by_size.items():
             ratio = run.rate / by_size[VOTERS].rate if VOTERS in by_size else None
-            goal = GOALS.get(size) if SCENARIOS[name].is_partitioned else None
+            goals = BATCH_GOALS if name == "batches" else GOALS
+            goal = goals.get(size) if SCENARIOS[name].is_partitioned else None
             reached = None if ratio is None or goal is None else ratio >= goal
             cpu_seconds = max(run.usage.cpu_seconds)
             cells = [
