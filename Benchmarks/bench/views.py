@@ -3,7 +3,7 @@
 import argparse
 import statistics
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
@@ -76,46 +76,52 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     nexmark.add_options(parser)
 
 
-def refresh_costs(row_count: int, options: argparse.Namespace) -> dict[str, dict[str, float]]:
-    """For each view, the medians of the CPU time and of the rows examined."""
+def refresh_costs(case: Case, row_count: int, rounds: int) -> Iterator[tuple[str, float, int]]:
+    """Yields a view's name, the CPU milliseconds and the rows examined after each refresh that follows the warm-ups."""
     random, customers = np.random.default_rng(0), np.arange(row_count // ORDERS_PER_CUSTOMER)
 
     def orders(ids: Integers) -> pa.Table:
         amounts = random.integers(0, 10**6, len(ids))
         return pa.table({"id": ids, "customer": random.choice(customers, len(ids)), "amount": amounts})
 
-    samples: dict[str, list[tuple[float, int]]] = {view: [] for view in SCALING_VIEWS}
-    with new_case(1, options.limit_seconds) as case:
-        case.execute("create table customers (id bigint primary key, region bigint)")
-        case.execute("create table orders (id bigint primary key, customer bigint, amount bigint)")
-        case.load("customers", pa.table({"id": customers, "region": customers % 50}))
-        case.load("orders", orders(np.arange(row_count)))
-        for view, query in SCALING_VIEWS.items():
-            case.create_view(view, query, ON_REQUEST)
-        # Otherwise the smaller tables could be in memory, and only the larger ones in files.
-        for table in ("customers", "orders", *SCALING_VIEWS):
-            act(case.cluster.nodes[0], "compact", {"table": table})
-        changed = random.choice(row_count, (SCALING_WARM_UPS + options.rounds, UPDATES + DELETES), replace=False)
-        for number, ids in enumerate(changed):
-            case.load("orders", orders(np.append(ids[:UPDATES], row_count + number * INSERTS + np.arange(INSERTS))))
-            case.execute(f"delete from orders where id in ({', '.join(map(str, ids[UPDATES:]))})")
-            tables.rest(case.cluster)
-            for view in SCALING_VIEWS:
-                before, used = case.status(view), case.cpu_seconds()
-                case.refresh(view)
-                used, after = case.cpu_seconds() - used, case.status(view)
-                if number >= SCALING_WARM_UPS:
-                    if after["refreshes"] != before["refreshes"] + 1:
-                        raise Failure(f"{view} was refreshed outside the measurement")
-                    samples[view].append((1000 * used, after["rows_examined"]))
-        for view, query in SCALING_VIEWS.items():
-            case.check(view, query)
-    return {view: dict(zip(("cpu_ms", "rows"), np.median(each, 0), strict=True)) for view, each in samples.items()}
+    case.execute("create table customers (id bigint primary key, region bigint)")
+    case.execute("create table orders (id bigint primary key, customer bigint, amount bigint)")
+    case.load("customers", pa.table({"id": customers, "region": customers % 50}))
+    case.load("orders", orders(np.arange(row_count)))
+    for view, query in SCALING_VIEWS.items():
+        case.create_view(view, query, ON_REQUEST)
+    # Otherwise the smaller tables could be in memory, and only the larger ones in files.
+    for table in ("customers", "orders", *SCALING_VIEWS):
+        act(case.cluster.nodes[0], "compact", {"table": table})
+    changed = random.choice(row_count, (SCALING_WARM_UPS + rounds, UPDATES + DELETES), replace=False)
+    for number, ids in enumerate(changed):
+        case.load("orders", orders(np.append(ids[:UPDATES], row_count + number * INSERTS + np.arange(INSERTS))))
+        case.execute(f"delete from orders where id in ({', '.join(map(str, ids[UPDATES:]))})")
+        tables.rest(case.cluster)
+        for view in SCALING_VIEWS:
+            before, used = case.status(view), case.cpu_seconds()
+            case.refresh(view)
+            used, after = case.cpu_seconds() - used, case.status(view)
+            if number >= SCALING_WARM_UPS:
+                if after["refreshes"] != before["refreshes"] + 1:
+                    raise Failure(f"{view} was refreshed outside the measurement")
+                yield view, 1000 * used, after["rows_examined"]
+    for view, query in SCALING_VIEWS.items():
+        case.check(view, query)
+
+
+def median_costs(samples: Sequence[tuple[str, float, int]]) -> dict[str, dict[str, float]]:
+    medians = {view: np.median([costs for name, *costs in samples if name == view], 0) for view in SCALING_VIEWS}
+    return {view: {"cpu_ms": cpu_ms, "rows": rows} for view, (cpu_ms, rows) in medians.items()}
 
 
 def measure_scaling(options: argparse.Namespace) -> dict[str, Any]:
     sizes = (options.rows, 10 * options.rows)
-    small, large = (refresh_costs(size, options) for size in sizes)
+    with new_case(1, options.limit_seconds) as one, new_case(1, options.limit_seconds) as other:
+        # The sizes alternate, so that a change of the machine's speed affects both.
+        runs = (refresh_costs(case, size, options.rounds) for case, size in zip((one, other), sizes, strict=True))
+        pairs = list(zip(*runs, strict=True))
+    small, large = (median_costs(samples) for samples in zip(*pairs, strict=True))
     print_header("View", *(f"CPU ms, {size:,} rows" for size in sizes), "Rows examined", "Ratio", f"≤ {SCALING_GOAL}×")
     for view in SCALING_VIEWS:
         first, second = small[view]["cpu_ms"], large[view]["cpu_ms"]
