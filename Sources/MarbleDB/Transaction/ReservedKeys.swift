@@ -4,14 +4,15 @@ import Synchronization
 
 /// The primary keys and `UNIQUE` values that a verdict depends on, as hashes (`docs/internals/verdicts.md`).
 struct ReservedKeys: Sendable {
-    /// Of each write.
-    let hashes: [[UInt64]]
     /// Without the tables that have no key, to which the writes only append.
     let tableIDs: [UInt64]
-    private let set: KeyHashSet
+    private let set: FilteredKeyHashes
+
+    /// Of each write.
+    var hashes: [[UInt64]] { self.set.lists }
 
     init(_ hashes: [[UInt64]], of tables: ReadSet, in catalog: Catalog) {
-        (self.hashes, set) = (hashes, KeyHashSet(hashes))
+        set = FilteredKeyHashes(hashes)
         tableIDs = tables.tableNames.compactMap { catalog.byName[$0] }.filter(\.isKeyed).map(\.id)
     }
 

@@ -103,4 +103,20 @@ import Testing
         #expect(lists.map { set.add($0) } == lists.map { _ in false })
         #expect(lists.joined().allSatisfy { set.intersects([$0]) })
     }
+
+    @Test func `reserved hashes need a table only after many matches`() {
+        let hashes: [UInt64] = (0..<10_000 as Range<UInt64>).map {
+            let product = ($0 + 1).multipliedFullWidth(by: 0xD6E8_FEB8_6659_FD93)
+            return (product.low ^ product.low >> 32) &* 0xD6E8_FEB8_6659_FD93
+        }
+        let others = Array(hashes[5000...])
+        let set = FilteredKeyHashes([Array(hashes[..<2000]), [], Array(hashes[2000..<5000])])
+        #expect(!set.intersects(others))
+        #expect(set.intersects(others + [hashes[4999]]))
+        #expect(!set.hasTable)
+        #expect(hashes[..<5000].allSatisfy { set.intersects([$0]) })
+        #expect(set.hasTable)
+        #expect(!set.intersects(others))
+        #expect(!FilteredKeyHashes([]).intersects(hashes))
+    }
 }
