@@ -90,8 +90,9 @@ enum ShardMessages {
                 let bytes: ByteBuffer = records.removeLast().bytes
                 guard bytes.readableBytes.isMultiple(of: 8) else { throw malformed }
                 hashes = bytes.withUnsafeReadableBytes { bytes in
-                    (0..<bytes.count / 8).map {
-                        bytes.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)
+                    [UInt64](unsafeUninitializedCapacity: bytes.count / 8) { words, count in
+                        UnsafeMutableRawBufferPointer(words).copyMemory(from: bytes)
+                        count = bytes.count / 8
                     }
                 }
             }
