@@ -23,19 +23,30 @@ package enum NearestFirst {
     package static func tiers<Node>(
         _ nodes: [Node], distance: (Node) -> PeerDistance
     ) -> [[Node]] {
-        var remaining: [(node: Node, distance: PeerDistance)] = nodes.map { ($0, distance($0)) }
-        var tiers: [[Node]] = []
+        var distances: [PeerDistance] = []
+        distances.reserveCapacity(nodes.count)
+        for node in nodes { distances.append(distance(node)) }
+        let tiers: [[Int]] = positions(inTiersOf: distances)
+        return tiers.count == 1 ? [nodes] : tiers.map { $0.map { nodes[$0] } }
+    }
+
+    /// Not generic, because callers in other modules would look up type metadata at each step.
+    private static func positions(inTiersOf distances: [PeerDistance]) -> [[Int]] {
+        var remaining: [Int] = Array(distances.indices)
+        var tiers: [[Int]] = []
         while !remaining.isEmpty {
-            let isInOwnZone: Bool = remaining.contains(where: \.distance.isInOwnZone)
-            let least: Duration? = remaining.filter { $0.distance.isInOwnZone == isInOwnZone }
-                .compactMap(\.distance.roundTrip).min()
-            func isInTier(_ distance: PeerDistance) -> Bool {
-                guard distance.isInOwnZone == isInOwnZone else { return false }
-                guard let least else { return true }
-                return distance.roundTrip.map { $0 <= limit(ofTierAt: least) } ?? false
+            let isInOwnZone: Bool = remaining.contains { distances[$0].isInOwnZone }
+            let least: Duration? = remaining.lazy.compactMap {
+                distances[$0].isInOwnZone == isInOwnZone ? distances[$0].roundTrip : nil
+            }.min()
+            let longest: Duration? = least.map(limit(ofTierAt:))
+            func isInTier(_ position: Int) -> Bool {
+                guard distances[position].isInOwnZone == isInOwnZone else { return false }
+                guard let longest else { return true }
+                return distances[position].roundTrip.map { $0 <= longest } ?? false
             }
-            tiers.append(remaining.filter { isInTier($0.distance) }.map(\.node))
-            remaining.removeAll { isInTier($0.distance) }
+            tiers.append(remaining.filter(isInTier))
+            remaining.removeAll(where: isInTier)
         }
         return tiers
     }
