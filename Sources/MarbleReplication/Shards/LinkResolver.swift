@@ -10,22 +10,23 @@ struct LinkResolver {
         var floors: [RaftLink]
     }
 
-    private var backlog: Deque<RaftEntry> = []
-    /// The links of the first entry that are still unresolved; nil before its trailer has been read.
-    private var unresolved: ArraySlice<RaftLink>?
+    /// Still with their trailers.
+    private var backlog: [RaftEntry] = []
+    /// Of the next entry in `backlog`.
+    private var position: Int = 0
+    /// What the next entry has received for its first links, while it waits for another. No link is resolved twice.
+    private var attachments: [ByteBuffer] = []
+    /// The link that the next entry waits for.
+    private(set) var awaitedLink: RaftLink?
     /// In log order.
     var releases: Deque<Release> = []
 
     /// The entry that is applied next; nil if none waits.
-    var nextIndex: RaftIndex? { backlog.first?.index }
-
-    /// The link that the next entry waits for.
-    var awaitedLink: RaftLink? { unresolved?.first }
+    var nextIndex: RaftIndex? { position < backlog.count ? backlog[position].index : nil }
 
     /// Replaces the waiting entries.
     mutating func load(_ entries: [RaftEntry]) {
-        backlog = Deque(entries)
-        unresolved = nil
+        (backlog, position, attachments, awaitedLink) = (entries, 0, [], nil)
     }
 
     /// Removes and returns the next entries whose links can be resolved, with their attachments. A release becomes a no-op.
@@ -36,37 +37,47 @@ struct LinkResolver {
     ) -> [RaftEntry] {
         var resolved: [RaftEntry] = []
         var byteCount = 0
-        while byteCount < byteCountMax, !backlog.isEmpty {
-            if unresolved == nil, backlog[0].hasLinks { readTrailer() }
-            while let link = unresolved?.first {
-                guard let attachment = payload(link, backlog[0].index) else { return resolved }
-                backlog[0].attachments.append(attachment)
-                unresolved?.removeFirst()
-            }
-            unresolved = nil
-            let entry = backlog.removeFirst()
+        while byteCount < byteCountMax, position < backlog.count {
+            var entry: RaftEntry = backlog[position]
+            if entry.hasLinks, !resolve(&entry, payload: payload) { return resolved }
+            if resolved.isEmpty { resolved.reserveCapacity(min(backlog.count - position, 256)) }
             byteCount += entry.byteCount
             resolved.append(entry)
+            position += 1
         }
+        if position == backlog.count { load([]) }
         return resolved
     }
 
-    private mutating func readTrailer() {
-        backlog[0].hasLinks = false
-        guard let (command, trailer) = RaftLinks.split(backlog[0].payload) else {
+    /// Replaces the entry's trailer with its attachments. Returns false if the entry must wait.
+    private mutating func resolve(
+        _ entry: inout RaftEntry, payload: (RaftLink, RaftIndex) -> ByteBuffer?
+    ) -> Bool {
+        entry.hasLinks = false
+        guard let (command, trailer) = RaftLinks.split(entry.payload) else {
             // Leaders check trailers, so a later release wrote this one. The state machine stops at an empty command, whereas
             // it might mistake the trailer for a part of the real one.
-            backlog[0].payload = ByteBuffer()
-            return
+            entry.payload = ByteBuffer()
+            return true
         }
-        backlog[0].payload = command
+        entry.payload = command
         switch trailer.kind {
         case .command:
-            unresolved = trailer.links[...]
-            backlog[0].attachments.reserveCapacity(trailer.links.count)
+            while attachments.count < trailer.links.count {
+                let link: RaftLink = trailer.links[attachments.count]
+                guard let attachment = payload(link, entry.index) else {
+                    awaitedLink = link
+                    return false
+                }
+                if attachments.isEmpty { attachments.reserveCapacity(trailer.links.count) }
+                attachments.append(attachment)
+            }
+            awaitedLink = nil
+            entry.attachments = exchange(&attachments, with: [])
         case .release:
-            backlog[0].kind = .noop
-            releases.append(Release(index: backlog[0].index, floors: trailer.links))
+            entry.kind = .noop
+            releases.append(Release(index: entry.index, floors: trailer.links))
         }
+        return true
     }
 }
