@@ -116,21 +116,32 @@ extension RaftDriver {
         updateImpairment()
     }
 
-    /// Gives a send its payloads: from memory, or by way of the disk.
-    func fulfil(_ send: RaftSend) {
-        guard !send.isEmpty else { return ship([], for: send, through: send.previousIndex) }
+    /// Gives sends their payloads: from memory, or by way of the disk. Consecutive sends of the same entries share one copy.
+    func fulfil(_ sends: [RaftSend]) {
         var entries: [RaftEntry] = []
-        if let copied = tail.copy(
-            send.first, through: send.last, byteCountMax: configuration.sendByteCountMax,
-            into: &entries)
-        {
-            return ship(entries, for: send, through: copied.last)
+        var copied: (first: RaftIndex, last: RaftIndex, through: RaftIndex?)?
+        for send in sends {
+            guard !send.isEmpty else {
+                ship([], for: send, through: send.previousIndex)
+                continue
+            }
+            if copied?.first != send.first || copied?.last != send.last {
+                entries = []
+                let through: RaftIndex? = tail.copy(
+                    send.first, through: send.last, byteCountMax: configuration.sendByteCountMax,
+                    into: &entries)?.last
+                copied = (send.first, send.last, through)
+            }
+            if let through = copied?.through {
+                ship(entries, for: send, through: through)
+            } else {
+                ports.read(
+                    RaftLogRead(
+                        purpose: .send(send), first: send.first,
+                        last: min(send.last, tail.firstIndex - 1),
+                        byteCountMax: configuration.sendByteCountMax))
+            }
         }
-        ports.read(
-            RaftLogRead(
-                purpose: .send(send), first: send.first,
-                last: min(send.last, tail.firstIndex - 1),
-                byteCountMax: configuration.sendByteCountMax))
     }
 
     private func ship(_ entries: [RaftEntry], for send: RaftSend, through last: RaftIndex) {

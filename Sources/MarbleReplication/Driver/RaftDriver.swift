@@ -458,7 +458,7 @@ package final class RaftDriver {
         for message in output.messagesAfterPersist {
             waitingMessages.append((lastWriteSequence, message))
         }
-        for send in output.sends { fulfil(send) }
+        fulfil(output.sends)
         for state in output.readStates {
             reads.confirmed(state.context, index: state.index, now: now)
         }
