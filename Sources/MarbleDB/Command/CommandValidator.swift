@@ -27,9 +27,18 @@ package enum CommandValidator {
     /// The same for a write with the links to its pieces.
     package static func flaw(ofRecord payload: ByteBuffer) -> String? {
         guard let command = RaftLinks.split(payload)?.command,
-            (try? CommandDecoder.prefix(of: ArrowBuffer(command)))?.hasPieces == true
+            let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(command)), prefix.hasPieces
         else { return "the command is not a write with links to its pieces" }
-        return flaw(of: command)
+        return isBare(record: prefix) ? nil : flaw(of: command)
+    }
+
+    /// Whether a record has only its prefix and summary, and a known layout. The root's leader validates every record, and
+    /// need not decode these.
+    private static func isBare(record prefix: borrowing CommandDecoder.Prefix) -> Bool {
+        guard prefix.part == nil, prefix.columns == nil, prefix.text.isEmpty, prefix.body.isEmpty
+        else { return false }
+        return prefix.header.count == BatchPieces.Summary.placeholder.readableBytes
+            && BatchLayout(rawValue: prefix.layout & ~CommandFormat.piecesFlag) != nil
     }
 
     private static func flaw(foundBy check: () throws -> Void) -> String? {
