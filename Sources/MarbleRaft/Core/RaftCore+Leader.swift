@@ -14,7 +14,7 @@ extension RaftCore {
         let first = lastIndex + 1
         log.append(through: lastIndex + RaftIndex(count), term: term)
         uncommitted.add(lastIndex: lastIndex, byteCount: byteCount)
-        thrift?.proposed(first: first, byteCount: byteCount, now: now)
+        thrift?.proposed(first: first, count: count, byteCount: byteCount, now: now)
         sendsAreDue = true
         return .success(first)
     }

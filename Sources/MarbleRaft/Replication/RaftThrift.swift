@@ -10,7 +10,7 @@ package struct RaftThrift: Sendable {
         package var intervalMax: Duration = .milliseconds(100)
         /// The time between two full rounds, in commit latencies.
         package var latencyFactor: UInt64 = 4
-        /// The proposals that must follow each other closely before any is deferred.
+        /// The entries that must follow each other closely before any is deferred.
         package var streakMin: Int = 32
         /// Entries of this size are worth a full round.
         package var byteCountMax: Int = 48 << 10
@@ -56,11 +56,11 @@ package struct RaftThrift: Sendable {
             intervalRange.upperBound)
     }
 
-    mutating func proposed(first: RaftIndex, byteCount: Int, now: RaftInstant) {
+    mutating func proposed(first: RaftIndex, count: Int, byteCount: Int, now: RaftInstant) {
         let interval: UInt64 = intervalNanoseconds
         if timed == nil { timed = (first, now) }
         // A single pause of a busy leader doesn't end the streak.
-        streak = now < streakEnd ? min(streak + 1, 2 * limits.streakMin) : streak / 2
+        streak = now < streakEnd ? min(streak + count, 2 * limits.streakMin) : streak / 2
         streakEnd = now.advanced(byNanoseconds: interval)
         self.byteCount += byteCount
         guard isBusy, now < nextFullRound, self.byteCount < limits.byteCountMax else {

@@ -25,8 +25,8 @@ struct ThriftTests {
 
     private mutating func ship() -> [RaftNodeID] { node.ship(node.drain()).map(\.to) }
 
-    private mutating func propose(byteCount: Int = 100) -> [RaftNodeID] {
-        _ = node.core.propose(count: 1, byteCount: byteCount, now: node.now)
+    private mutating func propose(count: Int = 1, byteCount: Int = 100) -> [RaftNodeID] {
+        _ = node.core.propose(count: count, byteCount: byteCount, now: node.now)
         return ship()
     }
 
@@ -45,6 +45,11 @@ struct ThriftTests {
         let appends = node.ship(node.drain()).filter { $0.to == 3 }.compactMap(\.append)
         #expect(appends.map { $0.lastIndex - $0.previousIndex } == [3])
         #expect(appends.map(\.commitIndex) == [node.core.lastIndex])
+    }
+
+    @Test mutating func `few proposals of many entries make a leader busy`() {
+        lead(roundCount: 1)
+        #expect(propose(count: 4) == [2])
     }
 
     @Test mutating func `occasional bursts go to all peers`() {
