@@ -35,4 +35,23 @@ import Testing
         answer(window: 128, at: 90_000)
         #expect(gatherer.lingerEnd == start + .milliseconds(90_050))
     }
+
+    @Test mutating func `slow flights carry the whole window, until they are fast again`() {
+        for time in [0, 500, 600, 1100] { answer(window: 128, at: time) }
+        #expect(gatherer.holds(count: 127, byteCount: 127 << 10))
+        #expect(!gatherer.holds(count: 128, byteCount: 128 << 10))
+        #expect(gatherer.lingerEnd == start + .milliseconds(1175))
+        // These batches would not fit into one flight.
+        #expect(gatherer.holds(count: 63, byteCount: 189 << 10))
+        #expect(!gatherer.holds(count: 64, byteCount: 192 << 10))
+        for time in [1110, 1120] { answer(window: 128, at: time) }
+        #expect(!gatherer.holds(count: 64, byteCount: 1))
+    }
+
+    @Test mutating func `a single stall leaves the window in halves`() {
+        for time in [0, 10, 5000, 5010, 5020] {
+            answer(window: 128, at: time)
+            #expect(!gatherer.holds(count: 64, byteCount: 1))
+        }
+    }
 }
