@@ -44,14 +44,35 @@ package struct EngineError: Error, Sendable, CustomStringConvertible {
     package var description: String { "\(code): \(message)" }
 
     /// Adds the position in the client's stream, and what became of the other batches.
-    package func inBatch(_ batch: UInt64) -> EngineError {
+    package func inBatch(_ batch: UInt64, of table: String) -> EngineError {
         let later: String =
             reason == .outcomeUnknown
             ? "the outcome of later batches is also unknown" : "no later batch was written"
-        return EngineError(
-            code,
-            "batch \(batch) (counted from 0): \(message). The batches before it are committed, and \(later)",
-            reason: reason, cause: cause)
+        return reportingBatches(
+            of: table,
+            "batch \(batch) (counted from 0): \(message). The batches before it are committed, and \(later)"
+        )
+    }
+
+    /// The end of a forwarded stream whose connection broke before `batch` was answered.
+    static func brokenConnection(
+        to leader: String, cause: EngineError, inBatch batch: UInt64, of table: String
+    ) -> EngineError {
+        let message: String = "the connection to the leader \(leader) broke (\(cause.message))"
+        return EngineError(.unavailable, message, reason: .outcomeUnknown, cause: cause)
+            .reportingBatches(
+                of: table,
+                "\(message): for table \"\(table)\", the batches before batch \(batch) (counted from 0) are"
+                    + " committed, and for the remaining batches the outcome is unknown; write them again"
+                    + " with a session and the same sequence numbers, which makes the retry idempotent"
+            )
+    }
+
+    /// Replaces the message with one that reports committed batches. Those of a staging table are discarded with it, so its
+    /// error keeps its message.
+    private func reportingBatches(of table: String, _ report: String) -> EngineError {
+        EngineError(
+            code, StagingTable.isName(table) ? message : report, reason: reason, cause: cause)
     }
 }
 

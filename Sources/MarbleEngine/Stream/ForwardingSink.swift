@@ -65,21 +65,18 @@ final class ForwardingSink: BatchSink, PeerStreamDelegate, @unchecked Sendable {
     }
 
     private func outcome(of error: EngineError?, tableID: UInt64?) -> SinkOutcome {
-        let batch: UInt64 = stream.buffer.nextBatch
-        guard let error else { return .ended(stream.refusal?.inBatch(batch)) }
+        let (batch, table): (UInt64, String) = (stream.buffer.nextBatch, stream.request.table)
+        guard let error else { return .ended(stream.refusal?.inBatch(batch, of: table)) }
         switch error.delivery {
         // A status of the leader names the batch itself.
         case .answered: return .ended(error)
         case .declined: return .leaderLost(error, tableID: tableID)
         case .unprocessed:
-            return .leaderLost(batch == 0 ? error : error.inBatch(batch), tableID: nil)
+            return .leaderLost(batch == 0 ? error : error.inBatch(batch, of: table), tableID: nil)
         case .unknown:
-            let message: String =
-                "the connection to the leader \(stream.node.raft.endpoint(of: leader)) broke (\(error.message)): for table"
-                + " \"\(stream.request.table)\", the batches before batch \(batch) (counted from 0) are"
-                + " committed, and for the remaining batches the outcome is unknown; write them again"
-                + " with a session and the same sequence numbers, which makes the retry idempotent"
-            return .ended(EngineError(.unavailable, message, reason: .outcomeUnknown, cause: error))
+            let broken: EngineError = .brokenConnection(
+                to: stream.node.raft.endpoint(of: leader), cause: error, inBatch: batch, of: table)
+            return .ended(broken)
         }
     }
 }

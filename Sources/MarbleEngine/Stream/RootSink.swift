@@ -50,7 +50,9 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
         if (failure.error as? RaftError)?.isOutdatedDefinition == true { return .outdated }
         let error = EngineError(answering: failure.error)
         guard error.reason == .noLeader else { return .failed(error) }
-        return .leaderLost(error.inBatch(stream.buffer.nextBatch), tableID: stream.request.tableID)
+        return .leaderLost(
+            error.inBatch(stream.buffer.nextBatch, of: stream.request.table),
+            tableID: stream.request.tableID)
     }
 
     /// A large batch that has begun is completed, because the replicas keep its parts until then.

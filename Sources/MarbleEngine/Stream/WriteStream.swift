@@ -251,7 +251,9 @@ package final class WriteStream: @unchecked Sendable {
                 guard !hasEnded else { return }
                 do { try resume(result.get()) } catch {
                     var error = EngineError(answering: error)
-                    if request.tableID != nil { error = error.inBatch(buffer.nextBatch) }
+                    if request.tableID != nil {
+                        error = error.inBatch(buffer.nextBatch, of: request.table)
+                    }
                     finish(error, isResumable: error.code == .unavailable)
                 }
             }
@@ -266,9 +268,8 @@ package final class WriteStream: @unchecked Sendable {
     // MARK: Ending
 
     private func fail(_ error: EngineError) {
-        // The earlier batches of a staging table are discarded with it.
         finish(
-            StagingTable.isName(request.table) ? error : error.inBatch(buffer.nextBatch),
+            error.inBatch(buffer.nextBatch, of: request.table),
             isResumable: error.reason == .noLeader)
     }
 

@@ -123,7 +123,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
                 TypeDependencyFilter(access.tables).filtered(request.schema) ?? request.schema
             batchAccess = BatchAccess(access.tables)
             if let denial = batchAccess?.admit(&preamble) {
-                return end(FlightError(denial.engineError.inBatch(0)))
+                return end(FlightError(denial.engineError.inBatch(0, of: request.table)))
             }
             connect(.writing(services.engine.streams.open(request, for: self)))
         }

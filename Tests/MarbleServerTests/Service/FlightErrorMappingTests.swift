@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func `a batch's error says its place`() {
-        let error = FlightError(EngineError(.invalidArgument, "why").inBatch(3))
+        let error = FlightError(EngineError(.invalidArgument, "why").inBatch(3, of: "rows"))
         #expect(error.code == .invalidArgument)
         #expect(error.message.contains("batch 3"))
         #expect(error.message.contains("why"))
