@@ -280,6 +280,12 @@ def test_the_upgrade_test_fails_without_releases(tmp_path):
     assert run_script(tmp_path, "upgrade.sh", RELEASES=" ").returncode == 1
 
 
+def test_the_upgrade_test_names_every_file_that_uses_the_earlier_releases():
+    files = [each for each in (ROOT / "Tests/EndToEnd").glob("test_*.py") if not each.samefile(__file__)]
+    users = {each.name for each in files if re.search(r"\bEARLIER\b", each.read_text())}
+    assert set(re.findall(r"test_\w+\.py", (ROOT / "Scripts/upgrade.sh").read_text())) == users
+
+
 def run_package_test(root, libraries):
     files = root / "marble-1"
     for name in "marble", *libraries:
