@@ -14,7 +14,7 @@ RUNNERS = {
     "talking.xml": "unit tests that talk",
     "end-to-end.xml": "end-to-end tests",
     "oldest-duckdb.xml": "end-to-end tests with the oldest DuckDB",
-    "demo-build.xml": "end-to-end tests of the demo's build",
+    "plaintext.xml": "end-to-end tests of the trait Plaintext",
 }
 
 

@@ -3,7 +3,7 @@
 # summary, and fails if anything did.
 #
 #   Scripts/test.sh                  linters, unit tests, simulator, end-to-end tests
-#   Scripts/test.sh all              also the slow tests, the demo's build, and SQL with the oldest supported DuckDB
+#   Scripts/test.sh all              also the slow tests, the trait Plaintext, and SQL with the oldest supported DuckDB
 #   Scripts/test.sh unit FILTER      the unit tests whose names match
 #   Scripts/test.sh e2e ARGUMENT…    pytest in Tests/EndToEnd
 set -uo pipefail
@@ -93,10 +93,11 @@ with_oldest_duckdb() {
         --junitxml "$results/oldest-duckdb.xml"
 }
 
-demo_build() {
-    MARBLE_DEMO_BUILD=1 quick_build "$PWD/.build/plaintext" --product marble || return
+# The demo compiles the same code, which test_project.py checks.
+plaintext_build() {
+    quick_build "$PWD/.build/plaintext" --product marble --traits Plaintext || return
     MARBLE_PLAINTEXT=$PWD/.build/plaintext/release/marble \
-        end_to_end_tests -m "" test_demo_build.py --junitxml "$results/demo-build.xml"
+        end_to_end_tests -m "" test_demo_build.py --junitxml "$results/plaintext.xml"
 }
 
 mode=${1:-usual}
@@ -139,6 +140,6 @@ step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --di
 join
 if [ "$mode" = all ]; then
     step "SQL with the oldest DuckDB" with_oldest_duckdb
-    step "the demo's build" demo_build
+    step "the trait Plaintext" plaintext_build
 fi
 summary

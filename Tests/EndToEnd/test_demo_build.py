@@ -1,4 +1,4 @@
-"""The build of `make demo`, which has no TLS, authentication or backup encryption, and refuses them."""
+"""The build of `make demo` and of the trait `Plaintext`, which refuses TLS, authentication and backup encryption."""
 
 import os
 import subprocess

@@ -58,11 +58,14 @@ def test_the_set_up_names_the_python_that_it_requires(tmp_path):
     assert not (tmp_path / ".venv").exists()
 
 
+def manifest(scratch, **variables):
+    command = ["swift", "package", "--package-path", ROOT, "--scratch-path", scratch, "dump-package"]
+    return json.loads(subprocess.run(command, env=os.environ | variables, check=True, capture_output=True).stdout)
+
+
 @pytest.fixture(scope="module")
 def package(tmp_path_factory):
-    scratch = tmp_path_factory.mktemp("package")
-    command = ["swift", "package", "--package-path", ROOT, "--scratch-path", scratch, "dump-package"]
-    return json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+    return manifest(tmp_path_factory.mktemp("package"))
 
 
 def test_the_product_marbledb_has_the_modules_that_programs_of_the_first_release_import(package):
@@ -75,3 +78,19 @@ def test_exactly_the_modules_that_test_the_condition_security_have_it(package):
     sources = (ROOT / "Sources").rglob("*.swift")
     users = [path for path in sources if re.search(r"#(else)?if .*\bSecurity\b", path.read_text())]
     assert defined == {path.relative_to(ROOT).parts[1] for path in users}
+
+
+def targets_with(trait, package):
+    """The targets as JSON, with each condition on traits replaced by whether it holds."""
+    condition = re.compile(r'"traits": \[[^]]*\]')
+    return condition.sub(lambda found: f'"holds": {json.dumps(trait in found[0])}', json.dumps(package["targets"], sort_keys=True))
+
+
+def test_the_demo_compiles_the_same_code_as_the_trait_plaintext(package, tmp_path):
+    """`make test-all` builds only the trait."""
+    demo = targets_with("Network", manifest(tmp_path, MARBLE_DEMO_BUILD="1"))
+    assert json.loads(demo) == json.loads(targets_with("Plaintext", package))
+    assert demo != targets_with("Network", package)
+    # A trait also defines a compilation condition of its name.
+    sources = (ROOT / "Sources").rglob("*.swift")
+    assert [path for path in sources if re.search(r"#(else)?if .*\b(Network|Plaintext)\b", path.read_text())] == []
