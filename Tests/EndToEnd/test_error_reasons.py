@@ -61,7 +61,10 @@ def action(name, **body):
 def test_the_leader_and_followers_report_the_same_reasons(cluster, table):
     create_table(cluster.leader(), table, EVENTS, ["id"])
     write(cluster.leader(), table, events(0, 1))
+    with flight.connect(cluster.leader().location) as client:
+        get(sql=f"create table {table}_typed (u uuid)")(client)
     calls = [
+        ("invalid_value", put(f"{table}_typed", pa.record_batch([["x"]], names=["u"]))),
         ("duplicate_key", put(table, events(0, 1), operation="insert")),
         ("conflict", put(table, events(0, 1), unchanged_since=1)),
         ("schema_mismatch", put(table, pa.record_batch([["x"]], names=["other"]))),

@@ -31,8 +31,8 @@ struct DeclaredValues: Sendable {
 
     /// The values as they are stored; nil if the array has them so.
     ///
-    /// - Throws: `invalidArgument`, naming the first row whose value is none of its type.
-    func normalized(_ array: ArrowArray) throws(ArrowError) -> ArrowArray? {
+    /// - Throws: an error with the reason `invalidValue`, naming the first row whose value is none of its type.
+    func normalized(_ array: ArrowArray, table: String) throws(DatabaseError) -> ArrowArray? {
         if let isStoredForm,
             (0..<array.length).allSatisfy({ row in
                 array.isNull(row) || array.withBytes(at: row) { isStoredForm($0) }
@@ -43,12 +43,12 @@ struct DeclaredValues: Sendable {
         var row: Int = 0
         let values: ArrowColumnBuilder
         do throws(Misfit) { values = try conversion.convert(array, row: &row) } catch {
-            throw ArrowError(
+            throw DatabaseError(
                 .invalidArgument,
-                "column \"\(conversion.field.name)\": row \(row) (counted from 0) has \(Self.shown(error.value)), which is not \(Self.expectation(error.type))"
-            )
+                "table \"\(table)\": column \"\(conversion.field.name)\": row \(row) (counted from 0) has \(Self.shown(error.value)), which is not \(Self.expectation(error.type))",
+                reason: .invalidValue)
         }
-        return try values.makeArray()
+        return try withTableErrors(table) { try values.makeArray() }
     }
 
     private static func step(_ type: DeclaredType) -> LeafConversion<Misfit>.Step? {

@@ -68,7 +68,7 @@ package enum TypeDeclarations {
                     from: defaults.schema, to: schema.select([own])
                 ).convert(defaults, byteCountMax: &byteCountMax).columns[0]
                 fields[position].type = column.type
-                columns[position] = try values.normalized(column) ?? column
+                columns[position] = try values.normalized(column, table: table) ?? column
             }
             return try ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns)
         }

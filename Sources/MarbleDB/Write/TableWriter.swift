@@ -319,17 +319,11 @@ public final class TableWriter: Sendable {
         return try withTableErrors(target.name) {
             for (position, field) in batch.schema.fields.enumerated()
             where operation != .delete || target.primaryKey.contains(field.name) {
-                do {
-                    guard
-                        let column = try declaredValues[field.name.exact]?.normalized(
-                            columns[position])
-                    else { continue }
-                    (columns[position], isChanged) = (column, true)
-                } catch let error as ArrowError where error.code == .invalidArgument {
-                    throw DatabaseError(
-                        .invalidArgument, "table \"\(target.name)\": \(error.message)",
-                        reason: .invalidValue)
-                }
+                guard
+                    let column = try declaredValues[field.name.exact]?.normalized(
+                        columns[position], table: target.name)
+                else { continue }
+                (columns[position], isChanged) = (column, true)
             }
             return isChanged ? try ArrowRecordBatch(schema: batch.schema, columns: columns) : nil
         }
