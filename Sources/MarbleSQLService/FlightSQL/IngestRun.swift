@@ -39,11 +39,11 @@ struct IngestRun: Sendable {
 
     /// - Returns: how many rows were written.
     func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
-        let filter = TypeDependencyFilter(sql.host.access)
+        let access = ArrowSchemaAccess(sql.host.access)
         let permitted = messages.map { (message: FlightData) throws -> FlightData in
-            try filter.checkSequences(in: message.dataHeader, of: nil)
+            try access.checkSequences(in: message.dataHeader, of: nil)
             var message: FlightData = message
-            if let schema = filter.filtered(message.dataHeader) { message.dataHeader = schema }
+            if let schema = access.filtered(message.dataHeader) { message.dataHeader = schema }
             return message
         }
         return try await sql.showingOwnNames { try await write(permitted) }

@@ -100,8 +100,8 @@ struct CallAccess: Sendable {
         }
     }
 
-    /// The action without the dependencies on named types that its caller may not create.
-    func filteringTypeDependencies(of action: FlightAction, _ kind: ServerAction) async throws
+    /// The action without the dependencies on named types and counters that its caller may not create.
+    func filteringSchema(of action: FlightAction, _ kind: ServerAction) async throws
         -> FlightAction
     {
         guard !tables.isUnrestricted, kind == .createTable || kind == .alterTable else {
@@ -112,11 +112,11 @@ struct CallAccess: Sendable {
             let schema = Data(base64Encoded: text).map({ ByteBuffer(bytes: $0) })
         else { return action }
         try checkSequences(in: schema, of: name)
-        guard TypeDependencyFilter(tables).filtered(schema) != nil else { return action }
+        guard ArrowSchemaAccess(tables).filtered(schema) != nil else { return action }
         try await router.node.barrier.linearize()
         let table: TableDescription? =
             kind == .alterTable ? try? router.node.database.table(named: name) : nil
-        guard let filtered = TypeDependencyFilter(tables, redefining: table).filtered(schema) else {
+        guard let filtered = ArrowSchemaAccess(tables, redefining: table).filtered(schema) else {
             return action
         }
         let encoded: String = Data(filtered.readableBytesView).base64EncodedString()
@@ -124,7 +124,7 @@ struct CallAccess: Sendable {
     }
 
     func checkSequences(in schema: ByteBuffer, of table: String) throws(FlightError) {
-        try TypeDependencyFilter(tables).checkSequences(
+        try ArrowSchemaAccess(tables).checkSequences(
             in: schema, of: try? router.node.database.table(named: table))
     }
 

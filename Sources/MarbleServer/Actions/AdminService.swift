@@ -39,7 +39,7 @@ struct AdminService: Sendable {
         let kind = try ServerAction(type: action.type)
         let access: CallAccess = CallAccess(context.identity, router: router)
         try await access.check(kind, action.body)
-        let action: FlightAction = try await access.filteringTypeDependencies(of: action, kind)
+        let action: FlightAction = try await access.filteringSchema(of: action, kind)
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
             return try await callLog.auditing(kind, action.body, context) {
                 [try await perform(kind, action.body, context)]

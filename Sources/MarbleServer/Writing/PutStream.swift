@@ -120,7 +120,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
             if case .failure(let error) = result { return end(FlightError(answering: error)) }
             var (request, preamble): (StreamRequest, [FlightData]) = (request, preamble)
             request.schema =
-                TypeDependencyFilter(access.tables).filtered(request.schema) ?? request.schema
+                ArrowSchemaAccess(access.tables).filtered(request.schema) ?? request.schema
             batchAccess = BatchAccess(access.tables)
             if let denial = batchAccess?.admit(&preamble) {
                 return end(FlightError(denial.engineError.inBatch(0, of: request.table)))

@@ -5,11 +5,8 @@ package import MarbleFlight
 internal import MarbleQuery
 package import NIOCore
 
-/// Removes from a client's Arrow schema the dependencies on named types and counters that the client may not use.
-///
-/// A dependency keeps the type from being dropped. The write isn't refused, because rows that were read from a table carry its
-/// metadata, and a column has its own copy of the type's definition.
-package struct TypeDependencyFilter: Sendable {
+/// Applies a client's grants to the named types, counters and sequences that its Arrow schema refers to.
+package struct ArrowSchemaAccess: Sendable {
     private let access: TableAccess
     private let existing: Set<ExactText>
     private let counters: [String]
@@ -21,7 +18,11 @@ package struct TypeDependencyFilter: Sendable {
         existing = Set((table?.schema.fields ?? []).flatMap(NamedTypes.names(of:)).map(\.exact))
     }
 
-    /// The IPC message without those dependencies; nil if it has none. A malformed message is left for its reader to refuse.
+    /// The IPC message without the dependencies on named types and counters that the client may not use; nil if it has none.
+    /// A malformed message is left for its reader to refuse.
+    ///
+    /// A dependency keeps the type from being dropped. The write isn't refused, because rows that were read from a table carry its
+    /// metadata, and a column has its own copy of the type's definition.
     package func filtered(_ message: ByteBuffer) -> ByteBuffer? {
         guard !access.isUnrestricted, let schema = Self.schema(in: message) else { return nil }
         // Only the metadata of a column creates a dependency, and that of its nested fields doesn't.
