@@ -148,6 +148,8 @@ package struct StoreConfiguration: Sendable {
     /// Memory is sealed when so many rows have changed, or so many bytes were written. The same on all replicas.
     package var sealedRowCount = 1 << 20
     package var sealedByteCount = 64 << 20
+    /// Raises both limits for a table of which nodes have different shards.
+    package var memtableScale: MemtableScale = .one
 
     /// The shards of a partitioned table that this node begins with; nil while every node has every shard.
     package var heldShards: Set<Int>?

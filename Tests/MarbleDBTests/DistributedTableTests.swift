@@ -673,6 +673,34 @@ import Testing
             }
     }
 
+    @Test func `all nodes seal at the scaled limit, whichever shards they have`() throws {
+        let cluster = try Cluster()
+        func expectSeal(afterRowCount count: Int) throws {
+            for (ids, unsealed) in [(1..<count, count - 1), (0..<1, 0)] {
+                try cluster.write(Self.rows(ids))
+                let counts: [Int] = try cluster.nodes.map {
+                    try $0.database.catalog.find("t").store.changes.rowCount
+                }
+                #expect(counts == Array(repeating: unsealed, count: 4))
+            }
+        }
+        try cluster.distribute()
+        try expectSeal(afterRowCount: 120)
+        try cluster.apply(
+            cluster.any.commands.setMemtableScaleCommand(MemtableScale(shardCount: 3, heldCount: 1))
+        )
+        try expectSeal(afterRowCount: 360)
+        try cluster.nodes[1].restart()
+        try cluster.replaceLastColumn(isNullable: true)
+        try expectSeal(afterRowCount: 360)
+        try cluster.split()
+        try expectSeal(afterRowCount: 360)
+        try cluster.write(Self.rows(0..<200, price: 2))
+        try cluster.apply(cluster.any.commands.setMemtableScaleCommand(.one))
+        try expectSeal(afterRowCount: 120)
+        try cluster.check()
+    }
+
     @Test func `a published table leaves no memory accounted when it is dropped`() throws {
         let cluster = try Cluster(
             fields: DatabaseFixtures.schema.fields + [ArrowField("extra", .utf8)])

@@ -96,6 +96,7 @@ final class CommandApplier: Sendable {
         case .changeObject(let change):
             try objects.apply(change, at: index)
         case .setLayout(let layout): try shards.setLayout(layout)
+        case .setMemtableScale(let scale): try shards.setMemtableScale(scale)
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: index)
             state.changeFeed.noteLoss(at: index)

@@ -42,7 +42,7 @@ package struct ProposedDefinition: Sendable {
         case .write, .transaction, .dropTable, .truncateTable, .publishTable, .setOptions,
             .partitionTable, .changeObject, .setLayout, .adoptShards, .compactTable,
             .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin, .unpin,
-            .prepareCommit, .prepareUnique, nil:
+            .prepareCommit, .prepareUnique, .setMemtableScale, nil:
             return nil
         }
     }

@@ -28,6 +28,7 @@ enum Command {
     case addColumns(AlterTableCommand)
     case publishTable(PublishTableCommand)
     case setLayout(ShardLayout)
+    case setMemtableScale(MemtableScale)
     /// Makes a node's copies of some shards the only ones.
     case adoptShards(ShardSet, nodeID: RaftNodeID)
     case partitionTable(PartitionTableCommand)
@@ -74,6 +75,7 @@ enum Command {
         case .transaction: (.transaction, nil, nil)
         case .prepareCommit: (.prepareCommit, nil, nil)
         case .setLayout: (.setLayout, nil, nil)
+        case .setMemtableScale: (.setMemtableScale, nil, nil)
         case .adoptShards: (.adoptShards, nil, nil)
         case .changeObject(let change): (change.operation, nil, change.subject.name)
         }

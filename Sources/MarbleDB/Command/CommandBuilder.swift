@@ -2,7 +2,7 @@ package import MarbleArrow
 import MarbleArrowNIO
 package import MarbleRaft
 package import MarbleReplication
-import MarbleStore
+package import MarbleStore
 package import NIOCore
 import Synchronization
 
@@ -411,6 +411,11 @@ package final class CommandBuilder: Sendable {
     /// A proposal that distributes the database, or doubles its shards.
     package func setLayoutCommand(_ layout: ShardLayout) -> ByteBuffer {
         CommandEncoder.setLayout(layout)
+    }
+
+    /// A proposal that changes the limits of distributed tables' memtables. Only an increase requires the command's feature.
+    package func setMemtableScaleCommand(_ scale: MemtableScale) -> ByteBuffer {
+        CommandEncoder.setMemtableScale(scale)
     }
 
     /// A proposal that makes what a node has of some shards their only copy.

@@ -98,6 +98,11 @@ enum CommandDecoder {
             guard let layout = ShardLayout(shardCount: prefix.tableID, splitCount: prefix.sequence)
             else { throw undecodable("its number of shards is invalid") }
             return .setLayout(layout)
+        case .setMemtableScale:
+            guard let scale = MemtableScale(numerator: prefix.sequence) else {
+                throw undecodable("its memtable scale is invalid")
+            }
+            return .setMemtableScale(scale)
         case .adoptShards:
             return .adoptShards(ShardSet(rawValue: prefix.tableID), nodeID: prefix.sequence)
         case .partitionTable:

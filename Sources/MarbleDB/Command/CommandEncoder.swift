@@ -188,6 +188,10 @@ enum CommandEncoder {
         encode(.setLayout, id: UInt64(layout.shardCount), number: UInt64(layout.splitCount))
     }
 
+    static func setMemtableScale(_ scale: MemtableScale) -> ByteBuffer {
+        encode(.setMemtableScale, number: UInt64(scale.numerator))
+    }
+
     static func adoptShards(_ shards: UInt64, nodeID: UInt64) -> ByteBuffer {
         encode(.adoptShards, id: shards, number: nodeID)
     }

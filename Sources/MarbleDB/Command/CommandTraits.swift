@@ -42,6 +42,7 @@ package enum CommandOperation: UInt8, Sendable, CaseIterable {
     case prepareCommit = 38
     case createTableWithVersions = 39
     case prepareUnique = 40
+    case setMemtableScale = 41
 
     /// Whether it is a `WriteCommand`.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
@@ -313,6 +314,11 @@ extension CommandOperation {
             CommandTraits(
                 name: "set_layout", feature: .placement, entry: .placement, footprint: .shards,
                 verdict: .never, time: .never, space: .consumes, fields: [.tableID, .sequence])
+        case .setMemtableScale:
+            CommandTraits(
+                name: "set_memtable_scale", feature: .memtableScale, entry: .strict,
+                footprint: .nothing, verdict: .never, time: .never, space: .neutral,
+                fields: .sequence)
         case .adoptShards:
             CommandTraits(
                 name: "adopt_shards", feature: .placement, entry: .placement, footprint: .shards,

@@ -68,7 +68,8 @@ package enum CommandValidator {
         case .setOptions(_, let change), .prepareUnique(_, let change):
             try check(options: change.set)
         case .dropTable, .pin, .unpin, .expireChanges, .compactTable, .compactUnkeyedTable,
-            .truncateTable, .publishTable, .setLayout, .adoptShards, .expireRows, .rewriteRuns,
+            .truncateTable, .publishTable, .setLayout, .setMemtableScale, .adoptShards, .expireRows,
+            .rewriteRuns,
             .changeObject, .prepareCommit:
             break
         }

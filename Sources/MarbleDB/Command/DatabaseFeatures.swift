@@ -49,11 +49,14 @@ extension RaftFeatures {
     /// Sequences, identity and generated columns, foreign keys, and the removal of a constraint by its name.
     package static let generatedValues: RaftFeatures = RaftFeatures(rawValue: 1 << 21)
 
+    /// The command `set_memtable_scale`.
+    package static let memtableScale: RaftFeatures = RaftFeatures(rawValue: 1 << 22)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
-        .sharedCommits, .largeCommits, .materializedViews, .generatedValues,
+        .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
     ]
 }
 

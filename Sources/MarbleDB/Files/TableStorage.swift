@@ -14,8 +14,7 @@ package final class TableStorage: Sendable {
     private let features: MemberFeatures
     /// Tables whose rows are being written to files, by write ID.
     private let tablesWithJobs = Mutex<[UInt64: Table]>([:])
-    /// Of all tables together.
-    private let unsealedByteCount = Mutex(0)
+    private let memtables = Mutex(MemtableUsage())
     private let storageFailure = Mutex<StoreError?>(nil)
     private let maintenance = Mutex(Maintenance())
     /// In bytes. Determining the default reads several system files.
@@ -42,7 +41,11 @@ package final class TableStorage: Sendable {
     package var tableDirectory: String? { files?.directory.path }
 
     /// For a new table.
-    var storeConfiguration: StoreConfiguration { distribution.configuration(baseConfiguration) }
+    var storeConfiguration: StoreConfiguration {
+        var configuration: StoreConfiguration = distribution.configuration(baseConfiguration)
+        configuration.memtableScale = memtableScale
+        return configuration
+    }
 
     /// Why the tables' state is no longer known; nil while it is.
     var failure: StoreError? { storageFailure.withLock { $0 } }
@@ -93,11 +96,23 @@ package final class TableStorage: Sendable {
     /// The limit that ``setMemoryLimit(byteCount:)`` or the configuration has set, in bytes.
     package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
 
-    /// The size of the rows that aren't sealed yet.
-    var memtableByteCount: Int { unsealedByteCount.withLock { $0 } }
+    /// The size of the rows that aren't sealed yet, on the node that holds the most shards.
+    var memtableByteCount: Int { memtables.withLock { $0.byteCount } }
+
+    /// Replicated. From any thread.
+    package var memtableScale: MemtableScale { memtables.withLock { $0.scale } }
+
+    /// Also seals the tables that exceed the new limits, because they may not be written again.
+    func setMemtableScale(_ scale: MemtableScale) {
+        memtables.withLock { $0.scale = scale }
+        for table in catalog.current.sortedByID {
+            guard let store = table.partitioned else { continue }
+            changing(table) { store.setMemtableScale(scale) }
+        }
+    }
 
     var unstoredByteCount: Int {
-        unsealedByteCount.withLock { $0 } + (files?.jobs.sealedByteCount ?? 0)
+        memtableByteCount + (files?.jobs.sealedByteCount ?? 0)
             + maintenance.withLock { $0.livenessByteCount }
     }
 
@@ -114,14 +129,14 @@ package final class TableStorage: Sendable {
         catalog.changes.note(table)
         guard files != nil else { return }
         handOverJobs(of: table)
-        let sum = unsealedByteCount.withLock { sum in
-            sum += table.store.changes.memoryByteCount - before
-            return sum
+        let usage: MemtableUsage = memtables.withLock { usage in
+            usage.add(table.store.changes.memoryByteCount - before, of: table)
+            return usage
         }
-        guard sum > Self.unsealedByteCountMax else { return }
+        guard usage.byteCount > Self.unsealedByteCountMax else { return }
         // Many tables that are each small enough.
         let sizes: [(table: Table, byteCount: Int)] = catalog.current.all.map {
-            ($0, $0.store.changes.memoryByteCount)
+            ($0, usage.byteCount(of: $0))
         }
         // Of equally large tables, every node seals the oldest.
         guard
@@ -132,13 +147,13 @@ package final class TableStorage: Sendable {
         let largestByteCount = largest.store.changes.memoryByteCount
         largest.store.seal()
         catalog.changes.note(largest)
-        unsealedByteCount.withLock {
-            $0 += largest.store.changes.memoryByteCount - largestByteCount
+        memtables.withLock {
+            $0.add(largest.store.changes.memoryByteCount - largestByteCount, of: largest)
         }
         handOverJobs(of: largest)
     }
 
-    /// How much can be written to a table before it, or another table, is sealed.
+    /// How much can be written at least to a table before it, or another table, is sealed.
     struct Headroom {
         var rowCount: Int = .max
         var byteCount: Int = .max
@@ -236,7 +251,7 @@ package final class TableStorage: Sendable {
 
     /// Stops accounting for a table that has left the catalog.
     func release(_ table: Table) {
-        unsealedByteCount.withLock { $0 -= table.store.changes.memoryByteCount }
+        memtables.withLock { $0.add(-table.store.changes.memoryByteCount, of: table) }
         tablesWithJobs.withLock { $0[table.writeID] = nil }
         // A shard that only this table lacked is complete now, but not in the last snapshot.
         let missing: ShardSet = table.store.capture().missingShards
@@ -244,13 +259,14 @@ package final class TableStorage: Sendable {
     }
 
     /// Begins again with the tables of a restored snapshot, which are in the catalog.
-    func restart() {
+    func restart(memtableScale: MemtableScale) {
         tablesWithJobs.withLock { $0 = [:] }
         storageFailure.withLock { $0 = nil }
         let tables = catalog.current.sortedByID
-        unsealedByteCount.withLock { sum in
-            sum = tables.reduce(0) { $0 + $1.store.changes.memoryByteCount }
-        }
+        var usage: MemtableUsage = MemtableUsage()
+        usage.scale = memtableScale
+        for table in tables { usage.add(table.store.changes.memoryByteCount, of: table) }
+        memtables.withLock { $0 = usage }
         for table in tables { handOverJobs(of: table) }
         files?.expect(nil)
     }

@@ -3,7 +3,7 @@ import MarbleRaft
 import MarbleReplication
 import MarbleStore
 
-/// Applies the commands that distribute the database, split its shards, partition a table, and recover lost shards.
+/// Applies the commands that distribute the database, split its shards, scale its memtables, partition a table, and recover lost shards.
 struct ShardStateMachine: Sendable {
     let catalog: SharedCatalog
     let storage: TableStorage
@@ -53,6 +53,14 @@ struct ShardStateMachine: Sendable {
         for table in tables { storage.changing(table) { table.partitioned?.distribute() } }
         // Nodes that lag need a snapshot from after this entry, so it counts as a gain.
         distribution.update { ($0.layout, $0.unsecured) = (layout, .all(layout.shardCount)) }
+    }
+
+    func setMemtableScale(_ scale: MemtableScale) throws(DatabaseError) {
+        guard distribution.layout != nil else {
+            throw DatabaseError(
+                .failedPrecondition, "memtables can be scaled only in a distributed database")
+        }
+        storage.setMemtableScale(scale)
     }
 
     /// Makes one node's copies of some shards the only ones.

@@ -356,7 +356,7 @@ package struct WriteChecker: Sendable {
         case .write, .transaction, .createTable, .dropTable, .truncateTable, .publishTable,
             .changeColumns, .addColumns, .partitionTable, .changeObject, .setLayout, .adoptShards,
             .compactTable, .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin,
-            .unpin, .prepareCommit, .prepareUnique:
+            .unpin, .prepareCommit, .prepareUnique, .setMemtableScale:
             break
         }
     }

@@ -26,7 +26,8 @@ struct ReplicatedState: Sendable {
             sessions: sessions, refusedStreams: refusedStreams, stagedBatch: rows.staged,
             scanLimit: configuration.scanLimit(columnCount: 0), files: storage.files,
             keepsFiles: false, patience: .untilFailure,
-            layout: storage.distribution.layout, journals: catalog.journals,
+            layout: storage.distribution.layout, memtableScale: storage.memtableScale,
+            journals: catalog.journals,
             objects: catalog.objects, positions: catalog.positions)
     }
 
@@ -75,7 +76,7 @@ struct ReplicatedState: Sendable {
                 EffectiveEntries(loading: $0, through: reader.capturedIndex)
             })
         rows.journal.forgetSegments()
-        storage.restart()
+        storage.restart(memtableScale: reader.memtableScale)
         for table in inherited { storage.changeCopies(of: table) { _ in } }
     }
 
@@ -145,6 +146,7 @@ struct ReplicatedState: Sendable {
             hash.combine(staged.term)
             for part in staged.parts { hash.combine(UInt64(part.rowCount)) }
         }
+        if storage.memtableScale != .one { hash.combine(UInt64(storage.memtableScale.numerator)) }
         return hash.value
     }
 }

@@ -51,6 +51,8 @@ enum SnapshotFormat {
     static let objectsIncrement: UInt32 = 12
     /// Added to any of these if the snapshot has positions or version columns.
     static let positionsIncrement: UInt32 = 24
+    /// Added to any of these if the layout has a `MemtableScale`.
+    static let scaleIncrement: UInt32 = 48
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

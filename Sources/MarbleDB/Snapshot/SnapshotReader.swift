@@ -18,6 +18,7 @@ struct SnapshotReader {
     /// The last command in the snapshot.
     private(set) var capturedIndex: RaftIndex = 0
     private(set) var layout: ShardLayout?
+    private(set) var memtableScale: MemtableScale = .one
     private(set) var catalog = Catalog()
     private(set) var sessions: SessionTable
     private(set) var refusedStreams = RefusedStreams()
@@ -50,6 +51,7 @@ struct SnapshotReader {
             SnapshotFormat.version...SnapshotFormat.filesVersion
             + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
             + SnapshotFormat.objectsIncrement + SnapshotFormat.positionsIncrement
+            + SnapshotFormat.scaleIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -194,6 +196,12 @@ struct SnapshotReader {
             shardCount: try record.integer(UInt64.self), splitCount: try record.integer(UInt64.self)
         )
         let author = try record.integer(UInt64.self)
+        if record.byteCount > 0 {
+            guard let scale = MemtableScale(numerator: try record.integer(UInt64.self)) else {
+                throw damaged("its memtable scale is invalid")
+            }
+            memtableScale = scale
+        }
         try record.finish()
         guard layout != nil else { throw damaged("its number of shards is invalid") }
         return author == 0 || author == nodeID
@@ -307,6 +315,7 @@ struct SnapshotReader {
         }
         var configuration = storeConfiguration
         configuration.heldShards = layout == nil ? nil : []
+        configuration.memtableScale = memtableScale
         let table = Table(
             id: id, definition: definition, store: configuration, writeID: writeID,
             formerColumns: formerColumns, evolution: evolution)

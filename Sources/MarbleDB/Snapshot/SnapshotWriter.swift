@@ -33,6 +33,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
 
     /// Nil unless the database is distributed.
     var layout: ShardLayout?
+    var memtableScale: MemtableScale = .one
     /// The node whose shards the snapshot has; 0 if it has all, for any node.
     var author: RaftNodeID = 0
     var journals: [String: ChangeJournal] = [:]
@@ -79,17 +80,21 @@ struct DatabaseCapture: RaftSnapshotCapture {
         let positionsIncrement: UInt32 =
             !positions.isEmpty || tables.contains(where: \.table.options.declaresVersions)
             ? SnapshotFormat.positionsIncrement : 0
+        let scaleIncrement: UInt32 = memtableScale == .one ? 0 : SnapshotFormat.scaleIncrement
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
             (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion) + increment
-                + streamIncrement + objectsIncrement + positionsIncrement,
+                + streamIncrement + objectsIncrement + positionsIncrement + scaleIncrement,
             UInt32(tables.count), index, UInt64(sessions.count), endianness: .little)
         try Self.write(.header, header, to: sink)
         if let layout {
             var record = ByteBuffer()
             record.writeMultipleIntegers(
                 UInt64(layout.shardCount), UInt64(layout.splitCount), author, endianness: .little)
+            if memtableScale != .one {
+                record.writeInteger(UInt64(memtableScale.numerator), endianness: .little)
+            }
             try Self.write(.layout, record, to: sink)
         }
         var rowCount = 0

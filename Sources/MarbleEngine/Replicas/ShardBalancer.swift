@@ -2,6 +2,7 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import MarbleStore
 
 /// Carries out the planner's decisions, on the root's leader.
 struct ShardBalancer: Sendable {
@@ -40,12 +41,26 @@ struct ShardBalancer: Sendable {
             next = planner.next(after: try await switchIndex(of: pool, host))
             if next == pool, planner.wantsSplit { next.split() }
         }
-        guard next != pool else { return }
+        guard next != pool else { return try await scaleMemtables(for: pool, isPlanComplete: true) }
         try await host.changePool { [next] current throws(RaftError) in
             guard current == pool else { throw RaftError(.superseded, "the pool has changed") }
             current = next
         }
         logMoves(from: pool, to: next)
+        try await scaleMemtables(for: next, isPlanComplete: false)
+    }
+
+    /// It follows the planner's step, so that a failure can't prevent a repair.
+    private func scaleMemtables(for pool: ShardPool, isPlanComplete: Bool) async throws {
+        guard
+            let scale: MemtableScale = MemtableScaling.next(
+                after: database.storage.memtableScale, for: pool, isPlanComplete: isPlanComplete,
+                isSupported: database.membersHave(.memtableScale))
+        else { return }
+        try await pipeline.commit(database.commands.setMemtableScaleCommand(scale))
+        logger.info(
+            "scaled the memtables of partitioned tables",
+            metadata: ["scale": "\(scale.numerator)/\(MemtableScale.denominator)"])
     }
 
     /// A root index at or after the switches of all running moves.

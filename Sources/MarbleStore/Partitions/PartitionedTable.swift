@@ -17,9 +17,11 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
 
     /// For the writer. Change it with `changeCopies`.
     package private(set) var copies: ShardCopies
+    /// Whether the whole primary key is hashed. Otherwise, one stream or one value can put all rows into the same shard.
+    package let isSpreadEvenly: Bool
     private let currentPartitioning: Mutex<Partitioning>
     private let keyColumns: [Int]
-    private let configuration: StoreConfiguration
+    private var configuration: StoreConfiguration
     private let published = Mutex(Published())
     private var staged: (change: StagedChange, parts: [ArrowRecordBatch])?
     private var splitFailure: StoreError?
@@ -36,6 +38,8 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     ) {
         self.keyColumns = keyColumns
         self.configuration = configuration
+        isSpreadEvenly =
+            !keyColumns.isEmpty && partitioning.keyMask.nonzeroBitCount == keyColumns.count
         currentPartitioning = Mutex(partitioning)
         copies = ShardCopies(
             schema: schema, keyColumns: keyColumns, partitioning: partitioning,
@@ -127,10 +131,18 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         }
     }
 
-    /// How many times as many rows the table takes between seals as an ordinary one. A node has about 12 shards however many
-    /// there are. For the writer.
+    /// How many times as many rows the table takes between seals as an ordinary one. The lower bound is the rule of version
+    /// 0.3.0, which assumes 12 shards per node. For the writer.
     package var sealScale: (numerator: Int, denominator: Int) {
-        (copies.ledger == nil ? 12 : max(copies.copies.count, 12), 12)
+        let one: Int = MemtableScale.denominator
+        guard copies.ledger != nil else { return (one, one) }
+        return (max(copies.copies.count, configuration.memtableScale.numerator), one)
+    }
+
+    /// Seals the table if it has reached the new limits.
+    package func setMemtableScale(_ scale: MemtableScale) {
+        configuration.memtableScale = scale
+        if isSealDue(changes) { seal() }
     }
 
     private func isSealDue(_ changes: UnsealedChanges) -> Bool {

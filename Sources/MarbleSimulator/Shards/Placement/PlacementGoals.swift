@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import MarbleStore
 
 /// What a healed cluster with placed shards must reach, judged by the nodes' actual state.
 struct PlacementGoals {
@@ -40,6 +41,14 @@ struct PlacementGoals {
             nodes.map { node in placements.count { $0.replicas.contains(node) } },
             nodes.map { node in placements.count { $0.leader == node } },
         ].allSatisfy { ($0.max() ?? 0) - ($0.min() ?? 0) <= 1 }
+    }
+
+    /// Whether every node has the memtable scale of the current placement.
+    var areMemtablesScaled: Bool {
+        guard let pool = leader?.pool else { return false }
+        let counts: [Int] = world.processes.map { pool.shards(of: $0.id).count }
+        let scale = MemtableScale(shardCount: pool.count, heldCount: counts.max() ?? pool.count)
+        return world.dataProcesses.allSatisfy { $0.tables?.database.storage.memtableScale == scale }
     }
 
     /// The shards of which no running node has a current copy.

@@ -166,6 +166,7 @@ package final class ShardSimulation {
         world.wait(until: "the cluster is balanced") {
             goals.isBalanced && (world.profile.placement?.zoneCount != 0 || goals.areCountsEven)
         }
+        world.wait(until: "the memtables are scaled") { goals.areMemtablesScaled }
         administrator.fillsRootLog = true
         world.wait(until: "every node has trimmed the root's log") {
             world.dataProcesses.allSatisfy { $0.root.driver.core.firstIndex > committedCount }

@@ -1,0 +1,32 @@
+import MarbleStore
+
+/// The size of all memtables on the node that holds the most shards. It is the same on all nodes, because it decides when tables
+/// are sealed.
+struct MemtableUsage {
+    var scale: MemtableScale = .one
+    /// Of all shards of the tables that are spread evenly. It isn't scaled, so it stays valid when the scale changes.
+    private var spreadByteCount: Int = 0
+    /// Of the tables whose rows may all be on one node.
+    private var otherByteCount: Int = 0
+
+    var byteCount: Int { otherByteCount + scale.share(of: spreadByteCount) }
+
+    /// - Parameter byteCount: the change of the table's `memoryByteCount`.
+    mutating func add(_ byteCount: Int, of table: Table) {
+        if Self.isSpread(table) {
+            spreadByteCount += byteCount
+        } else {
+            otherByteCount += byteCount
+        }
+    }
+
+    /// What a table contributes to `byteCount`.
+    func byteCount(of table: Table) -> Int {
+        let byteCount: Int = table.store.changes.memoryByteCount
+        return Self.isSpread(table) ? scale.share(of: byteCount) : byteCount
+    }
+
+    private static func isSpread(_ table: Table) -> Bool {
+        table.partitioned?.isSpreadEvenly == true
+    }
+}
