@@ -35,10 +35,24 @@ enum CommandEncoder {
         _ operation: CommandOperation, _ rows: ArrowRecordBatch, to table: Table,
         sequence: UInt64 = 0
     ) -> ByteBuffer {
-        let (header, body) = ArrowIPC.encodeRecordBatch(rows).buffers
-        return encode(
-            operation, id: table.writeID, number: sequence, layout: BatchLayout.allColumns.rawValue,
-            rowCount: rows.rowCount, header: header, body: body)
+        write(
+            operation, ArrowIPC.encodeRecordBatch(rows), rowCount: rows.rowCount,
+            tableID: table.writeID, sequence: sequence)
+    }
+
+    /// The same for encoded rows, whose buffers it copies once.
+    static func write(
+        _ operation: CommandOperation, _ rows: ArrowEncodedRecordBatch, rowCount: Int,
+        tableID: UInt64, sequence: UInt64 = 0
+    ) -> ByteBuffer {
+        var buffer: ByteBuffer = prefix(
+            operation: operation, layout: BatchLayout.allColumns.rawValue, tableID: tableID,
+            sequence: sequence, rowCount: rowCount, headerByteCount: rows.header.count,
+            textByteCount: 0, bodyByteCount: rows.bodyByteCount)
+        buffer.writeBytes(rows.header)
+        pad(&buffer, after: rows.header.count)
+        for segment in rows.segments { segment.withUnsafeBytes { _ = buffer.writeBytes($0) } }
+        return buffer
     }
 
     /// Appends an Arrow message in one step, because this runs for every batch.

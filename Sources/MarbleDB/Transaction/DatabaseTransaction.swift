@@ -16,6 +16,8 @@ package struct TableWrite: Sendable {
     package var rows: ArrowRecordBatch
     /// The write ID of the table whose checks the rows have passed.
     var testedTableID: UInt64?
+    /// For an insert or upsert: the write ID of the table for which this node has validated and converted the rows.
+    var convertedTableID: UInt64?
     /// Whether a client's delete names whole rows of a table without a primary key.
     package var deletesIdentical: Bool = false
 
@@ -345,10 +347,13 @@ package struct DatabaseTransaction: Sendable {
         let writer = try TableWriter(
             table: table, schema: write.rows.schema, configuration: database.configuration,
             input: write.input(for: table), tableIDs: { _ in [] })
-        guard let payload = try writer.encode(write),
-            case .write(let command) = try CommandDecoder.decode(payload)
-        else { throw DatabaseError(.internalError, "a batch could not be encoded as a write") }
-        return PreparedWrite(table: write.table, write: try RowWrite(command, to: table))
+        guard let checked = try writer.checked(forOneEntry: write.message) else {
+            throw DatabaseError(.internalError, "a batch could not be encoded as a write")
+        }
+        return PreparedWrite(
+            table: write.table,
+            write: RowWrite(
+                checked.options.operation, checked.batch, layout: checked.layout, to: table))
     }
 
     /// What all changes together come to.
@@ -377,9 +382,10 @@ package struct DatabaseTransaction: Sendable {
                 }
                 for operation in [RowOperation.insert, .upsert] {
                     guard let batches = rows[operation] else { continue }
-                    writes.append(
-                        TableWrite(
-                            table: name, operation: operation, rows: try .joining(batches)))
+                    var write: TableWrite = TableWrite(
+                        table: name, operation: operation, rows: try .joining(batches))
+                    write.convertedTableID = table.writeID
+                    writes.append(write)
                 }
             }
         }
@@ -399,14 +405,22 @@ extension ArrowRecordBatch {
 extension TableWriter {
     /// A write's rows as a command.
     func encode(_ write: TableWrite) throws(DatabaseError) -> ByteBuffer? {
-        let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
+        let rows: ArrowEncodedRecordBatch = ArrowIPC.encodeRecordBatch(write.rows)
+        // The table's options may have changed since the conversion, without a new write ID.
+        if write.convertedTableID == writeID, passesValidRows,
+            rows.header.count + rows.bodyByteCount <= entryByteCountMax
+        {
+            return CommandEncoder.write(
+                write.operation == .insert ? .insert : .upsert, rows, rowCount: write.rows.rowCount,
+                tableID: writeID)
+        }
+        let (header, body) = rows.buffers
         return try encode(dataHeader: header, dataBody: body, appMetadata: write.options)
     }
 
     /// A write's rows as the commands of a large batch.
     func parts(_ write: TableWrite, streamID: UInt64) throws(DatabaseError) -> BatchParts? {
-        try checked(StreamMessage(batch: write.rows, appMetadata: write.options))
-            .map { parts(of: $0, streamID: streamID) }
+        try checked(write.message).map { parts(of: $0, streamID: streamID) }
     }
 }
 
@@ -414,6 +428,8 @@ extension TableWrite {
     func input(for table: Table) -> TableWriter.Input {
         testedTableID == table.writeID ? .tested : .raw
     }
+
+    fileprivate var message: StreamMessage { StreamMessage(batch: rows, appMetadata: options) }
 
     fileprivate var options: ByteBuffer {
         JSONWriter.object { $0.member("operation", operation.rawValue) }

@@ -110,6 +110,9 @@ public final class TableWriter: Sendable {
     /// Whether the stream's column names are those of an earlier write ID.
     package var isContinued: Bool { continued != nil }
 
+    /// Whether it neither tests nor changes valid rows that have the table's columns.
+    var passesValidRows: Bool { enforcer == nil && declaredValues.isEmpty && !alwaysConverts }
+
     /// The table that is written to.
     public var table: TableDescription {
         (currentTable(writeID) ?? target).description
@@ -186,6 +189,12 @@ public final class TableWriter: Sendable {
         try check(
             (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
             hasEngine: hasEngine, evaluatedDefaults: evaluatedDefaults)
+    }
+
+    /// The same for a batch that must fit into one entry.
+    func checked(forOneEntry message: StreamMessage) throws(DatabaseError) -> Checked? {
+        try check(
+            (message.header, message.body), message.appMetadata, byteCountMax: entryByteCountMax)
     }
 
     /// Divides a batch of a partitioned table among the shards.

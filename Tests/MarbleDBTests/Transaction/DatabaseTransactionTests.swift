@@ -61,6 +61,31 @@ import Testing
         #expect(try contents("u") == [7: Row(id: 7)])
     }
 
+    @Test(arguments: [RowOperation.insert, .upsert])
+    func `the leader validates a commit's rows again only if they come from another node`(
+        operation: RowOperation
+    ) throws {
+        func command(_ commit: Commit) throws -> ByteBuffer? {
+            let commands = try log.database.commands.entries(for: commit, streamID: 1)
+            return if case .one(let command) = commands { command } else { nil }
+        }
+        try log.create(primaryKey: ["id"])
+        var transaction = try DatabaseTransaction(log.database)
+        _ = try transaction.write(write([Row(id: 1), Row(id: 2, price: 2)], operation))
+        var own: Commit = try transaction.commit()
+        let expected: ByteBuffer = try #require(try command(Commit(decoding: own.encoded())))
+        #expect(try command(own) == expected)
+
+        // Only a validation notices the null key.
+        var builder = ArrowRecordBatchBuilder(schema: DatabaseFixtures.schema)
+        for column in builder.columns { column.appendNull() }
+        own.writes[0].rows = builder.finish()
+        #expect(try command(own) != nil)
+        let received: Commit = try Commit(decoding: own.encoded())
+        let error = #expect(throws: DatabaseError.self) { try command(received) }
+        #expect(error?.reason == .notNullViolation)
+    }
+
     @Test func `a commit is refused whole if a row that it changes has changed`() throws {
         try log.create(primaryKey: ["id"])
         try log.create("u")
