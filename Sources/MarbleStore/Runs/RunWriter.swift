@@ -20,6 +20,8 @@ struct RunWriter {
     private let compresses: Bool
     /// Nil if rows differ in length.
     private let rowsPerBatch: Int?
+    /// Whether a block can be a slice of its chunk. Only with flat columns does a slice have the same `byteCount` as a copy.
+    private let slicesBlocks: Bool
 
     private var gather: ArrowGather
     private var sources: [Int?] = []
@@ -31,6 +33,9 @@ struct RunWriter {
     private var blockRowCount: Int
     private var blocks: [ArrowRecordBatch] = []
     private var blocksByteCount = 0
+    private var hasSlice: Bool = false
+    /// The rows that were not copied into a block.
+    private(set) var slicedRowCount: Int = 0
     private var file: TableFileWriter?
     private var files: [TableFile] = []
 
@@ -47,6 +52,14 @@ struct RunWriter {
         let widths = schema.fields.map { field in
             field.type == .bool ? 1 : field.type.byteWidth
         }
+        slicesBlocks =
+            widths.contains(nil)
+            && schema.fields.allSatisfy { field in
+                switch StoredLayout(field.type) {
+                case .bits, .fixed, .variable: true
+                default: false
+                }
+            }
         if widths.contains(nil) {
             rowsPerBatch = nil
             blockRowCount = Self.blockRowCountMin
@@ -109,6 +122,14 @@ struct RunWriter {
                 try add(batch)
                 continue
             }
+            if slicesBlocks, count == blockRowCount, source.rows.stored == nil,
+                let batch = open[chunk]
+            {
+                let slice: ArrowRecordBatch = batch.slice(offset: part.lowerBound, length: count)
+                try add(gathering { try slice.with(schema: schema) })
+                (hasSlice, slicedRowCount) = (true, slicedRowCount + count)
+                continue
+            }
             if sources[chunk] == nil, let batch = open[chunk] {
                 sources[chunk] = try gathering { try gather.addSource(batch) }
             }
@@ -145,11 +166,12 @@ struct RunWriter {
     private mutating func finishBatch() throws(StoreError) {
         guard !blocks.isEmpty else { return }
         var batch = blocks[0]
-        if blocks.count > 1 {
+        // A slice's bitmaps can have the bits of other rows, which would change the checksums.
+        if blocks.count > 1 || hasSlice {
             batch = try gathering { try ArrowRecordBatch.concatenate(blocks) }
         }
         blocks.removeAll(keepingCapacity: true)
-        blocksByteCount = 0
+        (blocksByteCount, hasSlice) = (0, false)
         var file = try takeFile()
         do throws(StoreError) { try file.append(batch) } catch {
             file.abandon()
