@@ -76,9 +76,13 @@ package final class ViewRefresh: Sendable {
     /// Removes and adds rows. For a partitioned table, the removed ones must include all that are identical to them.
     package func apply(_ rows: WeightedRows, to table: String) async throws {
         let key: [Int] = try state.captured(table).table.keyPositions
+        // A delete needs only the key.
+        let width: Int = key.max().map { $0 + 1 } ?? .max
         guard !key.isEmpty, rows.removedCount > 0, rows.insertedCount <= Self.overwrittenCountMax
         else {
-            try await rows.forEach(isRemoved: true) { try await write($0, .delete, to: table) }
+            try await rows.forEach(isRemoved: true, columnCount: width) {
+                try await write($0, .delete, to: table)
+            }
             try await rows.forEach(isRemoved: false) { try await write($0, .upsert, to: table) }
             return
         }
@@ -88,14 +92,14 @@ package final class ViewRefresh: Sendable {
             try await write($0, .upsert, to: table)
             try written.upsert($0.select(key), keyColumns: Array(key.indices))
         }
-        try await rows.forEach(isRemoved: true) {
+        try await rows.forEach(isRemoved: true, columnCount: width) {
             if let gone = try written.missing(of: $0, keyColumns: key) {
                 try await write(gone, .delete, to: table)
             }
         }
     }
 
-    /// - Parameter rows: have the table's columns in order, with any names.
+    /// - Parameter rows: have the table's columns in order, with any names. A delete may omit those after the key.
     package func write(_ rows: ArrowRecordBatch, _ operation: RowOperation, to name: String)
         async throws
     {

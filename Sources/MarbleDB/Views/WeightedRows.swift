@@ -39,12 +39,18 @@ package struct WeightedRows: Sendable {
     }
 
     /// Calls `body` with the new or the removed rows, without their weights.
-    package func forEach(isRemoved: Bool, _ body: (ArrowRecordBatch) async throws -> Void)
-        async throws
-    {
+    ///
+    /// - Parameter columnCount: how many of the first columns are needed.
+    package func forEach(
+        isRemoved: Bool, columnCount: Int = .max, _ body: (ArrowRecordBatch) async throws -> Void
+    ) async throws {
         let count: Int = isRemoved ? removedCount : insertedCount
         guard count > 0 else { return }
-        var scan: StoreScan = try rows.scan(batchByteCountMax: storage.partByteCount)
+        let last: Int = schema.fields.count - 1
+        // Appended batches are a little larger than a part. Halves of them would only be joined again.
+        var scan: StoreScan = try rows.scan(
+            batchByteCountMax: 2 * storage.partByteCount,
+            columns: columnCount < last ? Array(0..<columnCount) + [last] : nil)
         var (parts, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
         while var batch = try scan.next() {
             if count < rowCount {
