@@ -452,8 +452,8 @@ let package = Package(
             name: "MarbleServerTests",
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleRaft", "MarbleSQL", "MarbleSQLService", "MarbleServer", "TestPorts", locks,
-                logging, nioCore, nioPosix,
+                "MarbleRaft", "MarbleSQL", "MarbleSQLService", "MarbleServer", "MarbleViews",
+                "TestPorts", locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(

@@ -64,6 +64,14 @@ final class RefreshWorkspace: Workspace {
         if let rows = scratch[changes.name]?.rows { try await refresh.apply(rows, to: table) }
     }
 
+    func insert(_ query: String, into table: String) async throws {
+        try await read(query, from: source) { batch in
+            var rows: WeightedRows = try WeightedRows(schema: batch.schema, in: database)
+            try rows.append(batch)
+            try await refresh.apply(rows, to: table)
+        }
+    }
+
     func replace(_ table: String, with query: String) async throws {
         let earlier: StatementSource = source
         try refresh.empty(table)

@@ -33,14 +33,20 @@ struct DeltaRun {
         (self.sql, self.workspace) = (sql, workspace)
     }
 
-    /// Returns the change of the view; nil if there is none.
-    mutating func run() async throws -> ScratchTable? {
+    mutating func run() async throws {
         for node in plan.operators.indices {
             let change: Change? = try await change(of: node)
             changes.append(change)
         }
-        return try await stored(plan.root)
     }
+
+    /// After `run`: the query of the view's change, if that only adds rows and isn't stored yet.
+    var insertions: String? {
+        changes[plan.root].flatMap { $0.hasRemovals || $0.stored != nil ? nil : $0.sql }
+    }
+
+    /// After `run`: the change of the view; nil if there is none.
+    mutating func storedChange() async throws -> ScratchTable? { try await stored(plan.root) }
 
     private mutating func stored(_ node: Node) async throws -> ScratchTable? {
         if let change = changes[node], change.stored == nil {

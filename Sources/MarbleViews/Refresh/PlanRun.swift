@@ -47,7 +47,12 @@ package struct PlanRun {
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
     package func refresh(isPartitioned: Bool) async throws -> Int {
         var run: DeltaRun = DeltaRun(sql, in: workspace)
-        guard var change = try await run.run() else { return run.ignoredCount }
+        try await run.run()
+        if !isPartitioned, let rows = run.insertions {
+            try await workspace.insert(rows, into: view.name)
+            return run.ignoredCount
+        }
+        guard var change = try await run.storedChange() else { return run.ignoredCount }
         if isPartitioned, change.removedCount > 0 {
             // Identical rows may be in several shards, so all of them are removed, and the surplus is written again.
             let keys: [Lookup.Key] = columns.map {

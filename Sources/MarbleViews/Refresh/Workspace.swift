@@ -37,6 +37,9 @@ package protocol Workspace {
     /// Removes and adds rows.
     func apply(_ changes: ScratchTable, to table: String) async throws
 
+    /// Adds the weighted rows of a query, without storing them first.
+    func insert(_ query: String, into table: String) async throws
+
     /// Replaces all rows of a table. The query sees the earlier ones.
     func replace(_ table: String, with query: String) async throws
 

@@ -1,0 +1,42 @@
+import Testing
+
+@testable import MarbleViews
+
+struct PlanRunTests {
+    /// Has one changed row in each table, and records what is done with it.
+    private final class RecordingWorkspace: Workspace {
+        private let row: ScratchTable
+        private(set) var calls: [String] = []
+
+        init(isRemoved: Bool) {
+            row = ScratchTable(
+                name: "row", rowCount: 1, insertedCount: isRemoved ? 0 : 1,
+                removedCount: isRemoved ? 1 : 0, columnsWithNulls: [])
+        }
+
+        func changes(of table: String) -> ScratchTable? { row }
+        func texts(of query: String) -> [[String?]] { [] }
+
+        func store(_ query: String) -> ScratchTable {
+            calls.append("store")
+            return row
+        }
+
+        func apply(_ changes: ScratchTable, to table: String) { calls.append("apply") }
+        func insert(_ query: String, into table: String) { calls.append("insert") }
+        func replace(_ table: String, with query: String) { calls.append("replace") }
+        func replace(_ table: String, with query: String, key: [String]) { calls.append("replace") }
+    }
+
+    @Test(arguments: [false, true])
+    func `a result is stored first only if it removes rows`(isRemoved: Bool) async throws {
+        var plan = ViewPlan()
+        plan.operators = [
+            Operator(kind: .source(table: "t", names: ["marble_c0": "id"]), columns: ["marble_c0"])
+        ]
+        let workspace = RecordingWorkspace(isRemoved: isRemoved)
+        _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [], in: workspace)
+            .refresh(isPartitioned: false)
+        #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
+    }
+}
