@@ -262,27 +262,43 @@ struct MergeScanSteps {
         return true
     }
 
-    /// Merges the rows that come before all that isn't loaded yet; loads more if there are none.
+    /// Merges the rows that come before all that isn't loaded yet; opens the next sequence if there are none.
     private mutating func merge(
         before bound: UInt64?, _ steps: inout [ScanStep], skipping skipCount: inout Int
     ) throws(StoreError) {
         for sequence in open where !sequences[sequence].hasItems { try load(sequence) }
         closeEnded()
         let fence = fence(before: bound)
-        let parts = parts(before: fence)
-        let rowCount = parts.reduce(0) { $0 + $1.items.count }
-        if rowCount > 0 {
-            pass(parts)
-            guard rowCount <= skipCount else { return appendMerged(parts, to: &steps) }
-            skipCount -= rowCount
-            return
+        var parts = parts(before: fence)
+        if parts.allSatisfy(\.items.isEmpty) {
+            if let bound, bound == fence, let next = waiting.popLast() { return try enter(next) }
+            parts = self.parts(tiedAt: fence)
         }
-        if let bound, bound == fence, let next = waiting.popLast() {
-            try enter(next)
-        } else {
-            for sequence in open where leastUnloadedPrefix(of: sequence) == fence {
-                try load(sequence)
-            }
+        let rowCount = parts.reduce(0) { $0 + $1.items.count }
+        pass(parts)
+        guard rowCount <= skipCount else { return appendMerged(parts, to: &steps) }
+        skipCount -= rowCount
+    }
+
+    /// Of each open sequence, the items that precede all unloaded rows by their whole keys. Loading rows until the prefix changes
+    /// would take memory for all keys of a table whose keys begin alike.
+    ///
+    /// - Parameter fence: no item has a lesser prefix, and all waiting sequences have greater ones.
+    private func parts(tiedAt fence: UInt64?) -> [Part] {
+        let ends: [(sequence: Int, item: Item)] = open.compactMap { sequence in
+            guard leastUnloadedPrefix(of: sequence) == fence else { return nil }
+            return sequences[sequence].items.last.map { (sequence, $0) }
+        }
+        guard let (first, last) = ends.min(by: { comesFirst($0.item, $1.item) }) else { return [] }
+        return open.map { sequence in
+            let items = sequences[sequence].items[sequences[sequence].position...]
+            let end: Int =
+                sequence == first
+                ? items.endIndex
+                : items.indices.firstNearStart {
+                    items[$0].prefix > last.prefix || comesFirst(last, items[$0])
+                }
+            return Part(items: items[..<end], isAsStored: sequences[sequence].isAsStored)
         }
     }
 
