@@ -372,9 +372,7 @@ package final class AppendTable: ShardStore {
 extension AppendTable.Content {
     /// Begins to write the files of a run.
     fileprivate mutating func start(_ job: RunJob) {
-        for index in capture.runs.indices where capture.runs[index].id == job.runID {
-            capture.runs[index].job = job
-        }
+        capture.assign(job)
         openJobs.append(job)
         newJobs.append(job)
     }

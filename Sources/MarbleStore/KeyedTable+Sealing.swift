@@ -218,11 +218,7 @@ extension KeyedTable {
     }
 
     private func start(_ job: RunJob) {
-        content.withLock { content in
-            for index in content.runs.indices where content.runs[index].id == job.runID {
-                content.runs[index].job = job
-            }
-        }
+        content.withLock { $0.assign(job) }
         openJobs.append(job)
         newJobs.append(job)
     }

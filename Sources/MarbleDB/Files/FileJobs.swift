@@ -20,11 +20,13 @@ final class FileJobs: Sendable {
     init(memoryByteCountMax: Int, hasThreads: Bool) {
         let failure = FilesFailure()
         self.failure = failure
+        let merger: JobQueue = JobQueue(threadName: hasThreads ? "marble-merge" : nil) {
+            failure.set($0, of: .merging)
+        }
+        self.merger = merger
         sealer = JobQueue(threadName: hasThreads ? "marble-seal" : nil) {
             failure.set($0, of: .sealing)
-        }
-        merger = JobQueue(threadName: hasThreads ? "marble-merge" : nil) {
-            failure.set($0, of: .merging)
+            for merge in merger.openJobs { merge.releaseFlushedRows() }
         }
         pace = Mutex(WritePace(limitByteCount: memoryByteCountMax))
     }

@@ -21,6 +21,14 @@ package final class ShardCaptures: Sendable {
         ledger = copies.ledger
     }
 
+    /// The same shards with other captures of their rows.
+    init(_ other: ShardCaptures, captures: [TableCapture]) {
+        (partitioning, held, changes, ledger) = (
+            other.partitioning, other.held, other.changes, other.ledger
+        )
+        self.captures = captures
+    }
+
     /// The shards that can have rows which match a condition, in ascending order; nil if all can.
     package func shards(matching condition: RowCondition, keyColumns: [Int]) -> [Int]? {
         guard !keyColumns.isEmpty,

@@ -48,11 +48,11 @@ package final class RunJob: Sendable {
     }
 
     let runID: UInt64
-    /// Empty for sealed memory.
+    /// Empty for sealed memory. Only those that are merges have their job; see `RunPart.flush`.
     let inputs: [Input]
     private let target: Target
     /// The table as it was when the run was decided on.
-    private let capture: TableCapture
+    private let captured: Mutex<TableCapture>
     /// How many bytes of rows it is to write, dead ones included.
     package let byteCount: Int
     private let state = Mutex(State.waiting)
@@ -66,10 +66,17 @@ package final class RunJob: Sendable {
 
     init(runID: UInt64, inputs: [Input], capture: TableCapture, target: Target) {
         self.runID = runID
-        self.inputs = inputs
-        self.capture = capture
+        self.inputs = inputs.map { $0.job?.isMerge == true ? $0 : Input(id: $0.id) }
+        captured = Mutex(capture)
         self.target = target
         byteCount = capture.byteCount(of: inputs.isEmpty ? [runID] : inputs.map(\.id))
+    }
+
+    private var capture: TableCapture { captured.withLock { $0 } }
+
+    /// Has a merge release the memory of the inputs that have been flushed. It may wait and run for much longer than they do.
+    package func releaseFlushedRows() {
+        captured.withLock { $0.releaseFlushedRows() }
     }
 
     /// Notes what keeps its files from being written, until it is tried again; nil when nothing does.
@@ -92,7 +99,7 @@ package final class RunJob: Sendable {
     package var damage: StoreError? {
         if isFinished { return nil }
         if let own = failure.withLock({ $0 }), own.code == .damaged { return own }
-        return inputs.compactMap { $0.job?.damage }.first
+        return (inputs.compactMap(\.job) + capture.flushes).compactMap(\.damage).first
     }
 
     /// Whether a table waits for its files.
@@ -102,8 +109,10 @@ package final class RunJob: Sendable {
 
     /// The files that it has written, or else those that it reads.
     var neededFiles: [TableFile] {
-        takeFollowed()?.rows.files ?? capture.runs.flatMap(\.parts).flatMap { $0.files ?? [] }
-            + inputs.flatMap { $0.job?.neededFiles ?? [] }
+        if let output = takeFollowed() { return output.rows.files }
+        let capture: TableCapture = capture
+        return capture.runs.flatMap(\.parts).flatMap { $0.files ?? [] }
+            + (inputs.compactMap(\.job) + capture.flushes).flatMap(\.neededFiles)
     }
 
     var isKeyed: Bool { !target.keyColumns.isEmpty }
@@ -111,7 +120,7 @@ package final class RunJob: Sendable {
     /// Whether it merges other runs. Those jobs may take long, and must not hold up the others.
     package var isMerge: Bool { !inputs.isEmpty }
 
-    /// Whether it merges the files of another job, which has to write them first.
+    /// Whether it merges the files of another merge, which has to write them first.
     package func waits(for other: RunJob) -> Bool {
         inputs.contains { input in
             input.job.map { $0 === other || $0.waits(for: other) } ?? false
@@ -132,6 +141,7 @@ package final class RunJob: Sendable {
             rows.chunks = target.columns?.adapt(rows.chunks, ofRun: input.id) ?? rows.chunks
             stored.append(rows)
         }
+        releaseFlushedRows()
         let rows = isMerge ? stored.flatMap(\.chunks) : try capture.inputs(of: self)
         if let files = joinedFiles(stored) {
             return finish(RunOutput(files: files, inputs: rows))

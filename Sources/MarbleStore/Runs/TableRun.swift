@@ -23,6 +23,8 @@ struct RunPart: Sendable {
     var files: [TableFile]?
     /// The places of its chunks, in the order of the rows in files.
     var places: [UInt32]
+    /// What writes the files, while the rows are in memory. It holds those rows as long as it exists.
+    var flush: RunJob?
 }
 
 extension TableCapture {
@@ -30,6 +32,14 @@ extension TableCapture {
     package var neededFiles: [TableFile] {
         runs.flatMap(\.parts).flatMap { $0.files ?? [] }
             + runs.flatMap { $0.job?.neededFiles ?? [] }
+    }
+
+    /// Records the job of a new run.
+    mutating func assign(_ job: RunJob) {
+        for index in runs.indices where runs[index].id == job.runID {
+            runs[index].job = job
+            if !job.isMerge { runs[index].parts[0].flush = job }
+        }
     }
 
     /// All parts of all runs.
@@ -78,7 +88,9 @@ extension TableCapture {
         if let part = part(run.id, isStored: true), let files = part.files {
             return StoredRows(files: files, chunks: chunks(of: part))
         }
-        guard let job = run.job else { return StoredRows(files: [], chunks: []) }
+        guard let job = run.job ?? part(run.id, isStored: false)?.flush else {
+            return StoredRows(files: [], chunks: [])
+        }
         var output = try job.wait(patience)
         guard job.isKeyed else { return output.followedInOrder(try inputs(of: job)) }
         try output.follow(try inputs(of: job))
