@@ -63,7 +63,7 @@ public final class Database: RaftStateMachine {
     ) {
         let files = DatabaseFiles(
             fileSystem: fileSystem, path: directory,
-            memoryByteCountMax: configuration.sealedByteCountMax, hasThreads: hasThreads)
+            memoryByteCountMax: configuration.budget.unflushedByteCountMax, hasThreads: hasThreads)
         var store = hasThreads ? StoreConfiguration() : StoreConfiguration(hashSeed: 0)
         store.files = TableFilesConfiguration(directory: files.directory, tableID: 0)
         if let sealedRowCount { store.sealedRowCount = sealedRowCount }
@@ -82,8 +82,7 @@ public final class Database: RaftStateMachine {
             memoryByteCount: configuration.memoryByteCount)
         rows = RowStateMachine(catalog, storage: storage, changeFeed: changeFeed)
         sequencer = WriteSequencer(configuration, rows: rows)
-        drafting = DraftStorage(
-            configuration, features: features, directory: storage.files?.directory)
+        drafting = DraftStorage(configuration, features: features, storage: storage)
         commands = CommandBuilder(
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
             pins: pins, features: features)

@@ -14,9 +14,9 @@ public struct DatabaseConfiguration: Sendable {
     public var scanBatchByteCountMax = (4 << 20) - (64 << 10)
     /// The maximum number of rows in a batch that a scan returns.
     public var scanBatchRowCountMax = 65536
-    /// The approximate memory budget for rows that haven't been flushed to files, in bytes, or nil
-    /// for a quarter of the machine's memory. The minimum is 512 MiB. Writes are throttled before
-    /// the budget is exceeded.
+    /// The approximate memory budget for writes and for the refreshes of materialized views, in
+    /// bytes, or nil for a quarter of the machine's memory. The minimum is 512 MiB. Writes are
+    /// throttled before the budget is exceeded.
     public var memoryByteCountMax: Int?
     /// The approximate memory budget for the recent changes that subscribers can replay, in bytes.
     public var changesByteCountMax = 64 << 20
@@ -51,8 +51,7 @@ public struct DatabaseConfiguration: Sendable {
         max(memoryByteCountMax ?? Int(ProcessMemory.limitByteCount / 4), Self.memoryByteCountMin)
     }
 
-    /// What of the memory sealed rows may take that wait for their files.
-    var sealedByteCountMax: Int { memoryByteCount - TableStorage.unsealedByteCountMax }
+    var budget: MemoryBudget { MemoryBudget(byteCount: memoryByteCount) }
 
     /// The limit of a scan's batches, less what Arrow's metadata and padding take.
     func scanLimit(columnCount: Int) -> ScanBatchLimit {

@@ -13,7 +13,7 @@ import Testing
         var longest = Duration.zero
         for _ in 0..<2000 {
             waiting += Double(byteCount)
-            let pause = pace.pause(afterApplying: byteCount, waitingByteCount: Int(waiting))
+            let pause = pace.pause(beforeApplying: byteCount, waitingByteCount: Int(waiting))
             let written = min(waiting, (interval + pause) / .seconds(1) * diskSpeed)
             waiting -= written
             pace.wrote(2_000_000, in: .seconds(2e6 / diskSpeed))
@@ -26,9 +26,27 @@ import Testing
     @Test func `what waits is limited however much memory there is`() {
         var pace = WritePace(limitByteCount: 100 << 30)
         pace.wrote(100_000_000, in: .seconds(1))
-        #expect(pace.pause(afterApplying: 1_000_000, waitingByteCount: 400 << 20) == .zero)
+        #expect(pace.pause(beforeApplying: 1_000_000, waitingByteCount: 400 << 20) == .zero)
         #expect(
-            pace.pause(afterApplying: 1_000_000, waitingByteCount: 1 << 30) >= .milliseconds(15))
+            pace.pause(beforeApplying: 1_000_000, waitingByteCount: 1 << 30) >= .milliseconds(15))
+    }
+
+    @Test func `unsealed rows count only under a small budget, and only during a flush`() {
+        func pace(budget: Int) -> WritePace {
+            var pace = WritePace(
+                limitByteCount: MemoryBudget(byteCount: budget).unflushedByteCountMax)
+            pace.unsealedByteCount = 200 << 20
+            return pace
+        }
+        let (small, large): (WritePace, WritePace) = (
+            pace(budget: 512 << 20), pace(budget: 4 << 30)
+        )
+        #expect(small.waitingByteCount(sealedByteCount: 0) == 0)
+        #expect(!small.isFull(sealedByteCount: 0))
+        #expect(small.waitingByteCount(sealedByteCount: 64 << 20) == 264 << 20)
+        #expect(small.isFull(sealedByteCount: 64 << 20))
+        #expect(large.waitingByteCount(sealedByteCount: 1 << 30) == 1 << 30)
+        #expect(!large.isFull(sealedByteCount: 1 << 30))
     }
 
     @Test func `who writes slower than the disk never waits`() {

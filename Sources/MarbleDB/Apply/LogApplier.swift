@@ -27,7 +27,9 @@ final class LogApplier: Sendable {
     }
 
     func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
-        progress.betweenEntries { applyAlone(entries) }
+        // Readers can capture tables meanwhile.
+        storage.files?.slowDown(beforeApplying: entries.reduce(0) { $0 + $1.appliedByteCount })
+        return progress.betweenEntries { applyAlone(entries) }
     }
 
     private func applyAlone(_ entries: [RaftEntry]) -> [ByteBuffer] {
@@ -76,7 +78,7 @@ final class LogApplier: Sendable {
         }
         if failure == nil { joiner.changeFeed.publish(through: progress.lastApplied) }
         pins.releaseExpired()
-        storage.files?.slowDown(afterApplying: entries.reduce(0) { $0 + $1.appliedByteCount })
+        storage.files?.jobs.noteUnsealed(byteCount: storage.memtableByteCount)
         return ends.map { buffer.readSlice(length: $0 - buffer.readerIndex) ?? ByteBuffer() }
     }
 

@@ -15,7 +15,7 @@ final class FileJobs: Sendable {
     private static let mergeByteCountMax = 16 << 30
 
     /// - Parameters:
-    ///   - memoryByteCountMax: how many bytes of sealed rows may wait for their files.
+    ///   - memoryByteCountMax: see `MemoryBudget.unflushedByteCountMax`.
     ///   - hasThreads: whether jobs run on threads of their own, not only in `runAll`.
     init(memoryByteCountMax: Int, hasThreads: Bool) {
         let failure = FilesFailure()
@@ -31,9 +31,14 @@ final class FileJobs: Sendable {
         pace = Mutex(WritePace(limitByteCount: memoryByteCountMax))
     }
 
-    /// Changes how many bytes of sealed rows may wait for their files.
+    /// Changes how many bytes all memtables may have, sealed or not.
     func setMemoryLimit(byteCount: Int) {
         pace.withLock { $0.limitByteCount = byteCount }
+    }
+
+    /// Notes the size of the memtables that aren't sealed.
+    func noteUnsealed(byteCount: Int) {
+        pace.withLock { $0.unsealedByteCount = byteCount }
     }
 
     func run(_ jobs: [RunJob], of table: String, id: UInt64) {
@@ -96,26 +101,39 @@ final class FileJobs: Sendable {
 
     /// How much waits for files: above 1, writers are throttled.
     var backlog: Double {
-        Double(pressingByteCount) / Double(max(pace.withLock { $0.startByteCount }, 1))
-    }
-
-    /// How long the next write is to wait, after so many bytes were applied.
-    func pause(afterApplying byteCount: Int) -> Duration {
-        let waiting = pressingByteCount
-        let (written, time) = sealer.takeWritten()
-        let pause = pace.withLock { pace in
-            pace.wrote(written, in: time)
-            return pace.pause(afterApplying: byteCount, waitingByteCount: waiting)
+        withPressingByteCount { pace, waiting in
+            Double(waiting) / Double(max(pace.startByteCount, 1))
         }
-        if pause > .zero { pausedTime.withLock { $0 += pause } }
-        return pause
     }
 
-    /// What waits for files, and what is merged too late, as if that took memory as well.
-    private var pressingByteCount: Int {
+    /// Whether large writes must wait for a flush. They don't wait for one that fails, as on a full disk.
+    var isFull: Bool {
+        let sealed: Int = sealedByteCount
+        return pace.withLock { $0.isFull(sealedByteCount: sealed) } && failure.current == nil
+    }
+
+    /// How long a write of so many bytes is to wait.
+    func pause(beforeApplying byteCount: Int) -> Duration {
+        let (written, time) = sealer.takeWritten()
+        return withPressingByteCount { pace, waiting in
+            pace.wrote(written, in: time)
+            return pace.pause(beforeApplying: byteCount, waitingByteCount: waiting)
+        }
+    }
+
+    func notePause(_ pause: Duration) { pausedTime.withLock { $0 += pause } }
+
+    /// Calls `body` with what waits for files, and what is merged too late, as if that took memory as well.
+    private func withPressingByteCount<Value: Sendable>(_ body: (inout WritePace, Int) -> Value)
+        -> Value
+    {
         // A merge that runs doesn't end sooner if writers wait.
         let merged = min(Double(merger.waitingByteCount) / Double(Self.mergeByteCountMax), 1)
-        return max(sealedByteCount, Int(merged * Double(pace.withLock { $0.endByteCount })))
+        let sealed: Int = sealedByteCount
+        return pace.withLock { pace in
+            let waiting: Int = pace.waitingByteCount(sealedByteCount: sealed)
+            return body(&pace, max(waiting, Int(merged * Double(pace.endByteCount))))
+        }
     }
 
     /// What is being done, what waits, and what was done last.

@@ -90,11 +90,13 @@ package final class TableStorage: Sendable {
         var limits = DatabaseConfiguration()
         limits.memoryByteCountMax = byteCount
         memoryBudget.store(limits.memoryByteCount, ordering: .relaxed)
-        files?.jobs.setMemoryLimit(byteCount: limits.sealedByteCountMax)
+        files?.jobs.setMemoryLimit(byteCount: limits.budget.unflushedByteCountMax)
     }
 
     /// The limit that ``setMemoryLimit(byteCount:)`` or the configuration has set, in bytes.
     package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
+
+    package var budget: MemoryBudget { MemoryBudget(byteCount: memoryLimit) }
 
     /// The size of the rows that aren't sealed yet, on the node that holds the most shards.
     var memtableByteCount: Int { memtables.withLock { $0.byteCount } }

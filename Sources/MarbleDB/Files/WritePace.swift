@@ -5,14 +5,17 @@ struct WritePace {
     var startByteCount: Int { endByteCount / 2 }
     /// With so many, writers are held to half of the speed of the disk.
     var endByteCount: Int { min(limitByteCount, Self.endByteCountMax) }
-    /// How much memory there is.
+    /// For all memtables, sealed or not.
     var limitByteCount: Int
+    /// The size of the memtables that aren't sealed.
+    var unsealedByteCount: Int = 0
     /// A start after a crash applies again whatever has waited; that should take seconds, however much memory there is.
     private static let endByteCountMax = 1 << 30
     /// How fast files were written lately, in bytes a second.
     private var speed = 100e6
 
-    private static let pauseMax = Duration.seconds(1)
+    /// Of one pause, so that a node never stops applying its log.
+    static let pauseMax = Duration.seconds(1)
 
     init(limitByteCount: Int) {
         self.limitByteCount = limitByteCount
@@ -24,8 +27,20 @@ struct WritePace {
         speed += (Double(byteCount) / (time / .seconds(1)) - speed) / 4
     }
 
-    /// How long to wait after applying so many bytes, while others wait for their files.
-    func pause(afterApplying byteCount: Int, waitingByteCount: Int) -> Duration {
+    /// How many bytes count as waiting: the sealed rows, and the unsealed ones for which the limit has no separate room.
+    func waitingByteCount(sealedByteCount: Int) -> Int {
+        // Without a flush, waiting would free nothing.
+        guard sealedByteCount > 0 else { return 0 }
+        return sealedByteCount + max(unsealedByteCount - (limitByteCount - endByteCount), 0)
+    }
+
+    /// Whether large writes must wait for a flush to finish.
+    func isFull(sealedByteCount: Int) -> Bool {
+        sealedByteCount > 0 && sealedByteCount + unsealedByteCount >= limitByteCount
+    }
+
+    /// How long to wait before applying so many bytes, while others wait for their files.
+    func pause(beforeApplying byteCount: Int, waitingByteCount: Int) -> Duration {
         guard waitingByteCount > startByteCount else { return .zero }
         let excess = Double(waitingByteCount - startByteCount)
         let pressure = excess / Double(max(endByteCount - startByteCount, 1))

@@ -5,15 +5,30 @@ import Synchronization
 
 /// The memory and the disk that open transactions use on this node, and their limits.
 package final class DraftStorage: Sendable {
+    /// Counts a complete scratch table as being in memory, for as long as it exists.
+    final class Reservation: Sendable {
+        private let storage: DraftStorage
+        private let byteCount: Int
+
+        fileprivate init(byteCount: Int, in storage: DraftStorage) {
+            (self.storage, self.byteCount) = (storage, byteCount)
+            storage.reservedByteCount.add(byteCount, ordering: .relaxed)
+        }
+
+        deinit { storage.reservedByteCount.subtract(byteCount, ordering: .relaxed) }
+    }
+
     private let features: MemberFeatures
-    private let directory: TableDirectory?
+    private let storage: TableStorage
     private let entryByteCountMax: Int
     private let byteCountMax: Atomic<Int>
+    private let reservedByteCount: Atomic<Int> = Atomic(0)
 
-    init(
-        _ configuration: DatabaseConfiguration, features: MemberFeatures, directory: TableDirectory?
-    ) {
-        (self.features, self.directory) = (features, directory)
+    /// Smaller scratch tables always stay in memory, so that a small refresh never waits for the disk.
+    private static let spilledByteCountMin: Int = 1 << 20
+
+    init(_ configuration: DatabaseConfiguration, features: MemberFeatures, storage: TableStorage) {
+        (self.features, self.storage) = (features, storage)
         entryByteCountMax = min(
             (configuration.entryByteCountMax ?? .max) / 3, DatabaseTransaction.byteCountMax)
         byteCountMax = Atomic(configuration.transactionByteCountMax)
@@ -27,7 +42,11 @@ package final class DraftStorage: Sendable {
     /// The size of the batches in which large changes are processed.
     package var partByteCount: Int { entryByteCountMax / 4 }
 
-    private var memoryByteCountMax: Int { entryByteCountMax * 4 }
+    private var memoryByteCountMax: Int {
+        min(entryByteCountMax * 4, storage.budget.draftByteCountMax)
+    }
+
+    private var directory: TableDirectory? { storage.files?.directory }
 
     package func setLimit(byteCount: Int) { byteCountMax.store(byteCount, ordering: .relaxed) }
 
@@ -62,7 +81,21 @@ package final class DraftStorage: Sendable {
 
     /// The same for the intermediate rows of a refresh.
     func spillIfDue(_ rows: inout SpillingRows) throws(StoreError) {
-        if rows.memoryByteCount > 2 * entryByteCountMax { try rows.spill(to: directory) }
+        if rows.memoryByteCount > min(2 * entryByteCountMax, storage.budget.scratchByteCountMax) {
+            try rows.spill(to: directory)
+        }
+    }
+
+    /// Reserves the memory of a complete scratch table, or else spills it.
+    func retain(_ rows: inout SpillingRows) throws(StoreError) -> Reservation? {
+        let byteCount: Int = rows.memoryByteCount
+        guard byteCount >= Self.spilledByteCountMin else { return nil }
+        guard
+            reservedByteCount.load(ordering: .relaxed) + byteCount
+                > storage.budget.retainedScratchByteCountMax
+        else { return Reservation(byteCount: byteCount, in: self) }
+        try rows.spill(to: directory)
+        return nil
     }
 
     /// Keeps a batch on the disk, for a statement that must write it later.

@@ -137,9 +137,9 @@ extension NodeSetting {
             Declaration(
                 kind: .number(DatabaseConfiguration.memoryByteCountMin...Int.max),
                 placeholder: "BYTES", standard: "a quarter of machine or container memory",
-                text: "The memory budget for rows not yet flushed to table files.",
+                text: "The memory budget for writes and for the refreshes of materialized views.",
                 details:
-                    "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) once half of the budget, or 512 MiB if that is less, is in use",
+                    "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) when unflushed rows reach an eighth to a quarter of the budget, or about 512 MiB if that is less. See [memory](../operations/deployment.md#memory)",
                 canChange: true)
         case .transactionByteCountMax:
             Declaration(
