@@ -84,6 +84,11 @@ struct ChangeJournal: Sendable, Equatable {
     /// The same for a view's position.
     func reachesBack(toView index: RaftIndex) -> Bool { index >= max(begin, expiredIndex) }
 
+    /// The size of the spans that have changes after an entry.
+    func byteCount(after index: RaftIndex) -> Int {
+        spans.reduce(0) { $0 + ($1.lastIndex > index ? $1.byteCount : 0) }
+    }
+
     /// The segment with the first changes after an entry, and the one that follows it.
     func segment(after index: RaftIndex) -> (segment: Segment, next: Segment?) {
         let position: Int = segments.lastIndex { $0.begin <= index } ?? 0

@@ -1,5 +1,5 @@
 import MarbleArrow
-package import MarbleRaft
+import MarbleRaft
 import MarbleStore
 
 /// A large range of a journal that only adds rows. A refresh reads it in place, instead of copying it into `WeightedRows`.
@@ -9,13 +9,13 @@ package struct AppendedRows: Sendable {
     /// The names in `state` of the used columns, and then of the commit time.
     package let columns: [String]
     private let schema: ArrowSchema
-    private let capture: TableCapture
+    var capture: TableCapture
 
     /// Copying less takes no longer than testing the journal's chunks.
     private static let byteCountMin: Int = 4 << 20
 
     /// Nil unless the range is large, is in one segment on this node, and removes no row.
-    package init?(
+    init?(
         of source: MaterializedView.Source, after start: RaftIndex, through snapshot: DatabaseState,
         in database: Database
     ) throws(DatabaseError) {
@@ -23,8 +23,7 @@ package struct AppendedRows: Sendable {
             try snapshot.captured(source.table).table, database.catalog.current
         )
         guard let journal = catalog.journals[source.table], journal.openSegment.begin <= start,
-            journal.spans.reduce(0, { $0 + ($1.lastIndex > start ? $1.byteCount : 0) })
-                >= Self.byteCountMin,
+            journal.byteCount(after: start) >= Self.byteCountMin,
             let segment = catalog.byID[journal.openSegment.tableID]
         else { return nil }
         capture = segment.store.capture()

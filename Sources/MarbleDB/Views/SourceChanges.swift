@@ -87,6 +87,9 @@ package struct SourceChanges: Sendable {
             from: first + columnCount, weight: -1)
     }
 
+    /// Called after the last `add`. It may block.
+    package mutating func finish() throws { try rows.finish() }
+
     private mutating func append(
         _ selected: [Range<Int>], of stored: ArrowRecordBatch, from column: Int, weight: Int8
     ) throws {

@@ -13,6 +13,7 @@ package struct WeightedRows: Sendable {
     package private(set) var columnsWithNulls: Set<String> = []
     private var rows: SpillingRows
     private let storage: DraftStorage
+    private var reservation: DraftStorage.Reservation?
 
     /// Throws unless the last column is of the type `int8`.
     package init(schema: ArrowSchema, in database: Database) throws(DatabaseError) {
@@ -74,6 +75,9 @@ package struct WeightedRows: Sendable {
         let column: ArrowArray = batch.columns[batch.columns.count - 1]
         return column.values.slice(offset: column.offset, count: column.length).bytes
     }
+
+    /// Called after the last `append`. It may block.
+    package mutating func finish() throws { reservation = try storage.retain(&rows) }
 
     /// The only table of a state, so that statements can read the rows.
     package func state(named name: String) throws(DatabaseError) -> DatabaseState {

@@ -13,11 +13,16 @@ struct ViewRefresher: Sendable {
     let transactions: TransactionCommitter
     /// Whether this node goes on to refresh the view, instead of serving one request.
     let takesOver: Bool
-    private let running: NIOLockedValueBox<ViewRefresh?> = NIOLockedValueBox(nil)
+    /// The refresh while it is evaluated, and afterward only the number of rows that it has examined.
+    private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
+        NIOLockedValueBox((nil, 0))
 
     /// A long refresh reports this often, so that no other node takes over.
     static let reportInterval: Duration = .seconds(1)
     private static let errorLengthMax: Int = 1000
+    /// A large refresh waits at most so long for the flush of its snapshot's sealed rows.
+    private static let flushWaitMax: Duration = .seconds(10)
+    private static let flushCheckInterval: Duration = .milliseconds(20)
 
     private var catalog: SharedCatalog { node.database.catalog }
 
@@ -83,44 +88,72 @@ struct ViewRefresher: Sendable {
     }
 
     private func refresh(from progress: ViewProgress, version: String, builds: Bool) async throws {
+        guard let commit = try await evaluate(from: progress, version: version, builds: builds)
+        else { return }
+        _ = try await transactions.commit(commit, reservation: nil)
+    }
+
+    /// Nil if another refresh has committed first. The result retains neither the sources nor their changes.
+    private func evaluate(from progress: ViewProgress, version: String, builds: Bool) async throws
+        -> Commit?
+    {
         var next: ViewProgress.Position = progress.position
         next.microseconds = node.runtime.wallTime.microseconds
         var history: (table: String, time: CommitTime)? = history()
-        let snapshot: DatabaseState = try await ReadView(node).state(
-            of: view.sources.map(\.table) + view.ownTables + (history.map { [$0.table] } ?? [])
-        ).byOwnNames
-        // Otherwise the snapshot may have the rows of a later position.
-        guard isCurrent(progress) else { return }
+        guard
+            var snapshot = try await snapshot(
+                from: progress, builds: builds, history: history?.table)
+        else { return nil }
         var changes: [String: WeightedRows]? = builds ? nil : [:]
-        var appended: [String: AppendedRows] = [:]
         for source in view.sources where changes != nil || history != nil {
-            if changes != nil,
-                let rows = try AppendedRows(
-                    of: source, after: next.index, through: snapshot, in: node.database)
-            {
-                appended[source.table] = rows
-                continue
-            }
+            if changes != nil, snapshot.appended[source.table] != nil { continue }
             let own: SourceChanges = try await self.changes(
-                of: source, after: next.index, through: snapshot)
+                of: source, after: next.index, through: snapshot.state)
             if let first = own.firstTime, let known = history?.time {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
         }
+        if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         let refresh: ViewRefresh = ViewRefresh(
-            view, changes: changes, appended: appended, history: history,
-            transaction: DatabaseTransaction(node.database, snapshot: snapshot))
-        running.withLockedValue { $0 = refresh }
+            view, changes: changes, appended: snapshot.appended, history: history,
+            transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
+        running.withLockedValue { $0.refresh = refresh }
+        defer { running.withLockedValue { $0 = (nil, refresh.examinedRowCount) } }
         try await evaluator.evaluate(refresh)
-        (next.index, next.evaluatorVersion) = (snapshot.index, version)
+        (next.index, next.evaluatorVersion) = (snapshot.state.index, version)
         if takesOver || next.node == 0 { next.node = node.id }
         next.refreshCount &+= 1
         if changes == nil { next.buildCount &+= 1 }
         next.examinedRowCount = UInt64(refresh.examinedRowCount)
         next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
-        _ = try await transactions.commit(
-            refresh.commit(with: progress.advancing(to: next)), reservation: nil)
+        var commit: Commit = try await refresh.commit(with: progress.advancing(to: next))
+        // Only reads of the view's own tables can need a read refresh.
+        commit.snapshot = try commit.snapshot?.only(view.ownTables)
+        return commit
+    }
+
+    /// Nil if another refresh has committed first, because the snapshot may then have the rows of a later position.
+    private func snapshot(from progress: ViewProgress, builds: Bool, history: String?) async throws
+        -> RefreshSnapshot?
+    {
+        let state: DatabaseState = try await ReadView(node).state(
+            of: view.sources.map(\.table) + view.ownTables + (history.map { [$0] } ?? [])
+        ).byOwnNames
+        guard isCurrent(progress) else { return nil }
+        return try RefreshSnapshot(
+            state, of: view.sources, after: builds ? nil : progress.position.index,
+            in: node.database)
+    }
+
+    /// Waits for the flush of a snapshot's sealed rows, unless the memory budget has room for them or flushes fail.
+    private func releaseSealedRows(of snapshot: inout RefreshSnapshot) async throws {
+        let deadline: Instant = node.runtime.now + Self.flushWaitMax
+        while !snapshot.releaseFlushedRows(), node.database.storage.filesFailure == nil,
+            node.runtime.now < deadline
+        {
+            try await node.runtime.sleep(for: Self.flushCheckInterval)
+        }
     }
 
     /// The published view with this one's name, which is this one or the one that it replaces, if that has frozen buckets.
@@ -153,6 +186,7 @@ struct ViewRefresher: Sendable {
                 try changes.add(rows)
             }
         }
+        if changes.isComplete { try changes.finish() }
         return changes
     }
 
@@ -160,7 +194,7 @@ struct ViewRefresher: Sendable {
     private func report(_ error: String?, from start: ViewProgress) async {
         guard let current = catalog.progress(of: view), current.positionEntry == start.positionEntry
         else { return }
-        let rowCount: Int = running.withLockedValue { $0 }?.examinedRowCount ?? 0
+        let rowCount: Int = running.withLockedValue { $0.refresh?.examinedRowCount ?? $0.rowCount }
         var commit: Commit = Commit(reads: ReadSet(index: node.database.lastApplied))
         commit.positions = [
             current.reporting(

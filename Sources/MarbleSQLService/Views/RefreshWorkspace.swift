@@ -56,6 +56,7 @@ final class RefreshWorkspace: Workspace {
             if rows == nil { rows = try WeightedRows(schema: batch.schema, in: database) }
             try rows?.append(batch)
         }
+        try rows?.finish()
         guard let rows else { throw FlightError(.internal, "the SQL process returned no result") }
         return try add(rows)
     }
