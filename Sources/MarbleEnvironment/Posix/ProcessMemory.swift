@@ -16,6 +16,15 @@ package enum ProcessMemory {
         return pageCount * UInt64(sysconf(Int32(_SC_PAGESIZE)))
     }
 
+    /// The resident bytes that belong to no file; nil where the system doesn't tell.
+    package static var anonymousByteCount: Int? {
+        // The third field counts the resident pages of files.
+        let pageCounts: [Int] =
+            text("/proc/self/statm")?.split(separator: " ").prefix(3).compactMap { Int($0) } ?? []
+        guard pageCounts.count == 3 else { return nil }
+        return (pageCounts[1] - pageCounts[2]) * sysconf(Int32(_SC_PAGESIZE))
+    }
+
     /// What this process may use: the machine's memory, or less in a container or a service with a limit.
     package static var limitByteCount: UInt64 {
         let machine =

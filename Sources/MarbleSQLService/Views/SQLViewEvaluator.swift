@@ -25,8 +25,6 @@ package final class SQLViewEvaluator: ViewEvaluator {
     }
 
     package func blocking(_ body: () async throws -> Void) async throws {
-        let releasing: Task<Void, Never> = Task { await FreedMemory.keepReleasing() }
-        defer { releasing.cancel() }
         try await BlockingExecutor.run(body)
     }
 

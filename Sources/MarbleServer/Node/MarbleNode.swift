@@ -1,6 +1,7 @@
 internal import Logging
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 package import MarbleFlight
 public import MarbleMetrics
@@ -196,6 +197,11 @@ public final class MarbleNode: Service {
     /// Calls `body` now and after each change of a setting, with the text for `NodeConfiguration.repeatChanges`.
     package func observeChangedSettings(_ body: @escaping @Sendable (String) -> Void) {
         services.settings.observe { body($0.changesText) }
+    }
+
+    /// Keeps the allocator's freed memory within the memory budget. Only for a process that runs nothing but this node.
+    package func limitFreedMemory() {
+        FreedMemory.limit { [storage = services.engine.node.database.storage] in storage.budget }
     }
 
     /// Transfers leadership, finishes the open calls, and closes the data directory.
