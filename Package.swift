@@ -139,7 +139,9 @@ let package = Package(
         .target(name: "MarbleQuery", dependencies: ["MarbleArrow"], swiftSettings: settings),
         .target(
             name: "MarbleStore",
-            dependencies: ["CMarbleLZ4", "MarbleArrow", "MarbleEnvironment", "MarbleQuery"],
+            dependencies: [
+                "CMarbleArrowData", "CMarbleLZ4", "MarbleArrow", "MarbleEnvironment", "MarbleQuery",
+            ],
             swiftSettings: settings),
         .target(
             name: "MarbleFlight",

@@ -339,19 +339,28 @@ private final class FileKeys: Sendable {
         stretches.reserveCapacity(positions.count)
         var found: [FoundKey] = []
         found.reserveCapacity(positions.count)
-        var firstKeys: [Int: [UInt8]] = [:]
+        var firstKeys: [[UInt8]] = []
         for position in positions {
             let prefix = sought.prefixes[position]
             let next = partition { $0 < prefix }
             if let (chunk, row) = place(of: prefix, next: next, in: chunks) {
                 found.append(FoundKey(position: position, chunk: chunk, row: row))
-            } else {
-                let start: Int = stretches.count
-                appendStretches(of: prefix, next: next, at: position, in: chunks, to: &stretches)
-                guard stretches.count - start > 2 else { continue }
-                let only: Stretch = try Self.stretch(
-                    among: stretches[start...], of: sought, in: chunks, &firstKeys)
-                stretches.replaceSubrange(start..., with: CollectionOfOne(only))
+                continue
+            }
+            let near: Range<Int> = samples(around: prefix, next: next)
+            guard !near.isEmpty else { continue }
+            var batches: ClosedRange<Int> =
+                chunkOfSample(near.lowerBound)...chunkOfSample(near.upperBound - 1)
+            if batches.count > 2 {
+                let only: Int = try sought.keys.withKey(Int(sought.rows[position])) {
+                    (key) throws(StoreError) in
+                    try Self.batch(of: key, among: batches, in: chunks, &firstKeys, read: &read)
+                }
+                batches = only...only
+            }
+            for chunk in batches {
+                let rows: Range<Int> = rows(of: near, inBatch: chunk, chunks[chunk].rowCount)
+                stretches.append(Stretch(position: position, chunk: chunk, rows: rows))
             }
         }
         if stretches.isEmpty { return found }
@@ -364,11 +373,15 @@ private final class FileKeys: Sendable {
             read.append(stretch.chunk)
         }
         let last = lastRows(of: stretches, sought, in: checked, column: columns[0])
+        let texts: [Range<Int>]? = textRows(of: stretches, sought, in: checked, column: columns[0])
         for (index, stretch) in stretches.enumerated() {
             let row = try sought.keys.withKey(Int(sought.rows[stretch.position])) {
                 (key) throws(StoreError) -> Int? in
                 func find(in rows: Range<Int>) throws(StoreError) -> Int? {
                     try checked[stretch.chunk]?.findKey(key, columns: columns, in: rows)
+                }
+                if let rows = texts?[index] {
+                    return columns.count == 1 || rows.isEmpty ? rows.first : try find(in: rows)
                 }
                 guard let last else { return try find(in: stretch.rows) }
                 guard let row = last[index] else { return nil }
@@ -385,28 +398,28 @@ private final class FileKeys: Sendable {
     }
 
     /// The only batch that may have a key, if the keys of several begin like it.
-    private static func stretch(
-        among stretches: ArraySlice<Stretch>, of sought: SoughtKeys, in chunks: [ChunkRows],
-        _ firstKeys: inout [Int: [UInt8]]
-    ) throws(StoreError) -> Stretch {
-        var (low, high): (Int, Int) = (stretches.startIndex, stretches.endIndex - 1)
+    ///
+    /// - Parameter firstKeys: by batch, as far as they have been read.
+    private static func batch(
+        of key: UnsafeRawBufferPointer, among batches: ClosedRange<Int>, in chunks: [ChunkRows],
+        _ firstKeys: inout [[UInt8]], read: inout [Int]
+    ) throws(StoreError) -> Int {
+        if firstKeys.isEmpty { firstKeys = Array(repeating: [], count: chunks.count) }
+        var (low, high): (Int, Int) = (batches.lowerBound, batches.upperBound)
         while low < high {
             let middle: Int = (low + high + 1) / 2
-            let chunk: Int = stretches[middle].chunk
-            var first: [UInt8] = firstKeys[chunk] ?? []
-            if first.isEmpty {
-                let columns: [Int] = chunks[chunk].keyColumns
-                try chunks[chunk].checked(columns: columns, oncePerRound: true).appendKey(
-                    of: 0, columns: columns, to: &first)
-                firstKeys[chunk] = first
+            if firstKeys[middle].isEmpty {
+                let columns: [Int] = chunks[middle].keyColumns
+                try chunks[middle].checked(columns: columns, oncePerRound: true).appendKey(
+                    of: 0, columns: columns, to: &firstKeys[middle])
+                read.append(middle)
             }
-            let isEarlier: Bool = sought.keys.withKey(Int(sought.rows[stretches[middle].position]))
-            { key in
-                first.withUnsafeBytes { ChunkKeys.compare(key, $0) < 0 }
+            let isEarlier: Bool = firstKeys[middle].withUnsafeBytes {
+                ChunkKeys.compare(key, $0) < 0
             }
             if isEarlier { high = middle - 1 } else { low = middle }
         }
-        return stretches[low]
+        return low
     }
 
     /// Where a key lies, if the samples around it differ by as much as there are rows between them: then no number is
@@ -449,28 +462,38 @@ private final class FileKeys: Sendable {
         return withExtendedLifetime(arrays) { search.run() }
     }
 
-    /// Samples ascend through the whole file. The row is behind the last one below the key, at most as far as the first
-    /// one above it.
-    private func appendStretches(
-        of prefix: UInt64, next: Int, at position: Int, in chunks: [ChunkRows],
-        to stretches: inout [Stretch]
-    ) {
+    /// For each stretch the result of a `TextKeySearch`; nil unless the first column has strings that can be searched in place.
+    private func textRows(
+        of stretches: [Stretch], _ sought: SoughtKeys, in checked: [CheckedRows?], column: Int
+    ) -> [Range<Int>]? {
+        guard case .variable = StoredLayout(firstType) else { return nil }
+        let columns: [TextKeySearch.Column?] = checked.map {
+            $0?.searchable(column).flatMap(TextKeySearch.Column.init)
+        }
+        var search: TextKeySearch = TextKeySearch()
+        for stretch in stretches {
+            guard let column = columns[stretch.chunk] else { return nil }
+            sought.keys.withKey(Int(sought.rows[stretch.position])) {
+                search.append($0, in: column, rows: stretch.rows)
+            }
+        }
+        return withExtendedLifetime(checked) { search.run() }
+    }
+
+    /// The samples whose rows may have a key. Samples ascend through the whole file, so the row is behind the last one below the
+    /// key, at most as far as the first one above it.
+    private func samples(around prefix: UInt64, next: Int) -> Range<Int> {
         let low = max(next - 1, 0)
         // The one above is mostly the next; else many keys begin alike.
         let isAbove = next == samples.count / 8 || samples.load(UInt64.self, at: next) > prefix
-        let high = isAbove ? next : partition { $0 <= prefix }
-        var chunk = chunkOfSample(low)
-        while chunk < chunks.count, sampleStarts[chunk] < max(high, 1) {
-            let firstSample = max(low - sampleStarts[chunk], 0)
-            let endSample = min(high, sampleStarts[chunk + 1]) - sampleStarts[chunk]
-            let first = firstSample * TableFileFormat.sampleDistance
-            let end = min(
-                endSample * TableFileFormat.sampleDistance, chunks[chunk].rowCount)
-            if first < end {
-                stretches.append(Stretch(position: position, chunk: chunk, rows: first..<end))
-            }
-            chunk += 1
-        }
+        return low..<max(low, isAbove ? next : partition { $0 <= prefix })
+    }
+
+    /// The rows of some samples within a batch that has at least one of them.
+    private func rows(of samples: Range<Int>, inBatch chunk: Int, _ rowCount: Int) -> Range<Int> {
+        let (start, distance): (Int, Int) = (sampleStarts[chunk], TableFileFormat.sampleDistance)
+        let first: Int = max(samples.lowerBound - start, 0) * distance
+        return first..<min((samples.upperBound - start) * distance, rowCount)
     }
 
     var samplePrefixes: [UInt64] {
