@@ -18,6 +18,8 @@ struct RowChunk: Sendable {
 
     private(set) var rows: ChunkRows
     var level: Level
+    /// Whether a lookup has left so few rows that reading them takes far less time than comparing the batch's checksums.
+    var isLookedUp: Bool = false
     /// nil while all rows live.
     private(set) var liveness: RowLiveness?
     private(set) var liveCount: Int

@@ -52,16 +52,22 @@ struct ScanSelection {
     /// Testing fewer rows in memory takes no longer than computing their statistics.
     private static let summarizedRowCountMin: Int = 128
     /// The rows that a lookup has found are copied at once, up to these limits. Others are read when the scan reaches their chunk.
-    private static let copiedRowCountMax: (perChunk: Int, total: Int) = (64, 8192)
+    private static let copiedRowCountMax: (perChunk: Int, total: Int) = (256, 8192)
     private static let copiedByteCountMax: Int = 8 << 20
+    /// A lookup that finds more than one of so many rows of a batch compares its checksums as a scan does.
+    private static let sparseDistanceMin: Int = 32
+
+    /// A chunk, and the ascending rows that a lookup has found in it; nil if it has to be scanned.
+    private typealias Needed = (chunk: RowChunk, rows: [Int]?)
 
     /// - Parameters:
     ///   - columns: those that will be read; nil for all.
     ///   - isOrdered: whether the rows are wanted in the order of their keys.
     ///   - keys: if given, rows with other keys may be left out.
     init(
-        _ capture: TableCapture, _ condition: RowCondition?, keyColumns: [Int], columns: [Int]?,
-        isOrdered: Bool, keys: ChunkKeys? = nil, index: @autoclosure () -> IndexLookup?
+        _ capture: TableCapture, _ condition: RowCondition?, schema: ArrowSchema, keyColumns: [Int],
+        columns: [Int]?, isOrdered: Bool, keys: ChunkKeys? = nil,
+        index: @autoclosure () -> IndexLookup?
     ) throws(StoreError) {
         self.condition = condition
         let points: [[UInt8]]? =
@@ -76,15 +82,17 @@ struct ScanSelection {
         let copied: [Int]? = columns.map { $0 + (condition?.columns ?? []) + orderedBy }
         if let keyCount = keys?.count ?? points?.count,
             keyCount <= Self.singleKeyCountMax
-                || keyCount * Self.rowCountPerLookup <= scannedRowCount(of: capture)
+                || scans(atLeast: keyCount * Self.rowCountPerLookup, of: capture)
         {
-            try lookUp(keys ?? ChunkKeys(points ?? []), in: capture, copied, orderedBy: orderedBy)
+            let found: [Needed] = try lookUp(keys ?? ChunkKeys(points ?? []), in: capture)
+            try add(found, schema: schema, columns: copied, keyColumns: orderedBy)
             return
         }
         var indexedFiles: [ObjectIdentifier] = []
         let candidates: [[Int]?]? = try index()?.candidates(in: capture, files: &indexedFiles)
         var files: [ObjectIdentifier: Bool] = [:]
         for file in indexedFiles { files[file] = false }
+        var needed: [Needed] = []
         for place in capture.chunks.indices {
             let found: [Int]? = candidates?[place]
             if found?.isEmpty == true {
@@ -101,12 +109,13 @@ struct ScanSelection {
             if found != nil { extent.accessPath = .indexLookup }
             if !isNeeded {
                 extent.skippedBatchCount += 1
-            } else if let found {
-                try add(found, of: chunk, columns: copied, keyColumns: orderedBy)
-            } else {
+            } else if candidates == nil {
                 add(chunk)
+            } else {
+                needed.append((chunk, found))
             }
         }
+        try add(needed, schema: schema, columns: copied, keyColumns: orderedBy)
         extent.fileCount = files.values.count { $0 }
         extent.skippedFileCount = files.count - extent.fileCount
     }
@@ -118,12 +127,14 @@ struct ScanSelection {
         return condition.mayMatch(chunk.rows.statistics(of: condition.columns))
     }
 
-    /// How many rows remain after the statistics have excluded chunks.
-    private func scannedRowCount(of capture: TableCapture) -> Int {
-        capture.chunks.reduce(0) { sum, chunk in
-            guard let chunk, chunk.liveCount > 0, mayMatch(chunk) else { return sum }
-            return sum + chunk.liveCount
+    /// Whether so many rows remain after the statistics have excluded chunks.
+    private func scans(atLeast rowCount: Int, of capture: TableCapture) -> Bool {
+        var sum: Int = 0
+        for case let chunk? in capture.chunks where chunk.liveCount > 0 && mayMatch(chunk) {
+            sum += chunk.liveCount
+            if sum >= rowCount { return true }
         }
+        return false
     }
 
     private mutating func add(_ chunk: RowChunk) {
@@ -133,39 +144,62 @@ struct ScanSelection {
         extent.byteCount += chunk.rows.byteCount
     }
 
-    /// Adds only some rows of a chunk.
+    /// Adds chunks in order. The rows that are copied from consecutive ones become one chunk.
     ///
     /// - Parameter keyColumns: empty unless the chunks will be merged by their keys.
-    private mutating func add(_ rows: [Int], of chunk: RowChunk, columns: [Int]?, keyColumns: [Int])
+    private mutating func add(
+        _ needed: [Needed], schema: ArrowSchema, columns: [Int]?, keyColumns: [Int]
+    ) throws(StoreError) {
+        guard !needed.isEmpty else { return }
+        var copied: CopiedRows = CopiedRows(columns: columns, among: schema.fields.count)
+        var (rowCount, byteCount): (Int, Int) = (0, 0)
+        for (chunk, rows) in needed {
+            if let rows, rows.count <= Self.copiedRowCountMax.perChunk,
+                rowCount + rows.count <= Self.copiedRowCountMax.total,
+                byteCount + rows.count * chunk.rows.rowByteCount <= Self.copiedByteCountMax
+            {
+                let before: Int = copied.byteCount
+                try copied.append(rows, of: chunk.rows)
+                rowCount += rows.count
+                byteCount += copied.byteCount - before
+                if copied.isFull { try add(&copied, schema: schema, keyColumns: keyColumns) }
+                continue
+            }
+            try add(&copied, schema: schema, keyColumns: keyColumns)
+            var narrowed: RowChunk = chunk
+            if let rows {
+                narrowed.keep(rows)
+                narrowed.isLookedUp = rows.count * Self.sparseDistanceMin <= chunk.rowCount
+            }
+            add(narrowed)
+        }
+        try add(&copied, schema: schema, keyColumns: keyColumns)
+    }
+
+    private mutating func add(_ copied: inout CopiedRows, schema: ArrowSchema, keyColumns: [Int])
         throws(StoreError)
     {
-        guard rows.count <= Self.copiedRowCountMax.perChunk,
-            extent.rowCount + rows.count <= Self.copiedRowCountMax.total,
-            extent.byteCount + rows.count * chunk.rows.rowByteCount <= Self.copiedByteCountMax
-        else {
-            var narrowed: RowChunk = chunk
-            narrowed.keep(rows)
-            return add(narrowed)
-        }
-        let batch: ArrowRecordBatch = try chunk.rows.take(rows, columns: columns)
+        guard copied.rowCount > 0 else { return }
+        // The extent counts the batches that were read, and not their copy.
+        extent.batchCount += copied.chunkCount - 1
+        let batch: ArrowRecordBatch = try copied.finish(as: schema)
         let keys: ChunkKeys? = keyColumns.isEmpty ? nil : ChunkKeys(of: batch, columns: keyColumns)
         add(RowChunk(ChunkRows(batch: batch, keyColumns: keyColumns, keys: keys), level: .small))
     }
 
     // MARK: Keys
 
-    /// Adds the rows that have one of some keys, chunk by chunk.
-    private mutating func lookUp(
-        _ keys: ChunkKeys, in capture: TableCapture, _ columns: [Int]?, orderedBy: [Int]
-    ) throws(StoreError) {
+    /// The rows that have one of some keys, chunk by chunk.
+    private mutating func lookUp(_ keys: ChunkKeys, in capture: TableCapture) throws(StoreError)
+        -> [Needed]
+    {
         extent.accessPath = .keyLookup
         var rows: [UInt32: [Int]] = [:]
         for case .some(let place) in try capture.places(of: keys, extent: &extent) {
             rows[place.chunk, default: []].append(Int(place.row))
         }
-        for (place, found) in rows.sorted(by: { $0.key < $1.key }) {
-            guard let chunk = capture.chunks[Int(place)] else { continue }
-            try add(Set(found).sorted(), of: chunk, columns: columns, keyColumns: orderedBy)
+        return rows.sorted { $0.key < $1.key }.compactMap { place, found in
+            capture.chunks[Int(place)].map { ($0, Set(found).sorted()) }
         }
     }
 

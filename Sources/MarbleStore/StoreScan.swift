@@ -100,7 +100,8 @@ package struct StoreScan {
             ?? capture
         let selection = try ScanSelection(
             part.map { (part) throws(StoreError) in try capture.limited(to: part) } ?? capture,
-            condition, keyColumns: keyColumns, columns: columns, isOrdered: order != .stored,
+            condition, schema: schema, keyColumns: keyColumns, columns: columns,
+            isOrdered: order != .stored,
             keys: keys.map { ChunkKeys(of: $0, columns: Array($0.columns.indices)) },
             index: condition.flatMap { IndexLookup($0, indexes: indexes, schema: schema) })
         extent = selection.extent
@@ -174,7 +175,8 @@ package struct StoreScan {
 
     private mutating func check(_ chunk: Int) throws(StoreError) -> CheckedRows {
         if let known = checked[chunk] { return known }
-        let rows: CheckedRows = try steps.chunk(chunk).rows.checked(columns: columns)
+        let own: RowChunk = steps.chunk(chunk)
+        let rows: CheckedRows = try own.rows.checked(columns: columns, oncePerRound: own.isLookedUp)
         checked[chunk] = rows
         return rows
     }

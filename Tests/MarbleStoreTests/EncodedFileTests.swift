@@ -141,6 +141,16 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
                         == fingerprint(batch.take(rows: taken)))
             }
         }
+        for file in [plain, encoded] {
+            var copied: CopiedRows = CopiedRows(columns: nil, among: schema.fields.count)
+            var expected: [ArrowRecordBatch] = []
+            for (chunk, batch) in zip(file.chunks, batches) {
+                let rows: [Int] = Set((0..<12).map { _ in random.below(batch.rowCount) }).sorted()
+                try copied.append(rows, of: chunk)
+                expected.append(try batch.take(rows: rows))
+            }
+            #expect(try fingerprint(copied.finish()) == fingerprint(.concatenate(expected)))
+        }
     }
 
     @Test func `each column gets the encoding that suits it`() throws {

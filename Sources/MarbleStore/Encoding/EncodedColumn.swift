@@ -75,6 +75,49 @@ package struct EncodedColumn: Sendable {
         return try decode(.concatenate(single))
     }
 
+    /// The same for ascending rows, at least one. Neighbouring rows may be a view of the file.
+    func array(takingAscending rows: [Int]) throws(ArrowError) -> ArrowArray {
+        let hull: Range<Int> = rows[0]..<rows[rows.count - 1] + 1
+        return hull.count == rows.count ? try array(hull) : try array(taking: rows, within: hull)
+    }
+
+    /// Decodes the fixed-width values of the same rows into the caller's memory. Unless they are compressed, no array is created.
+    ///
+    /// - Returns: The positions of the nulls among the rows.
+    func writeNumbers(takingAscending rows: [Int], to target: UnsafeMutableRawPointer)
+        throws(ArrowError) -> [Int]
+    {
+        guard case .mapped(let stored) = values else {
+            return try EncodedColumn(array(takingAscending: rows))
+                .writeNumbers(takingAscending: Array(rows.indices), to: target)
+        }
+        guard let storedWidth = stored.type.byteWidth, let width = type.byteWidth else {
+            preconditionFailure("values of \(type) have no fixed width")
+        }
+        let (offset, length): (Int, Int) = (stored.offset, stored.length)
+        let (entries, limit): (ArrowBuffer?, Int) = (dictionary?.values, codeLimit(storedWidth))
+        try stored.values.withBase { (base) throws(ArrowError) in
+            for (number, row) in rows.enumerated() {
+                precondition(row >= 0 && row < length, "no such row in the column")
+                let source: UnsafeRawPointer = base + (offset + row) * storedWidth
+                let next: UnsafeMutableRawPointer = target + number * width
+                guard let entries else {
+                    NumberCoding.convert(
+                        source, width: storedWidth, to: next, width: width, count: 1)
+                    continue
+                }
+                guard NumberCoding.areCodes(source, width: storedWidth, count: 1, below: limit)
+                else { throw .corruptEncoding }
+                entries.withBase {
+                    NumberCoding.lookUp(
+                        source, width: storedWidth, in: $0, stride: width, to: next, width: width,
+                        count: 1)
+                }
+            }
+        }
+        return stored.nullCount == 0 ? [] : rows.indices.filter { stored.isNull(rows[$0]) }
+    }
+
     // MARK: Decoding
 
     /// Decodes a result of `stored(_:)`.
@@ -144,14 +187,18 @@ package struct EncodedColumn: Sendable {
         throws(ArrowError) -> Result
     {
         let width: Int = stored.type == .int8 ? 1 : 2
-        // Larger codes would be negative.
-        let limit: Int = min(dictionary?.length ?? 0, 1 << (8 * width - 1))
+        let limit: Int = codeLimit(width)
         return try stored.values.withBase { (base) throws(ArrowError) in
             let codes: UnsafeRawPointer = base + stored.offset * width
             guard NumberCoding.areCodes(codes, width: width, count: stored.length, below: limit)
             else { throw .corruptEncoding }
             return body(codes, width)
         }
+    }
+
+    /// The number of valid codes of a width. Larger codes would be negative.
+    private func codeLimit(_ width: Int) -> Int {
+        dictionary.map { min($0.length, 1 << (8 * width - 1)) } ?? 0
     }
 
     /// The offsets and bytes of variable-length values.

@@ -46,9 +46,7 @@ extension ChunkRows {
         case .encoded(let encoded):
             return try encoded.decoding { () throws(ArrowError) in
                 try batch(encoded.schema) { (position) throws(ArrowError) in
-                    hull.count == rows.count
-                        ? try encoded[position].array(hull)
-                        : try encoded[position].array(taking: rows, within: hull)
+                    try encoded[position].array(takingAscending: rows)
                 }
             }
         }
