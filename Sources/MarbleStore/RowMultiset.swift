@@ -40,52 +40,59 @@ package struct RowMultiset: Sendable {
     package mutating func remove(from batch: ArrowRecordBatch) throws(StoreError)
         -> ArrowRecordBatch
     {
-        guard batch.rowCount > 0,
-            let left = try remove(from: RowChunk(ChunkRows(batch: batch, keys: nil), level: .small))
-        else { return batch }
+        guard batch.rowCount > 0, openCount > 0 else { return batch }
+        var left: RowChunk = RowChunk(ChunkRows(batch: batch, keys: nil), level: .small)
+        for (row, first) in try index.matches(in: left) where claim(first) { left.kill(row) }
         return try left.liveRows() ?? batch.slice(offset: 0, length: 0)
-    }
-
-    /// The same for a chunk; nil if it is unchanged.
-    ///
-    /// - Parameter candidates: the only rows that can match, ascending; nil for all.
-    private mutating func remove(from chunk: RowChunk, among candidates: [Int]? = nil)
-        throws(StoreError) -> RowChunk?
-    {
-        guard openCount > 0, chunk.liveCount > 0 else { return nil }
-        let matches: [RowIndex.Match]
-        if let rows = candidates?.filter(chunk.isLive), rows.count <= chunk.rowCount / 16 {
-            guard !rows.isEmpty else { return nil }
-            matches = index.matches(in: try chunk.rows.take(rows, columns: nil)).map {
-                (rows[$0.row], $0.first)
-            }
-        } else {
-            matches = try index.matches(in: chunk)
-        }
-        var left: RowChunk = chunk
-        for (row, first) in matches where counts[first] > 0 {
-            left.kill(row)
-            counts[first] -= 1
-            openCount -= 1
-        }
-        return left.liveCount < chunk.liveCount ? left : nil
     }
 
     /// The same for the chunks at some places of a capture. Returns those that change, as they are afterward.
     mutating func survivors(in capture: TableCapture, at places: some Sequence<Int>)
         throws(StoreError) -> [(place: Int, chunk: RowChunk)]
     {
+        guard openCount > 0 else { return [] }
         var survivors: [(place: Int, chunk: RowChunk)] = []
-        let candidates: [Int: [Int]] = openCount == 0 ? [:] : capture.candidates(for: index.rows)
-        for place in places {
-            guard let chunk = capture.chunks[place],
-                let left = try remove(from: chunk, among: candidates[place])
-            else {
-                continue
+        func kill(_ row: Int, at place: Int) {
+            if survivors.last?.place != place, let chunk = capture.chunks[place] {
+                survivors.append((place, chunk))
             }
-            survivors.append((place, left))
+            survivors[survivors.count - 1].chunk.kill(row)
         }
+        // The candidates of consecutive chunks are compared together.
+        var copied: CopiedRows = CopiedRows(columns: nil, among: index.rows.columns.count)
+        var origins: [(place: Int, row: Int)] = []
+        func removeCopied() throws(StoreError) {
+            guard copied.rowCount > 0 else { return }
+            for (number, first) in index.matches(in: try copied.finish()) where claim(first) {
+                kill(origins[number].row, at: origins[number].place)
+            }
+            origins.removeAll(keepingCapacity: true)
+        }
+        let candidates: [[Int]?] = capture.candidates(for: index.rows)
+        for place in places where openCount > 0 && candidates[place]?.isEmpty != true {
+            guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }
+            if let rows = candidates[place], rows.count <= chunk.rowCount / 16 {
+                try copied.append(rows, of: chunk.rows)
+                for row in rows { origins.append((place, row)) }
+                // If they all match, no further chunk has to be read.
+                if copied.rowCount >= openCount || copied.isFull { try removeCopied() }
+            } else {
+                try removeCopied()
+                for (row, first) in try index.matches(in: chunk) where claim(first) {
+                    kill(row, at: place)
+                }
+            }
+        }
+        try removeCopied()
         return survivors
+    }
+
+    /// Counts one copy of an indexed row as found; false if all have been found already.
+    private mutating func claim(_ first: Int) -> Bool {
+        guard counts[first] > 0 else { return false }
+        counts[first] -= 1
+        openCount -= 1
+        return true
     }
 
     // MARK: Counting
@@ -114,10 +121,11 @@ package struct RowMultiset: Sendable {
 }
 
 extension TableCapture {
-    /// By place, the only rows that can be identical to one of a batch. A place is missing unless an index of its file determines
+    /// By place, the only live rows that can be identical to one of a batch, ascending; nil unless an index of the file determines
     /// them. Replicas have different indexes, and find the same rows with or without them.
-    fileprivate func candidates(for rows: ArrowRecordBatch) -> [Int: [Int]] {
-        var (found, probes): ([Int: [Int]], [[Int]: IndexProbes]) = ([:], [:])
+    fileprivate func candidates(for rows: ArrowRecordBatch) -> [[Int]?] {
+        var found: [[Int]?] = Array(repeating: nil, count: chunks.count)
+        var probes: [[Int]: IndexProbes] = [:]
         for (file, places) in placedFiles where rows.rowCount <= file.rowCount / 16 {
             let usable: [HashIndex] = file.indexes.all.filter { index in
                 index.subject.columns.allSatisfy {
@@ -132,12 +140,10 @@ extension TableCapture {
             let columns: [Int] = index.subject.columns
             let own: IndexProbes = probes[columns] ?? IndexProbes(rows, columns: columns)
             probes[columns] = own
-            let hashes: [UInt32] = own.hashes(for: places.compactMap { chunks[Int($0)]?.rows })
-            guard let indexed: [Int] = try? index.rows(with: hashes) else { continue }
-            for place in places { found[Int(place)] = [] }
-            for (batch, row) in indexed.map(index.locate) {
-                found[Int(places[places.startIndex + batch])]?.append(row)
+            guard let indexed: [Int] = try? index.rows(with: own.hashes(for: index)) else {
+                continue
             }
+            distribute(indexed, of: index, over: places, in: &found)
         }
         return found
     }

@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleEnvironment
+import MarbleQuery
 import Testing
 
 @testable import MarbleStore
@@ -69,11 +70,34 @@ import Testing
         let removed: [Row] = [1999, 0, 999, 1000, 1500].map { rows[$0] }
         let batch: ArrowRecordBatch = StoreFixtures.batch(removed)
         let probes: IndexProbes = IndexProbes(batch, columns: columns)
-        #expect(stored.placedFiles.map { probes.hashes(for: $0.file.chunks).count } == [2, 3, 0])
+        #expect(
+            stored.placedFiles.map { probes.hashes(for: $0.file.indexes.all[0]).count } == [
+                2, 3, 0,
+            ])
         var removal: RowMultiset = RowMultiset(batch)
         try stored.remove(&removal, at: 0..<stored.chunkCount)
         #expect(
             try StoreFixtures.rows(stored, order: .stored) == rows.filter { !removed.contains($0) })
+    }
+
+    @Test(arguments: [[0], [1], [1, 0]])
+    func `a condition reads no index of a file whose bounds exclude its values`(columns: [Int])
+        throws
+    {
+        let rows: [Row] = (1000..<4000).map { Row(key: "k\($0)", value: Int64($0) - 2500) }
+        let stored: TableCapture = try capture(
+            stride(from: 0, to: 3000, by: 1000).map { Array(rows[$0..<$0 + 1000]) })
+        _ = try duplicate(in: stored, on: columns)
+        stored.placedFiles[2].file.indexes.all[0].bytes.withUnsafeBytes { bytes in
+            for byte in bytes.indices { UnsafeMutableRawBufferPointer(mutating: bytes)[byte] ^= 4 }
+        }
+        let condition = try RowCondition(
+            "key in ('k1000', 'k1999', 'k2000', 'k2999') and value in (-1500, -501, -500, 499)",
+            schema: StoreFixtures.schema)
+        let lookup = try #require(
+            IndexLookup(condition, indexes: [columns], schema: StoreFixtures.schema))
+        var files: [ObjectIdentifier] = []
+        #expect(try lookup.candidates(in: stored, files: &files) == [[0, 999], [0, 999], []])
     }
 
     @Test func `values that only share a hash are no duplicates`() throws {

@@ -1,5 +1,7 @@
+internal import CMarbleArrowData
 import MarbleArrow
 import MarbleEnvironment
+import MarbleQuery
 import Synchronization
 
 /// Maps the hashes of values to the rows that have them, for the immutable rows of a table file or of a chunk in memory.
@@ -15,6 +17,8 @@ final class HashIndex: Sendable {
         let checksum: UInt32
         /// The number of rows up to the end of each batch.
         let batchEnds: [Int]
+        /// Of the first column in the whole table file; nil for rows in memory.
+        var bounds: ColumnStatistics?
 
         var rowCount: Int { batchEnds.last ?? 0 }
     }
@@ -49,6 +53,9 @@ final class HashIndex: Sendable {
         @inline(__always)
         func bucket(of hash: UInt32) -> Int { Int(UInt64(hash) &>> (32 &- bucketBitCount)) }
     }
+
+    /// The buckets of so many hashes are fetched from memory together.
+    private static let prefetchedHashCount: Int = 16
 
     let subject: Subject
     let bytes: ArrowBuffer
@@ -142,7 +149,10 @@ final class HashIndex: Sendable {
         } else {
             try bytes.withBase { (base) throws(Damage) in
                 var (bucket, left): (Int, Range<Int>) = (-1, 0..<0)
-                for hash in hashes {
+                for (number, hash) in hashes.enumerated() {
+                    if number % Self.prefetchedHashCount == 0 {
+                        prefetch(hashes[number...].prefix(Self.prefetchedHashCount), base)
+                    }
                     if layout.bucket(of: hash) != bucket {
                         bucket = layout.bucket(of: hash)
                         left = try entries(in: bucket, base)
@@ -187,6 +197,18 @@ final class HashIndex: Sendable {
     func locate(_ row: Int) -> (batch: Int, row: Int) {
         let batch: Int = subject.batchEnds.indices.partitionPoint { subject.batchEnds[$0] > row }
         return (batch, batch == 0 ? row : row - subject.batchEnds[batch - 1])
+    }
+
+    /// Lets the cache misses of several lookups overlap. A bucket of average size spans up to three cache lines.
+    @inline(__always)
+    private func prefetch(_ hashes: ArraySlice<UInt32>, _ base: UnsafeRawPointer) {
+        let (buckets, stored) = (base + Layout.headerByteCount, base + layout.entriesOffset)
+        for hash in hashes {
+            let start = Int(buckets[2 * layout.bucket(of: hash), as: UInt32.self])
+            for line in 0..<3 {
+                marble_fetch_early(stored + start * Layout.entryByteCount + line * 64)
+            }
+        }
     }
 
     @inline(__always)

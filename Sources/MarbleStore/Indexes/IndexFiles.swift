@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleEnvironment
+import MarbleQuery
 import Synchronization
 
 /// Opens, builds and removes the index files beside a directory's table files.
@@ -182,7 +183,10 @@ extension TableFile {
     fileprivate func subject(_ columns: [Int]) -> HashIndex.Subject {
         var batchEnds: [Int] = []
         for chunk in chunks { batchEnds.append((batchEnds.last ?? 0) + chunk.rowCount) }
-        return HashIndex.Subject(columns: columns, checksum: checksum, batchEnds: batchEnds)
+        let known: [ColumnStatistics] = chunks.compactMap { $0.statistics?[columns[0]] }
+        return HashIndex.Subject(
+            columns: columns, checksum: checksum, batchEnds: batchEnds,
+            bounds: known.count == chunks.count ? ColumnStatistics(uniting: known) : nil)
     }
 }
 

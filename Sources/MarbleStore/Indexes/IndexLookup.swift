@@ -13,14 +13,13 @@ struct IndexLookup {
     private static let selectivityMin: Int = 16
 
     private let columns: [Int]
-    /// Ascending, without repetitions.
-    private let hashes: [UInt32]
+    private let probes: IndexProbes
 
     /// Chooses the index with the most columns. Nil if none fits.
     ///
     /// - Parameter indexes: the columns of each index, the preferred one first.
     init?(_ condition: RowCondition, indexes: [[Int]], schema: ArrowSchema) {
-        var best: (columns: [Int], values: [[UInt8]])?
+        var best: (columns: [Int], values: Values)?
         for columns in indexes
         where columns.count > best?.columns.count ?? 0
             && columns.allSatisfy(condition.columns.contains)
@@ -29,7 +28,11 @@ struct IndexLookup {
         }
         guard let best else { return nil }
         columns = best.columns
-        hashes = Set(best.values.map(IndexValues.hash)).sorted()
+        let (all, firsts): Values = best.values
+        probes = IndexProbes(
+            hashes: all.map(IndexValues.hash),
+            firsts: ChunkKeys(all.indices.map { firsts[$0 * firsts.count / all.count] }),
+            of: schema.fields[best.columns[0]].type)
     }
 
     /// By the places of the chunks: the live rows that may match, ascending; nil for a chunk that has to be scanned.
@@ -50,11 +53,7 @@ struct IndexLookup {
             }
             guard let found, let shared = file.chunks[0].stored?.file else { continue }
             files.append(ObjectIdentifier(shared))
-            for place in places { candidates[Int(place)] = [] }
-            for (batch, row) in found.lazy.map(index.locate) {
-                let place = Int(places[places.startIndex + batch])
-                if capture.chunks[place]?.isLive(row) == true { candidates[place]?.append(row) }
-            }
+            capture.distribute(found, of: index, over: places, in: &candidates)
         }
         for place in candidates.indices where candidates[place] == nil {
             guard let chunk = capture.chunks[place], chunk.rows.stored == nil,
@@ -67,16 +66,22 @@ struct IndexLookup {
     }
 
     private func rows(in index: HashIndex) throws(HashIndex.Damage) -> [Int]? {
-        try index.rows(with: hashes, countMax: index.subject.rowCount / Self.selectivityMin + 1)
+        try index.rows(
+            with: probes.hashes(for: index),
+            countMax: index.subject.rowCount / Self.selectivityMin + 1)
     }
 
     // MARK: Values
 
+    /// Each of the first column's values begins equally many of all values, in the same order.
+    private typealias Values = (all: [[UInt8]], firsts: [[UInt8]])
+
     /// The bytes of all values that some columns can have together; nil if they are too many.
     private static func values(of columns: [Int], _ condition: RowCondition, _ schema: ArrowSchema)
-        -> [[UInt8]]?
+        -> Values?
     {
         var values: [[UInt8]] = [[]]
+        var firsts: [[UInt8]]?
         for column in columns {
             let bounds: KeyBounds = condition.keyBounds([column])
             // Without a bound, a null may match too, and an index has none.
@@ -87,8 +92,9 @@ struct IndexLookup {
                 values.count * own.count <= QueryLimits.keyPointCountMax
             else { return nil }
             values = values.flatMap { start in own.map { start + $0 } }
+            firsts = firsts ?? own
         }
-        return values
+        return firsts.map { (values, $0) }
     }
 
     /// The values of a short range of whole numbers, which is what a condition makes of a list of consecutive ones.
@@ -105,6 +111,22 @@ struct IndexLookup {
         guard first <= last, last - first < UInt128(rangeCountMax) else { return nil }
         return (0...Int(last - first)).map { offset in
             withUnsafeBytes(of: (first + UInt128(offset)).bigEndian) { Array($0.suffix(width)) }
+        }
+    }
+}
+
+extension TableCapture {
+    /// Lists the live ones among some rows of a file's index by the places of their chunks.
+    ///
+    /// - Parameter places: those of the file's batches. Each gets a list, which may be empty.
+    func distribute(
+        _ rows: [Int], of index: HashIndex, over places: ArraySlice<UInt32>,
+        in lists: inout [[Int]?]
+    ) {
+        for place in places { lists[Int(place)] = [] }
+        for (batch, row) in rows.lazy.map(index.locate) {
+            let place: Int = Int(places[places.startIndex + batch])
+            if chunks[place]?.isLive(row) == true { lists[place]?.append(row) }
         }
     }
 }

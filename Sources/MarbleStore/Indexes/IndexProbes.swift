@@ -1,55 +1,58 @@
 import MarbleArrow
 import MarbleQuery
 
-/// The hashes by which the rows of a batch are looked up in the indexes of many files.
+/// The hashes by which some values are looked up in the indexes of many files.
 ///
 /// A file gets only those within its bounds of the first indexed column. If that column grows with time, as IDs and timestamps do,
-/// each row is thus looked up in about one file, however many the table has.
+/// each value is thus looked up in about one file, however many the table has.
 struct IndexProbes {
-    private let column: Int
-    /// The first column's key bytes, ascending; nil for floats, whose bounds don't cover all bits of equal values.
-    private let values: [[UInt8]]?
-    /// By ascending hash. `place` is the position of the row's value in `values`.
-    private let probes: [(hash: UInt32, place: Int)]
+    /// By value.
+    private let hashes: [UInt32]
+    /// The same, ascending and without repetitions.
+    private let all: [UInt32]
+    /// The key bytes of each value's first column; nil for floats, whose bounds don't cover all bits of equal values.
+    private let firsts: (keys: ChunkKeys, order: KeyOrder)?
+
+    /// - Parameter firsts: the key bytes of each value's first column, which has the given type.
+    init(hashes: [UInt32], firsts: ChunkKeys, of type: ArrowType) {
+        self.hashes = hashes
+        all = Self.distinct(hashes)
+        self.firsts = type.isFloatingPoint ? nil : (firsts, KeyOrder(sorting: firsts))
+    }
 
     /// - Parameter columns: the index's, in which the rows have no nulls.
     init(_ rows: ArrowRecordBatch, columns: [Int]) {
-        column = columns[0]
         var entries: [RankedRow] = []
         IndexValues(of: rows, columns: columns).appendHashes(to: &entries)
-        let first: IndexValues = IndexValues(of: rows, columns: [column])
-        let sorted: [(value: [UInt8], hash: UInt32)] = entries.map {
-            (value: first[Int($0.row)] ?? [], hash: UInt32($0.rank))
-        }.sorted { $0.value.lexicographicallyPrecedes($1.value) }
-        values = rows.columns[column].type.isFloatingPoint ? nil : sorted.map(\.value)
-        probes = sorted.enumerated().map { (hash: $1.hash, place: $0) }.sorted { $0.hash < $1.hash }
+        self.init(
+            hashes: entries.map { UInt32($0.rank) },
+            firsts: ChunkKeys(of: rows, columns: [columns[0]]), of: rows.columns[columns[0]].type)
     }
 
-    /// The hashes of the rows that some stored chunks may have: ascending, without repetitions.
-    func hashes(for chunks: [ChunkRows]) -> [UInt32] {
-        let places: Range<Int> = places(in: chunks)
-        var hashes: [UInt32] = []
-        for probe in probes where places.contains(probe.place) && probe.hash != hashes.last {
-            hashes.append(probe.hash)
+    /// The hashes of the values that an index may have: ascending, without repetitions.
+    func hashes(for index: HashIndex) -> [UInt32] {
+        guard let (keys, order) = firsts, let bounds = index.subject.bounds else { return all }
+        func compare(_ position: Int, _ bound: [UInt8]) -> Int {
+            keys.withKey(order.row(at: position)) { key in
+                bound.withUnsafeBytes { ChunkKeys.compare(key, $0) }
+            }
         }
-        return hashes
+        var (start, end): (Int, Int) = (0, keys.count)
+        if let minimum = bounds.minimum {
+            start = (start..<end).partitionPoint { compare($0, minimum) >= 0 }
+        }
+        if let maximum = bounds.maximum {
+            end = (start..<end).partitionPoint { compare($0, maximum) > 0 }
+        }
+        // Sorting most of the hashes again would cost more than looking up the others.
+        guard (end - start) * 4 <= keys.count * 3 else { return all }
+        return Self.distinct((start..<end).map { hashes[order.row(at: $0)] })
     }
 
-    private func places(in chunks: [ChunkRows]) -> Range<Int> {
-        guard let values else { return probes.indices }
-        var (start, end): (Int, Int) = (values.count, 0)
-        for chunk in chunks {
-            guard let bounds = chunk.statistics?[column], let minimum = bounds.minimum,
-                let maximum = bounds.maximum
-            else { return probes.indices }
-            let first: Int = values.indices.partitionPoint {
-                !values[$0].lexicographicallyPrecedes(minimum)
-            }
-            let last: Int = values.indices.partitionPoint {
-                maximum.lexicographicallyPrecedes(values[$0])
-            }
-            (start, end) = (min(start, first), max(end, last))
-        }
-        return start..<max(start, end)
+    private static func distinct(_ hashes: [UInt32]) -> [UInt32] {
+        var distinct: [UInt32] = []
+        distinct.reserveCapacity(hashes.count)
+        for hash in hashes.sorted() where hash != distinct.last { distinct.append(hash) }
+        return distinct
     }
 }

@@ -231,7 +231,7 @@ package struct UniqueIndex {
 }
 
 extension ColumnStatistics {
-    fileprivate init(uniting all: [ColumnStatistics]) {
+    init(uniting all: [ColumnStatistics]) {
         let filled: [ColumnStatistics] = all.filter { $0.nullCount < $0.rowCount }
         let (minima, maxima) = (filled.compactMap(\.minimum), filled.compactMap(\.maximum))
         self.init(
