@@ -22,6 +22,17 @@ struct IndexValues {
 
     /// Appends the hashes of the rows without nulls as ranks, and numbers the rows from `firstRow` on.
     func appendHashes(to entries: inout [RankedRow], firstRow: Int = 0) {
+        if columns.count == 1, nullable.isEmpty, !columns[0].type.isFloatingPoint,
+            let (keys, width) = columns[0].fixedWidthKeys
+        {
+            return keys.withUnsafeBytes { keys in
+                for row in 0..<rowCount {
+                    let hash: UInt32 = Self.hash(
+                        UnsafeRawBufferPointer(rebasing: keys[row * width..<(row + 1) * width]))
+                    entries.append(RankedRow(rank: UInt64(hash), row: UInt32(firstRow + row)))
+                }
+            }
+        }
         var bytes: [UInt8] = []
         for row in 0..<rowCount where encode(row, into: &bytes) {
             entries.append(RankedRow(rank: UInt64(Self.hash(bytes)), row: UInt32(firstRow + row)))
@@ -30,8 +41,11 @@ struct IndexValues {
 
     /// The hash that index files are made of: the same in all versions.
     @inline(__always)
-    static func hash(_ value: [UInt8]) -> UInt32 {
-        UInt32(truncatingIfNeeded: value.withUnsafeBytes { ChunkKeys.storedHash(of: $0) } >> 32)
+    static func hash(_ value: [UInt8]) -> UInt32 { value.withUnsafeBytes { hash($0) } }
+
+    @inline(__always)
+    private static func hash(_ value: UnsafeRawBufferPointer) -> UInt32 {
+        UInt32(truncatingIfNeeded: ChunkKeys.storedHash(of: value) >> 32)
     }
 
     @inline(__always)
