@@ -5,7 +5,6 @@ sides take turns at going first. The data is under bench-results/, on the workin
 """
 
 import argparse
-import json
 import os
 import platform
 import sys
@@ -17,7 +16,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients/python/src"))
 
-from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, partitions, pauses, python_client, round_goals, scale, shapes, soak, sources, space, sql, store, tables, transactions, views, wan  # noqa: E402
+from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, provenance, python_client, results, round_goals, scale, shapes, soak, sources, space, sql, store, tables, transactions, views, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -27,7 +26,7 @@ RESULTS = ROOT / "bench-results"
 
 @dataclass(frozen=True)
 class Entry:
-    """One benchmark. `run` takes the parsed arguments, prints tables and returns the JSON report."""
+    """One benchmark. `run` takes the parsed arguments and returns the JSON report. It prints the tables that bench/page.py lacks."""
 
     name: str
     summary: str
@@ -64,11 +63,13 @@ def compare(name, rounds):
     benchmark = BENCHMARKS[name]
     began = time.monotonic()
     runs, probes = measure(benchmark, rounds)
-    report = {"machine": machine(), "rounds": rounds, "rows": []}
+    report = {"machine": machine(), "rounds": rounds, "sides": [benchmark.ours.name, benchmark.peer.name], "rows": [], "failures": []}
     for row in benchmark.rows:
         ours, peer = (summarise(runs[row.name][which]) for which in ("ours", "peer"))
         ratio, ratios = ratio_of(row, ours, peer)
         print(table(row, (benchmark.ours.name, benchmark.peer.name), ours, peer), flush=True)
+        if ours["errors"] or not all(each["completed"] for each in ours["runs"]):
+            report["failures"].append(f"{row.name}: {ours['errors']:,} errors, or a round without a result")
         report["rows"].append(
             {
                 "name": row.name,
@@ -114,19 +115,19 @@ def exceeded_thresholds(report):
 # The default run has this order.
 ENTRIES = {entry.name: entry for entry in [
     comparison("flight"),
-    Entry("memory", "Memory of a Flight server", lambda given: {"runs": memory.run(few_rounds(given))}, default=True),
-    Entry("store", "The storage engine, beside RocksDB", lambda given: {"runs": store.run(few_rounds(given))}, default=True),
-    Entry("tables", "Writes, reads and recovery of a table", lambda given: {"runs": tables.run(few_rounds(given))}, default=True),
+    Entry("memory", "Memory of a Flight server", lambda given: {"rounds": few_rounds(given), "runs": memory.run(few_rounds(given))}, default=True),
+    Entry("store", "The storage engine, beside RocksDB", lambda given: {"rounds": few_rounds(given), "runs": store.run(few_rounds(given))}, default=True),
+    Entry("tables", "Writes, reads and recovery of a table", lambda given: {"rounds": few_rounds(given), "runs": tables.run(few_rounds(given))}, default=True),
     Entry("partitions", "Partitioned tables, beside ordinary tables", lambda given: partitions.run(given.rounds), default=True),
-    Entry("sql", "SQL, beside DuckDB on a Parquet file", lambda given: {"runs": sql.run(few_rounds(given))}, default=True),
-    Entry("import", "CSV import, beside DuckDB", lambda given: {"runs": files.run(few_rounds(given))}, default=True),
-    Entry("keys", "Generated keys, beside keys from the client", lambda given: {"runs": keys.run(given.rounds)}, default=True),
-    Entry("transactions", "Transactions, beside PostgreSQL", lambda given: {"rows": transactions.run(few_rounds(given))}, default=True),
-    Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rows": python_client.run(given.rounds)}, default=True),
-    Entry("failover", "Failover, beside etcd", lambda given: {"pauses": pauses.run(), "runs": failover.run(few_rounds(given))}, default=True),
+    Entry("sql", "SQL, beside DuckDB on a Parquet file", lambda given: {"rounds": few_rounds(given), "runs": sql.run(few_rounds(given))}, default=True),
+    Entry("import", "CSV import, beside DuckDB", lambda given: {"rounds": few_rounds(given), "runs": files.run(few_rounds(given))}, default=True),
+    Entry("keys", "Generated keys, beside keys from the client", lambda given: {"rounds": given.rounds, "runs": keys.run(given.rounds)}, default=True),
+    Entry("transactions", "Transactions, beside PostgreSQL", lambda given: {"rounds": few_rounds(given), "rows": transactions.run(few_rounds(given))}, default=True),
+    Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rounds": given.rounds, "rows": python_client.run(given.rounds)}, default=True),
+    Entry("failover", "Failover, beside etcd", lambda given: {"rounds": few_rounds(given), "pauses": pauses.run(), "runs": failover.run(few_rounds(given))}, default=True),
     Entry("soak", "A stream with retention", lambda given: soak.run(soak.Load()), default=True),
     Entry("idle", "Many idle tables", lambda given: {"runs": idle.run()}, default=True),
-    Entry("dimensions", "Large statements and table definitions", lambda given: {"rows": dimensions.run(few_rounds(given))}, default=True),
+    Entry("dimensions", "Large statements and table definitions", lambda given: {"rounds": few_rounds(given), "rows": dimensions.run(few_rounds(given))}, default=True),
     *(comparison(name) for name in BENCHMARKS if name != "flight"),
     Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: scale.run()),
     Entry("nodes", "Throughput by cluster size (requires root)", nodes.run, nodes.add_options),
@@ -140,11 +141,6 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("views", "Materialized views, with Nexmark beside Flink", views.run, views.add_options, failure=failed("scenarios", ", ")),
     Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", ")),
 ]}
-
-
-def write(name, report):
-    RESULTS.mkdir(exist_ok=True)
-    (RESULTS / f"{name}.json").write_text(json.dumps(report, indent=1) + "\n")
 
 
 def machine():
@@ -179,8 +175,11 @@ def main():
     for name in arguments.names or [entry.name for entry in ENTRIES.values() if entry.default]:
         entry = ENTRIES[name]
         print(f"\n## {entry.summary}\n")
+        origin = provenance.record(parser, arguments)
         report = {"benchmark": name, "machine": machine(), **entry.run(arguments)}
-        write(name, report)
+        results.write(RESULTS, report, origin)
+        if name in page.TABLES:
+            print(page.TABLES[name](results.parts_of(report)), flush=True)
         if entry.failure and (message := entry.failure(report)):
             sys.exit(message)
 

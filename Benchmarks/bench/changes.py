@@ -4,6 +4,7 @@ import argparse
 import itertools
 import shutil
 import signal
+import sys
 import tempfile
 import threading
 import time
@@ -24,6 +25,8 @@ from rig.cluster import Cluster
 from rig.processes import ROOT
 
 from . import index, memory_limits, sql, tables
+from .cells import markdown, verdict
+from .results import Parts
 
 RATIO_GOAL = 3
 PAUSE_GOAL_SECONDS = 1
@@ -61,6 +64,10 @@ class Sample:
     #: Each node's peak, with its SQL process.
     anonymous_bytes: list[int]
     disk_bytes: int
+
+
+#: The samples of a case, as they are measured: its `load` if it has one, and its `change`.
+Samples = Iterator[tuple[str, Sample]]
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -209,21 +216,42 @@ def new_case(options: argparse.Namespace) -> Iterator[Case]:
                 shutil.copy(log, RESULTS / f"changes-{log.name}")
 
 
-def report(name: str, sample: Sample, load: Sample | None = None) -> dict[str, Any]:
-    """Prints a line of the table, and returns its values."""
-    ratio = sample.seconds / load.seconds if load else None
-    is_reached = (ratio or 0) <= RATIO_GOAL and sample.pause_seconds <= PAUSE_GOAL_SECONDS and not sample.elections
-    memory = ", ".join(str(each >> 20) for each in sample.anonymous_bytes)
-    print(
-        f"| {name} | {sample.seconds:.1f} | {f'{ratio:.2f}×' if ratio else ''} | {sample.pause_seconds:.2f} "
-        f"| {sample.failed_writes} | {sample.elections} | {memory} | {sample.disk_bytes / 1e9:.1f} "
-        f"| {'reached' if is_reached else 'NOT reached'} |",
-        flush=True,
-    )
-    return {"name": name, **asdict(sample), "ratio": ratio, "reached": is_reached}
+def statement_case(layout: str, statement: str, gib: float) -> str:
+    return f"{statement.capitalize()}, {layout}, {gib:g} GiB"
 
 
-def measure_statement(layout: str, statement: str, case: Case, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
+def unique_case(row_count: int) -> str:
+    return f"ADD UNIQUE, {row_count:,} rows"
+
+
+def table(parts: Parts) -> str:
+    def row(title: str, sample: Sample, load: Sample | None) -> list[str]:
+        ratio = sample.seconds / load.seconds if load else None
+        return [
+            title,
+            f"{sample.seconds:.1f}",
+            verdict(f"{ratio:.2f}×", ratio <= RATIO_GOAL) if ratio else "",
+            verdict(f"{sample.pause_seconds:.2f}", sample.pause_seconds <= PAUSE_GOAL_SECONDS),
+            verdict(str(sample.elections), not sample.elections),
+            str(sample.failed_writes),
+            f"{max(sample.anonymous_bytes) >> 20:,}",
+            f"{sample.disk_bytes / 1e9:.1f}",
+        ]
+
+    rows = []
+    for name, part in parts.items():
+        load = Sample(**part["load"]) if "load" in part else None
+        if load:
+            rows.append(row("Bulk load", load, None))
+        if "change" in part:
+            rows.append(row(name, Sample(**part["change"]), load))
+    goals = [f"Against the bulk load (goal ≤ {RATIO_GOAL}×)", f"Longest pause, s (goal ≤ {PAUSE_GOAL_SECONDS})"]
+    header = ["Case", "Time, s", *goals, "Elections (goal 0)", "Failed writes", "Peak of a node, MiB", "Peak disk, GB"]
+    is_limited = all(part["memory_is_limited"] for part in parts.values())
+    return markdown(header, rows) + ("" if is_limited else "\n\nThe nodes ran without a memory limit.")
+
+
+def measure_statement(layout: str, statement: str, case: Case, options: argparse.Namespace) -> Samples:
     count = max(1, int(options.gib * 2**30 / ROW_BYTES))
     key, partition_key = ("primary key", "id") if layout == "keyed" else ("", "*")
     partitioning = f"partitioned by ({partition_key})" if options.partitioned else ""
@@ -232,16 +260,16 @@ def measure_statement(layout: str, statement: str, case: Case, options: argparse
         case.query(f"create table {table} (id bigint {key}, revision bigint, note varchar) {partitioning}")
     load = case.observe(partial(case.load, "target", count, 0), "small")
     case.expect("select count(*) from target", [count])
-    yield report(f"{layout}: bulk load", load)
+    yield "load", load
     case.load("source", count, 1)
     change = case.observe(partial(case.execute, STATEMENTS[statement]), "small")
     digest = "bit_xor(hash(id, revision, note))"
     expected = [count, 1, *case.query(f"select {digest} from source")]
     case.expect(f"select count(*), min(revision), {digest} from target", expected)
-    yield report(f"{layout}: {statement}", change, load)
+    yield "change", change
 
 
-def measure_unique(case: Case, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
+def measure_unique(case: Case, options: argparse.Namespace) -> Samples:
     # A constraint of a partitioned table must include the partition key.
     partitioning, columns = ("partitioned by (id)", "code, id") if options.partitioned else ("", "code")
     case.query(f"create table events ({SMALL_COLUMNS}) {partitioning}")
@@ -256,37 +284,35 @@ def measure_unique(case: Case, options: argparse.Namespace) -> Iterator[dict[str
                 raise
         else:
             raise WrongResult("the table has accepted a duplicate code")
-    yield report(f"ADD UNIQUE, {options.rows:,} rows", sample)
+    yield "change", sample
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints each measurement as a line of a Markdown table, and returns all. A failed case does not stop the others."""
+    """Returns one part for each case. A failed case does not stop the others."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     RESULTS.mkdir(exist_ok=True)
-    cases: dict[str, Callable[[Case, argparse.Namespace], Iterator[dict[str, Any]]]] = {}
+    cases: dict[str, Callable[[Case, argparse.Namespace], Samples]] = {}
     is_limited = memory_limits.writable_parent() is not None
     limit = f"{options.memory_gib:g} GiB each" if is_limited else "NOT limited, as no memory control group is writable"
     print(f"Nodes: {options.nodes}. Memory: {limit}. Tables: {'partitioned' if options.partitioned else 'ordinary'}.")
     if "statements" in options.scenarios:
         print(f"Statements change {options.gib:g} GiB in rows of {ROW_BYTES} bytes, which LZ4 about halves.")
         for layout, statement in itertools.product(options.layouts, options.statements):
-            cases[f"{layout}: {statement}"] = partial(measure_statement, layout, statement)
+            cases[statement_case(layout, statement, options.gib)] = partial(measure_statement, layout, statement)
     if "unique" in options.scenarios:
-        cases["ADD UNIQUE"] = measure_unique
-    print(f"Goals: at most {RATIO_GOAL}× the bulk load, no pause above {PAUSE_GOAL_SECONDS} s, and no election.\n")
-    print(
-        "| Case | Time, s | Against bulk load | Longest pause, s | Failed writes | Elections "
-        "| Peak anonymous memory by node, MiB | Peak disk, GB | Goals |\n" + "|---" * 9 + "|",
-        flush=True,
-    )
-    rows: list[dict[str, Any]] = []
-    failures: dict[str, str] = {}
+        cases[unique_case(options.rows)] = measure_unique
+    print(flush=True)
+    parts: Parts = {}
     for name, measure in cases.items():
+        parts[name] = {"rounds": None, "memory_is_limited": is_limited}
+        part = parts[name]
         with new_case(options) as case:
             try:
-                rows.extend(measure(case, options))
+                for phase, sample in measure(case, options):
+                    part[phase] = asdict(sample)
+                    print(f"  {name}: {phase}: {sample.seconds:.1f} s", file=sys.stderr)
             except (pa.ArrowException, OSError, WrongResult) as error:
                 exits = "".join(f"node {node.number} has exited; " for node in case.cluster.nodes if not node.running)
-                failures[name] = exits + " ".join(str(error).split())
-                print(f"| {name} | FAILED: {failures[name]} |", flush=True)
-    return {"options": vars(options), "memory_is_limited": is_limited, "rows": rows, "failures": failures}
+                part["failures"] = [exits + " ".join(str(error).split())]
+                print(f"{name} FAILED: {part['failures'][0]}", flush=True)
+    return {"parts": parts, "failures": [name for name, part in parts.items() if "failures" in part]}

@@ -1,7 +1,6 @@
 """Nexmark on one node and on Flink: events per CPU second, and both results against DuckDB's."""
 
 import argparse
-import statistics
 import tempfile
 import time
 from contextlib import ExitStack
@@ -25,11 +24,9 @@ from .view_case import (
     new_case,
     print_header,
     print_row,
-    verdict,
+    repeat,
 )
 
-RATIO_GOAL = 3
-INCREMENTAL_GOAL = 16
 SIDES = ("marble", "flink")
 
 
@@ -118,8 +115,8 @@ def measure_storing(query: Query, events: dict[str, pa.Table], options: argparse
 def compare(
     query: Query, events: dict[str, pa.Table], peer: flink.Flink | None, options: argparse.Namespace
 ) -> dict[str, Any]:
-    """A side with an error or a wrong result has no measurements."""
-    row: dict[str, Any] = {"marble": {}, "flink": {}, "failures": [], "has_state": query.has_state}
+    """A side with an error or a wrong result has a `failure` instead of measurements."""
+    row: dict[str, Any] = {"marble": {}, "flink": {}}
     expected = None
     for side in options.sides:
         try:
@@ -134,7 +131,7 @@ def compare(
                 result["rate"], row["rows"] = options.events / result["cpu_seconds"], expected[0]
             row[side] = result
         except ERRORS as error:
-            row["failures"].append(f"{side}: {describe(error)}")
+            row[side] = {"failure": describe(error)}
     if all("rate" in row[side] for side in SIDES):
         row["ratio"] = row["marble"]["rate"] / row["flink"]["rate"]
         row["ratio_limit"] = measure_storing(query, events, options) / row["flink"]["rate"]
@@ -152,37 +149,12 @@ def report(number: int, row: dict[str, Any]) -> None:
         *(f"{row[side]['rate']:,.0f}" if "rate" in row[side] else "" for side in SIDES),
         f"{row['ratio']:.2f}×" if "ratio" in row else "",
         *details,
-        "; ".join(f"FAILED: {each}" for each in row["failures"]) or correct,
+        "; ".join(f"FAILED: {side}: {row[side]['failure']}" for side in SIDES if "failure" in row[side])
+        or ours.get("refusal", correct),
     )
 
 
-def summarize(rows: dict[int, dict[str, Any]]) -> dict[str, Any]:
-    failures = [f"q{number}: {each}" for number, row in rows.items() for each in row["failures"]]
-    summary: dict[str, Any] = {"queries": rows, "failures": failures}
-    is_complete = len(rows) == len(QUERIES)
-    print()
-    if ratios := [row["ratio"] for row in rows.values() if "ratio" in row]:
-        mean = summary["ratio"] = statistics.geometric_mean(ratios)
-        outcome = verdict(mean >= RATIO_GOAL) if is_complete and not failures else "undecided, as queries are missing"
-        print(f"* Geometric mean of {len(ratios)} queries: {mean:.2f}×. Goal ≥ {RATIO_GOAL}×: {outcome}.")
-        limit = statistics.geometric_mean(row["ratio_limit"] for row in rows.values() if "ratio" in row)
-        print(f"* Only storing the events, without any view: {limit:.2f}×.")
-    if ratios := [row["ratio"] for row in rows.values() if "ratio" in row and row["has_state"]]:
-        print(f"* Geometric mean of the {len(ratios)} stateful queries: {statistics.geometric_mean(ratios):.2f}×.")
-    if rates := [row["marble"]["rate"] for row in rows.values() if "rate" in row["marble"]]:
-        summary["incremental"] = len(rates)
-        goal = f" Goal ≥ {INCREMENTAL_GOAL}: {verdict(len(rates) >= INCREMENTAL_GOAL)}." if is_complete else ""
-        print(f"* MarbleDB's geometric mean: {statistics.geometric_mean(rates):,.0f} events per CPU second.")
-        print(f"* Incremental and correct: {len(rates)} of {len(rows)} queries.{goal}")
-    for number, row in rows.items():
-        if "refusal" in row["marble"]:
-            print(f"* q{number} is not incremental: {row['marble']['refusal']}")
-        if omission := QUERIES[number].flink_omission:
-            print(f"* q{number} is not compared: {omission}.")
-    return summary
-
-
-def run(options: argparse.Namespace) -> dict[str, Any]:
+def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
     events, rows, peer = generate(options.events), {}, None
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
@@ -192,6 +164,18 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
         name = f"Flink {flink.VERSION}, {options.flink_state}"
         print_header("Query", "MarbleDB", name, "Ratio", "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
-            rows[number] = compare(QUERIES[number], events, peer, options)
-            report(number, rows[number])
-    return summarize(rows)
+            rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
+            report(number, row)
+    print()
+    return rows
+
+
+def run(options: argparse.Namespace) -> dict[str, Any]:
+    """Only MarbleDB's failures invalidate the result. The table names the queries that Flink has failed."""
+    runs = repeat(measure_queries, options)
+    rows = [(number, row) for each in runs for number, row in each.items()]
+    failures = [f"q{number}: {row['marble']['failure']}" for number, row in rows if "failure" in row["marble"]]
+    omissions = [f"q{number}" for number in QUERIES if number not in options.queries]
+    if not any(all("ratio" in each[number] for each in runs) for number in runs[0]):
+        omissions.append("the comparison with Flink")
+    return {"runs": runs, "failures": failures, "omissions": omissions}

@@ -10,6 +10,7 @@ import functools
 import random
 import shutil
 import signal
+import statistics
 import sys
 import threading
 import time
@@ -26,9 +27,11 @@ from rig.processes import wait_until
 from rig.shards import partitioned
 
 from . import node_growth, tables
+from .cells import Goal, factor, markdown, ratios, spread
 from .node_clients import BATCH_ROWS, Stream, entry_batches, look_up, lookup_ticket, row_batches
 from .node_cluster import VOTERS, LimitedCluster, Meter, Usage, limited_cluster
 from .quotas import CORES_MIN, QuotasUnavailable, writable_parent
+from .results import Part, Parts
 
 #: The least ratio to the rate of three nodes, for a partitioned table.
 GOALS = {5: 1.5, 10: 2.7}
@@ -187,15 +190,15 @@ class Scenario:
 
 
 SCENARIOS = {
-    "batches": Scenario(f"batches of {BATCH_ROWS:,} rows", Workloads.write_batches),
-    "inserts": Scenario(f"inserts of {BATCH_ROWS:,} rows", lambda each: each.write_batches(b'{"operation": "insert"}')),
+    "batches": Scenario(f"Batches of {BATCH_ROWS:,} rows", Workloads.write_batches),
+    "inserts": Scenario(f"Inserts of {BATCH_ROWS:,} rows", lambda each: each.write_batches(b'{"operation": "insert"}')),
     "entries": Scenario("1 KiB entries", Workloads.write_entries),
     "grouped-entries": Scenario("1 KiB entries, group commit", Workloads.write_grouped_entries),
-    "routed-lookups": Scenario("key lookups at a replica", lambda each: each.look_up(is_routed=True)),
-    "lookups": Scenario("key lookups at any node", Workloads.look_up),
-    "ordinary-batches": Scenario(f"ordinary table, batches of {BATCH_ROWS:,} rows", Workloads.write_batches, False),
-    "ordinary-entries": Scenario("ordinary table, 1 KiB entries", Workloads.write_entries, False),
-    "ordinary-lookups": Scenario("ordinary table, key lookups", Workloads.look_up, False),
+    "routed-lookups": Scenario("Key lookups at a replica", lambda each: each.look_up(is_routed=True)),
+    "lookups": Scenario("Key lookups at any node", Workloads.look_up),
+    "ordinary-batches": Scenario(f"Ordinary table, batches of {BATCH_ROWS:,} rows", Workloads.write_batches, False),
+    "ordinary-entries": Scenario("Ordinary table, 1 KiB entries", Workloads.write_entries, False),
+    "ordinary-lookups": Scenario("Ordinary table, key lookups", Workloads.look_up, False),
 }
 
 
@@ -224,43 +227,75 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         default=0.08,
         help="each node's CPU quota for entries and lookups, where the Python client needs more of the machine",
     )
+    parser.set_defaults(rounds=3)
 
 
-def report(runs: dict[str, dict[int, Run]]) -> list[dict[str, Any]]:
-    """Prints a Markdown table, and returns its rows with the measurements."""
-    print(
-        "| workload | nodes | rows/s | ratio | goal | busiest node: CPU s per million rows "
-        "| busiest node: network bytes per row | busiest node: use of its quota | client: cores |"
-    )
-    print("|---" * 9 + "|")
-    rows = []
-    for name, by_size in runs.items():
-        for size, run in by_size.items():
-            ratio = run.rate / by_size[VOTERS].rate if VOTERS in by_size else None
-            goals = BATCH_GOALS if name == "batches" else GOALS
-            goal = goals.get(size) if SCENARIOS[name].is_partitioned else None
-            reached = None if ratio is None or goal is None else ratio >= goal
-            cpu_seconds = max(run.usage.cpu_seconds)
-            cells = [
-                SCENARIOS[name].title,
-                str(size),
-                f"{run.rate:,.0f}",
-                "" if ratio is None else f"{ratio:.2f}×",
-                "" if reached is None else f"≥ {goal}×: {'reached' if reached else 'missed'}",
-                f"{1e6 * cpu_seconds / run.rows:,.3f}",
-                f"{max(run.usage.network_bytes) / run.rows:,.0f}",
-                f"{cpu_seconds / run.usage.seconds / run.cores:.0%}",
-                f"{run.usage.client_cpu_seconds / run.usage.seconds:.2f}",
-            ]
-            print(f"| {' | '.join(cells)} |")
-            summary = {"scenario": name, "nodes": size, "rows_per_s": run.rate, "ratio": ratio, "reached": reached}
-            rows.append(summary | asdict(run))
-    print(flush=True)
-    return rows
+def goals_of(scenario: str) -> dict[int, float]:
+    return {} if not SCENARIOS[scenario].is_partitioned else BATCH_GOALS if scenario == "batches" else GOALS
+
+
+def runs_by_size(part: Part) -> dict[int, list[Run]]:
+    return {
+        int(size): [Run(each["rows"], each["cores"], Usage(**each["usage"])) for each in runs]
+        for size, runs in part["runs"].items()
+    }
+
+
+def speedups(part: Part) -> dict[int, list[float]]:
+    """For each size, the rate of each round relative to that of three nodes in the same round."""
+    rates = {size: [each.rate for each in runs] for size, runs in runs_by_size(part).items()}
+    return {size: ratios(each, rates[VOTERS]) for size, each in rates.items()} if VOTERS in rates else {}
+
+
+def usage_cells(runs: Sequence[Run]) -> list[str]:
+    """The medians that show whether the nodes or the client have limited a load."""
+    quota = statistics.median(max(each.usage.cpu_seconds) / each.usage.seconds / each.cores for each in runs)
+    cpu = statistics.median(1e6 * max(each.usage.cpu_seconds) / each.rows for each in runs)
+    network = statistics.median(max(each.usage.network_bytes) / each.rows for each in runs)
+    client = statistics.median(each.usage.client_cpu_seconds / each.usage.seconds for each in runs)
+    return [f"{quota:.0%}", spread([cpu]), f"{network:,.0f}", f"{client:.2f}"]
+
+
+def table(parts: Parts) -> str:
+    texts = []
+    for name, part in parts.items():
+        if name == GROWTH:
+            continue
+        rows = []
+        for size, runs in runs_by_size(part).items():
+            gains = speedups(part).get(size) if size != VOTERS else None
+            limit = goals_of(name).get(size)
+            goal = Goal("≥", limit, "×").cell(gains) if gains and limit else ""
+            rates = spread(each.rate for each in runs)
+            rows.append([f"{size} nodes", rates, factor(gains) if gains else "", goal, *usage_cells(runs)])
+        usage = ["Quota used", "CPU per row, µs", "Bytes per row", "Client's cores"]
+        texts.append(markdown([SCENARIOS[name].title, "Rows/s", "Ratio", "Goal", *usage], rows))
+    return "\n\n".join(texts)
+
+
+def measure_rounds(names: Sequence[str], options: argparse.Namespace) -> Parts:
+    """Each round starts a new cluster of every size. The order of the sizes alternates."""
+    sizes = sorted(set(options.sizes))
+    omissions = [f"{size} nodes" for size in (VOTERS, *GOALS) if size not in sizes]
+    parts: Parts = {
+        name: {"rounds": options.rounds, "omissions": omissions, "runs": {str(size): [] for size in sizes}}
+        for name in names
+    }
+    for number in range(options.rounds):
+        for size in reversed(sizes) if number % 2 else sizes:
+            with limited_cluster(size) as limited:
+                for name in names:
+                    scenario = SCENARIOS[name]
+                    done = scenario.workload(Workloads(limited, options, scenario.is_partitioned))
+                    parts[name]["runs"][str(size)].append(asdict(done))
+                    used = " ".join(f"{each / done.usage.seconds / done.cores:.0%}" for each in done.usage.cpu_seconds)
+                    result = f"{done.rate:,.0f} rows/s; quotas used: {used}"
+                    print(f"  round {number + 1}: {size} nodes: {name}: {result}", file=sys.stderr)
+    return parts
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the results as Markdown tables, and returns all measurements."""
+    """Returns one part for each scenario, and prints the table of the growth."""
     try:
         writable_parent()
     except QuotasUnavailable as error:
@@ -272,19 +307,12 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
         sys.exit(f"nodes: growth needs a size above {VOTERS}. Add one to --sizes, or select other --scenarios.")
     # Stops the nodes and removes their control groups, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    runs: dict[str, dict[int, Run]] = {name: {} for name in SCENARIOS if name in options.scenarios}
-    results: dict[str, Any] = {}
-    if runs:
-        for size in sorted(set(options.sizes)):
-            with limited_cluster(size) as limited:
-                for name, by_size in runs.items():
-                    scenario = SCENARIOS[name]
-                    by_size[size] = done = scenario.workload(Workloads(limited, options, scenario.is_partitioned))
-                    used = " ".join(f"{each / done.usage.seconds / done.cores:.0%}" for each in done.usage.cpu_seconds)
-                    print(f"  {size} nodes: {name}: {done.rate:,.0f} rows/s; quotas used: {used}", file=sys.stderr)
-        results["rows"] = report(runs)
+    names = [name for name in SCENARIOS if name in options.scenarios]
+    parts = measure_rounds(names, options) if names else {}
     if GROWTH in options.scenarios:
         count = round(GROWTH_BATCHES_PER_CORE_S * options.cores * largest * node_growth.GROWTH_S_MAX)
-        results[GROWTH] = node_growth.measure(largest, options.cores, row_batches(count), BATCHES_IN_FLIGHT)
-        node_growth.report(results[GROWTH])
-    return results
+        growth = node_growth.measure(largest, options.cores, row_batches(count), BATCHES_IN_FLIGHT)
+        node_growth.report(growth)
+        print()
+        parts[GROWTH] = {"rounds": None, **growth}
+    return {"parts": parts}

@@ -4,12 +4,14 @@ import argparse
 import signal
 import statistics
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from rig.processes import ROOT
 
 from . import round_rates, round_streams
+from .cells import Goal, factor, markdown, ratios, spread, verdict
+from .results import Part, Parts
 from .round_rates import FLOORS, RateLoad
 from .round_streams import StreamLoad
 from .sides import MarbleCommits
@@ -24,7 +26,8 @@ LOADS: tuple[StreamLoad | RateLoad, ...] = (
     RateLoad("disk", 1024, rate=10_000, goals={"p50_ms": 1, "p99_ms": 5}, accepts_floor=True),
     RateLoad("large", 1 << 20, rate=100, goals={"p50_ms": 10, "p99_ms": 50}, accepts_floor=True),
 )
-FLOOR_RATIO_GOAL = 1.5
+LOADS_BY_NAME = {load.name: load for load in LOADS}
+FLOOR_RATIO_GOAL = Goal("≤", 1.5, "×")
 #: The title and the decimal places of each metric.
 COLUMNS = {
     "entries_per_s": ("entries/s", 0),
@@ -54,53 +57,43 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the medians and the goals, and returns all measurements."""
+    """Prints the medians of each side, and returns one part for each load."""
     # Stops the servers and removes their data, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     RESULTS.mkdir(exist_ok=True)
-    loads = {}
+    parts: Parts = {}
     for load in LOADS:
         if load.name in options.loads:
-            loads[load.name] = _run_streams(load, options) if isinstance(load, StreamLoad) else _run_rate(load, options)
-            print(flush=True)
-    return {"seconds": options.seconds, "loads": loads}
+            parts[load.name] = _run_streams(load, options) if isinstance(load, StreamLoad) else _run_rate(load, options)
+    return {"parts": parts}
 
 
-def _run_streams(load: StreamLoad, options: argparse.Namespace) -> dict[str, Any]:
+def title_of(name: str) -> str:
+    load = LOADS_BY_NAME[name]
+    if isinstance(load, StreamLoad):
+        return f"{load.streams} × {load.in_flight} entries in flight"
+    size = f"{load.value_bytes >> 20} MiB" if load.value_bytes >> 20 else f"{load.value_bytes >> 10} KiB"
+    return f"{size} at {load.rate:,}/s {'in memory' if load.is_in_memory else 'on disk'}"
+
+
+def _run_streams(load: StreamLoad, options: argparse.Namespace) -> Part:
     runs = _compare(
-        f"**{load.name}** (streams × entries in flight, {options.nodes} nodes)",
+        f"**{load.name}** ({title_of(load.name)}, {options.nodes} nodes)",
         ("ordinary", "partitioned"),
         options.rounds,
         lambda side: round_streams.measure(load, side == "partitioned", options.nodes, options.seconds, RESULTS),
     )
-    cpu, rate = (_ratio(runs, metric, "partitioned", "ordinary") for metric in ("cpu_us", "entries_per_s"))
-    calls = _median(runs, "calls", "partitioned")
-    print(f"* partitioned against ordinary: {cpu:.2f}× the CPU per entry, {rate:.2f}× the entries/s")
-    goals = []
-    for name, value, limit in (("CPU ratio", cpu, load.cpu_ratio_goal), ("calls per entry", calls, load.calls_goal)):
-        if limit is not None:
-            print(f"* {name}: {value:.3f}; goal ≤ {limit}: {_verdict(value <= limit)}")
-            goals.append({"metric": name, "value": value, "goal": limit, "reached": value <= limit})
-    return {"nodes": options.nodes, "cpu_ratio": cpu, "rate_ratio": rate, "goals": goals, "runs": runs}
+    return {"rounds": options.rounds, "runs": runs}
 
 
-def _run_rate(load: RateLoad, options: argparse.Namespace) -> dict[str, Any]:
-    storage = "in memory" if load.is_in_memory else "on disk"
+def _run_rate(load: RateLoad, options: argparse.Namespace) -> Part:
     runs = _compare(
-        f"**{load.name}** ({load.value_bytes >> 10:,} KiB at {load.rate:,}/s {storage}, 3 nodes)",
+        f"**{load.name}** ({title_of(load.name)}, 3 nodes)",
         round_rates.SIDES,
         options.rounds,
         lambda side: round_rates.measure(load, side, options.seconds, RESULTS),
     )
-    goals = []
-    for metric, limit in load.goals.items():
-        value = _median(runs, metric, MarbleCommits.name)
-        ratio = max(_ratio(runs, metric, MarbleCommits.name, floor) for floor in FLOORS)
-        reached = value <= limit or (load.accepts_floor and ratio <= FLOOR_RATIO_GOAL)
-        goal = f"≤ {limit}" + (f", or ≤ {FLOOR_RATIO_GOAL}× the floor" if load.accepts_floor else "")
-        print(f"* {COLUMNS[metric][0]}: {value:.3f}, {ratio:.2f}× the lower floor; goal {goal}: {_verdict(reached)}")
-        goals.append({"metric": metric, "value": value, "goal": limit, "floor_ratio": ratio, "reached": reached})
-    return {"goals": goals, "runs": runs}
+    return {"rounds": options.rounds, "runs": runs}
 
 
 def _compare(title: str, sides: Sequence[str], rounds: int, measure: Callable[[str], dict[str, float]]) -> Runs:
@@ -114,20 +107,46 @@ def _compare(title: str, sides: Sequence[str], rounds: int, measure: Callable[[s
     metrics = list(runs[sides[0]][0])
     print(f"| side | {' | '.join(COLUMNS[metric][0] for metric in metrics)} |\n|---|{'---|' * len(metrics)}")
     for side in sides:
-        cells = (f"{_median(runs, metric, side):,.{COLUMNS[metric][1]}f}" for metric in metrics)
+        cells = (f"{statistics.median(_values(runs, metric, side)):,.{COLUMNS[metric][1]}f}" for metric in metrics)
         print(f"| {side} | {' | '.join(cells)} |")
-    print()
+    print(flush=True)
     return runs
 
 
-def _median(runs: Runs, metric: str, side: str) -> float:
-    return statistics.median(each[metric] for each in runs[side])
+def _values(runs: Runs, metric: str, side: str) -> list[float]:
+    return [each[metric] for each in runs[side]]
 
 
-def _ratio(runs: Runs, metric: str, side: str, baseline: str) -> float:
-    pairs = zip(runs[side], runs[baseline], strict=True)
-    return statistics.median(left[metric] / right[metric] if right[metric] else float("inf") for left, right in pairs)
+def lower_floor(runs: Runs, metric: str) -> list[float]:
+    """The rounds of the floor with the lower median."""
+    return min((_values(runs, metric, floor) for floor in FLOORS), key=statistics.median)
 
 
-def _verdict(reached: bool) -> str:
-    return "reached" if reached else "NOT reached"
+def _stream_rows(load: StreamLoad, runs: Runs) -> Iterator[list[str]]:
+    title = f"{title_of(load.name)}, partitioned"
+    for metric, limit in ("cpu_us", load.cpu_ratio_goal), ("entries_per_s", None):
+        ours, ordinary = (_values(runs, metric, side) for side in ("partitioned", "ordinary"))
+        shares = ratios(ours, ordinary)
+        goal = Goal("≤", limit, "×").cell(shares) if limit else ""
+        yield [f"{title}: {COLUMNS[metric][0]}", spread(ours), spread(ordinary), factor(shares), goal]
+    calls = _values(runs, "calls", "partitioned")
+    goal = Goal("≤", load.calls_goal).cell(calls) if load.calls_goal else ""
+    yield [f"{title}: {COLUMNS['calls'][0]}", spread(calls, places=3), "", "", goal]
+
+
+def _rate_rows(load: RateLoad, runs: Runs) -> Iterator[list[str]]:
+    for metric, limit in load.goals.items():
+        ours, floor = _values(runs, metric, MarbleCommits.name), lower_floor(runs, metric)
+        shares, goal = ratios(ours, floor), Goal("≤", limit)
+        cell = goal.cell(ours)
+        if load.accepts_floor:
+            cell = verdict(f"{goal} or {FLOOR_RATIO_GOAL}", goal.is_reached(ours) or FLOOR_RATIO_GOAL.is_reached(shares))
+        yield [f"{title_of(load.name)}: {COLUMNS[metric][0]}", spread(ours), spread(floor), factor(shares), cell]
+
+
+def table(parts: Parts) -> str:
+    rows: list[list[str]] = []
+    for name, part in parts.items():
+        load = LOADS_BY_NAME[name]
+        rows += _stream_rows(load, part["runs"]) if isinstance(load, StreamLoad) else _rate_rows(load, part["runs"])
+    return markdown(["Measure", "MarbleDB", "Ordinary table or floor", "Ratio", "Goal"], rows)

@@ -6,21 +6,23 @@ batches of 1,000, with random keys, and read them in order and one by one.
 
 import json
 import re
-import statistics
 import subprocess
 import tempfile
 from pathlib import Path
 
 from rig.processes import ROOT, binary
 
+from .cells import Goal, factor, markdown, ratios, spread
+from .results import Parts
+
 ROWS = 2_000_000
 READS = 100_000
 # What each is called by db_bench, and how many times faster than RocksDB it should be.
 WORK = {
-    "fillrandom": ("write rows with random keys", 3),
-    "overwrite": ("write them again", 3),
-    "readseq": ("read all in the order of their keys", 5),
-    "readrandom": ("read rows one by one", 1),
+    "fillrandom": ("Insert", 3),
+    "overwrite": ("Overwrite", 3),
+    "readseq": ("Scan in key order", 5),
+    "readrandom": ("Point read", 1),
 }
 
 
@@ -47,7 +49,7 @@ def rocksdb(directory: Path) -> dict[str, float]:
 
 
 def run(rounds: int) -> list[dict[str, dict[str, float]]]:
-    """Prints the medians as a Markdown table, and returns all runs."""
+    """Returns the rates of both sides in each round."""
     folder = ROOT / "bench-results"
     folder.mkdir(exist_ok=True)
     runs = []
@@ -57,15 +59,13 @@ def run(rounds: int) -> list[dict[str, dict[str, float]]]:
             sides = dict(reversed(sides.items()))
         with tempfile.TemporaryDirectory(dir=folder) as directory:
             runs.append({name: side(Path(directory, name)) for name, side in sides.items()})
-    print("| rows a second | MarbleDB | RocksDB | ratio | goal |")
-    print("|---|---|---|---|---|")
-    for name, (meaning, goal) in WORK.items():
-        rates = {side: statistics.median(run[side][name] for run in runs) for side in runs[0]}
-        ratios = sorted(run["ours"][name] / run["rocksdb"][name] for run in runs)
-        ratio = statistics.median(ratios)
-        print(
-            f"| {meaning} | {rates['ours']:,.0f} | {rates['rocksdb']:,.0f}"
-            f" | {ratio:.2f}× ({ratios[0]:.2f}–{ratios[-1]:.2f}) | ≥ {goal}×"
-            f"{'' if ratio >= goal else ', missed'} |"
-        )
     return runs
+
+
+def table(parts: Parts) -> str:
+    rows = []
+    for name, (meaning, goal) in WORK.items():
+        rates = [[each[side][name] for each in parts["store"]["runs"]] for side in ("ours", "rocksdb")]
+        gains = ratios(*rates)
+        rows.append([meaning, *map(spread, rates), factor(gains), Goal("≥", goal, "×").cell(gains)])
+    return markdown(["Operation", "MarbleDB, rows/s", "RocksDB, rows/s", "Ratio", "Goal"], rows)

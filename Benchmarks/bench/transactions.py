@@ -10,7 +10,6 @@ import multiprocessing
 import os
 import random
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -26,11 +25,14 @@ import pyarrow as pa
 from rig.cluster import Cluster
 from rig.processes import ROOT, free_ports
 
+from .cells import Goal, factor, markdown, ratios, spread
+from .results import Parts
+
 ACCOUNTS = 10_000
 UPDATE = "update accounts set balance = balance + $1 where id = $2"
 #: The stream appends unrelated rows to the same table.
 STREAM_BATCHES_PER_S, STREAM_BATCH_ROWS = 100, 100
-RATIO_GOAL, ABORT_SHARE_GOAL = 0.5, 0.02
+RATIO_GOAL, ABORT_GOAL = Goal("≥", 0.5, "×"), Goal("≤", 2, "%")
 WARM_UP_S = 1.0
 
 
@@ -197,7 +199,7 @@ def measure(server: Server, load: Load, pool: ProcessPoolExecutor, seconds: floa
 
 
 def run(rounds: int, seconds: float = 5) -> list[dict[str, Any]]:
-    """Prints a table, and returns its rows with all measurements."""
+    """Returns the measurements of each load, by side and round."""
     runs: dict[tuple[str, str], list[dict[str, float]]] = {}
     results = ROOT / "bench-results"
     results.mkdir(exist_ok=True)
@@ -212,19 +214,17 @@ def run(rounds: int, seconds: float = 5) -> list[dict[str, Any]]:
                         measured = measure(server, load, pool, seconds)
                         runs.setdefault((load.name, side), []).append(measured)
                         print(f"  round {number + 1}: {side}: {load.name}: {measured}", file=sys.stderr)
-    print("| transfers | MarbleDB, commits/s | aborts | PostgreSQL, commits/s | aborts | ratio | goal |")
-    print("|---|---|---|---|---|---|---|")
-    names = [load.name for load in LOADS]
-    return [report(name, runs[name, "MarbleDB"], runs[name, "PostgreSQL"]) for name in names]
+    return [{"name": load.name, **{side: runs[load.name, side] for side in SIDES}} for load in LOADS]
 
 
-def report(name: str, ours: list[dict[str, float]], peer: list[dict[str, float]]) -> dict[str, Any]:
-    def median(runs: list[dict[str, float]], key: str) -> float:
-        return statistics.median(each[key] for each in runs)
-
-    pairs = zip(ours, peer, strict=True)
-    ratio = statistics.median(a["commits_per_s"] / b["commits_per_s"] for a, b in pairs)
-    reached = ratio >= RATIO_GOAL and median(ours, "abort_share") <= ABORT_SHARE_GOAL
-    cells = [f"{median(runs, 'commits_per_s'):,.0f} | {median(runs, 'abort_share'):.1%}" for runs in (ours, peer)]
-    print(f"| {name} | {' | '.join(cells)} | {ratio:.2f} | {'reached' if reached else 'missed'} |")
-    return {"name": name, "ratio": ratio, "reached": reached, "MarbleDB": ours, "PostgreSQL": peer}
+def table(parts: Parts) -> str:
+    commits, aborts = [], []
+    for load in parts["transactions"]["rows"]:
+        rates = [[each["commits_per_s"] for each in load[side]] for side in SIDES]
+        shares = ratios(*rates)
+        commits.append([load["name"], *map(spread, rates), factor(shares), RATIO_GOAL.cell(shares)])
+        percents = [[100 * each["abort_share"] for each in load[side]] for side in SIDES]
+        aborts.append([load["name"], *(spread(each, "%", 1) for each in percents), ABORT_GOAL.cell(percents[0])])
+    return "\n\n".join(
+        [markdown(["Commits/s", *SIDES, "Ratio", "Goal"], commits), markdown(["Aborts", *SIDES, "Goal"], aborts)]
+    )

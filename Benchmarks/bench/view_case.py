@@ -4,6 +4,7 @@ import argparse
 import json
 import shutil
 import signal
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -129,6 +130,15 @@ def new_case(
         finally:
             for log in Path(folder).glob("*.log"):
                 shutil.copy(log, RESULTS / f"{name}-{log.name}")
+
+
+def repeat(measure: Callable[[argparse.Namespace], dict[str, Any]], options: argparse.Namespace) -> list[dict[str, Any]]:
+    """Measures once in each round."""
+    runs = []
+    for number in range(options.rounds):
+        print(f"  round {number + 1}", file=sys.stderr)
+        runs.append(measure(options))
+    return runs
 
 
 def run_scenarios(

@@ -1,9 +1,9 @@
 """Materialized views: the cost and the delay of a refresh, ingestion, Nexmark beside Flink, memory, and idle views."""
 
 import argparse
-import statistics
+import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
@@ -15,23 +15,10 @@ from rig.client import act
 
 from . import memory_limits, nexmark, tables
 from .nexmark_events import START_MILLISECONDS, TIME, Integers, letters
-from .view_case import (
-    ON_REQUEST,
-    Case,
-    Failure,
-    cpu_seconds,
-    new_case,
-    print_header,
-    print_row,
-    run_scenarios,
-    verdict,
-)
+from .view_case import ON_REQUEST, Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
 
-SCALING_GOAL = 1.2
-P50_GOAL_MS, P99_GOAL_MS = 100, 500
-INGESTION_GOAL = 0.7
+#: The goal for memory applies to data of this many times the budget.
 MEMORY_FACTOR_GOAL = 10
-IDLE_GOAL_CORES = 0.01
 
 INSERTS, UPDATES, DELETES = 400, 400, 200
 ORDERS_PER_CUSTOMER = 20
@@ -74,6 +61,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--row-bytes", type=int, default=1000, help="memory: the size of a row")
     group.add_argument("--idle-views", type=int, default=100)
     nexmark.add_options(parser)
+    parser.set_defaults(rounds=3)
 
 
 def refresh_costs(case: Case, row_count: int, rounds: int) -> Iterator[tuple[str, float, int]]:
@@ -110,24 +98,18 @@ def refresh_costs(case: Case, row_count: int, rounds: int) -> Iterator[tuple[str
         case.check(view, query)
 
 
-def median_costs(samples: Sequence[tuple[str, float, int]]) -> dict[str, dict[str, float]]:
-    medians = {view: np.median([costs for name, *costs in samples if name == view], 0) for view in SCALING_VIEWS}
-    return {view: {"cpu_ms": cpu_ms, "rows": rows} for view, (cpu_ms, rows) in medians.items()}
-
-
 def measure_scaling(options: argparse.Namespace) -> dict[str, Any]:
     sizes = (options.rows, 10 * options.rows)
     with new_case(1, options.limit_seconds) as one, new_case(1, options.limit_seconds) as other:
         # The sizes alternate, so that a change of the machine's speed affects both.
         runs = (refresh_costs(case, size, options.rounds) for case, size in zip((one, other), sizes, strict=True))
         pairs = list(zip(*runs, strict=True))
-    small, large = (median_costs(samples) for samples in zip(*pairs, strict=True))
-    print_header("View", *(f"CPU ms, {size:,} rows" for size in sizes), "Rows examined", "Ratio", f"≤ {SCALING_GOAL}×")
-    for view in SCALING_VIEWS:
-        first, second = small[view]["cpu_ms"], large[view]["cpu_ms"]
-        ratio, examined = second / first, f"{small[view]['rows']:,.0f} and {large[view]['rows']:,.0f}"
-        print_row(view, f"{first:.1f}", f"{second:.1f}", examined, f"{ratio:.2f}×", verdict(ratio <= SCALING_GOAL))
-    return {"small": small, "large": large}
+    costs = [
+        (view, {"small": {"cpu_ms": small_ms, "rows": small_rows}, "large": {"cpu_ms": large_ms, "rows": large_rows}})
+        for (view, small_ms, small_rows), (_, large_ms, large_rows) in pairs
+    ]
+    count = len(SCALING_VIEWS)
+    return {"sizes": sizes, "runs": [dict(costs[start : start + count]) for start in range(0, len(costs), count)]}
 
 
 def readings(row_count: int, batch_rows: int = 65_536) -> Iterator[pa.RecordBatch]:
@@ -140,7 +122,7 @@ def readings(row_count: int, batch_rows: int = 65_536) -> Iterator[pa.RecordBatc
         yield pa.record_batch([taken, *values], schema=READINGS).slice(0, row_count - start)
 
 
-def measure_latency(options: argparse.Namespace) -> dict[str, Any]:
+def latency_round(options: argparse.Namespace) -> dict[str, Any]:
     # The first second is a warm-up.
     batch_rows, batch_count = options.rate // BATCHES_PER_SECOND, (1 + options.seconds) * BATCHES_PER_SECOND
 
@@ -164,11 +146,11 @@ def measure_latency(options: argparse.Namespace) -> dict[str, Any]:
         status = case.status("per_minute")
     p50, p99, longest = np.percentile(1000 * np.subtract(visible[BATCHES_PER_SECOND:], acknowledged), [50, 99, 100])
     rate = batch_rows * (len(acknowledged) - 1) / (acknowledged[-1] - acknowledged[0])
-    outcome = verdict(p50 <= P50_GOAL_MS and p99 <= P99_GOAL_MS and rate >= 0.98 * options.rate)
-    goal = f"p50 ≤ {P50_GOAL_MS} ms, p99 ≤ {P99_GOAL_MS} ms"
-    print_header("Nodes", "Rows/s", "Refreshes", "p50, ms", "p99, ms", "Longest, ms", goal)
-    print_row(options.nodes, *(f"{each:,.0f}" for each in (rate, status["refreshes"], p50, p99, longest)), outcome)
     return {"rate": rate, "p50_ms": p50, "p99_ms": p99, "longest_ms": longest, **status}
+
+
+def measure_latency(options: argparse.Namespace) -> dict[str, Any]:
+    return {"rate": options.rate, "runs": repeat(latency_round, options)}
 
 
 def ingest(has_view: bool, options: argparse.Namespace) -> dict[str, float]:
@@ -188,21 +170,12 @@ def ingest(has_view: bool, options: argparse.Namespace) -> dict[str, float]:
 
 
 def measure_ingestion(options: argparse.Namespace) -> dict[str, Any]:
-    runs: dict[bool, list[dict[str, float]]] = {False: [], True: []}
-    for number in range(min(options.rounds, 3)):
-        for has_view in (True, False) if number % 2 else (False, True):
-            runs[has_view].append(ingest(has_view, options))
-    print_header(f"Rows; nodes: {options.nodes}", "No view", "One rollup", "Ratio", f"≥ {INGESTION_GOAL}×")
-    titles = {
-        "acknowledged": "Per second, until the last acknowledgment",
-        "current": "Per second, until the view is current",
-        "cpu": "Per CPU second",
-    }
-    for key, title in titles.items():
-        plain, rollup = (statistics.median(each[key] for each in side) for side in runs.values())
-        outcome = verdict(rollup / plain >= INGESTION_GOAL) if key == "current" else ""
-        print_row(title, f"{plain:,.0f}", f"{rollup:,.0f}", f"{rollup / plain:.2f}×", outcome)
-    return {"no_view": runs[False], "rollup": runs[True]}
+    runs = []
+    for number in range(options.rounds):
+        print(f"  round {number + 1}", file=sys.stderr)
+        order = ("rollup", "no_view") if number % 2 else ("no_view", "rollup")
+        runs.append({side: ingest(side == "rollup", options) for side in order})
+    return {"runs": runs}
 
 
 def documents(ids: range, revision: int, row_bytes: int) -> Iterator[pa.RecordBatch]:
@@ -234,11 +207,8 @@ def maintain_large_view(case: Case, row_count: int, row_bytes: int) -> Iterator[
     case.check("latest", f"from documents where revision = 1 or id % {stride} <> 0")
 
 
-def measure_memory(options: argparse.Namespace) -> dict[str, Any]:
+def memory_round(options: argparse.Namespace) -> dict[str, Any]:
     data_bytes, parent = int(options.memory_factor * BUDGET), memory_limits.writable_parent()
-    limit = f"{MEMORY_LIMIT >> 20} MiB" if parent else "NONE, as no memory control group is writable"
-    print(f"Source and view: {data_bytes >> 20:,} MiB. Budget: {BUDGET >> 20} MiB. Hard limit: {limit}.\n")
-    print_header("Phase", "Time, s", "Peak anonymous memory, MiB")
     flags = ["--memory-budget-bytes", str(ROW_BUDGET), "--sql-memory-bytes", str(SQL_BUDGET)]
     flags += ["--sql-spill-bytes", str(max(2 * data_bytes, 4 * SQL_BUDGET))]
     rows: list[dict[str, Any]] = []
@@ -256,14 +226,21 @@ def measure_memory(options: argparse.Namespace) -> dict[str, Any]:
                     peak = max(peak, memory_limits.anonymous_bytes(case.pids[0]))
                 time.sleep(0.05)
             rows.append({"phase": name, "seconds": time.perf_counter() - began, "anonymous_bytes": peak})
-            print_row(name, f"{rows[-1]['seconds']:.1f}", peak >> 20)
+            print(f"  {name}: {rows[-1]['seconds']:.1f} s, {peak >> 20} MiB", file=sys.stderr)
             name = work.result()
         status = case.status("latest")
-    outcome = verdict(max(each["anonymous_bytes"] for each in rows) <= BUDGET)
-    if options.memory_factor < MEMORY_FACTOR_GOAL:
-        outcome = "undecided, as the data is smaller"
-    print(f"\nBuilds: {status['builds']}. Goal, within the budget at {MEMORY_FACTOR_GOAL}× its size: {outcome}.")
-    return {"phases": rows, "memory_is_limited": parent is not None, **status}
+    return {"phases": rows, **status}
+
+
+def measure_memory(options: argparse.Namespace) -> dict[str, Any]:
+    is_smaller = options.memory_factor < MEMORY_FACTOR_GOAL
+    return {
+        "data_bytes": int(options.memory_factor * BUDGET),
+        "budget_bytes": BUDGET,
+        "limit_bytes": MEMORY_LIMIT if memory_limits.writable_parent() else None,
+        "omissions": [f"data of {MEMORY_FACTOR_GOAL} times the budget"] if is_smaller else [],
+        "runs": repeat(memory_round, options),
+    }
 
 
 def idle_usage(case: Case, seconds: float) -> dict[str, Any]:
@@ -278,7 +255,7 @@ def idle_usage(case: Case, seconds: float) -> dict[str, Any]:
     return {"cores": cores, "entries": entries() - first}
 
 
-def measure_idle(options: argparse.Namespace) -> dict[str, Any]:
+def idle_round(options: argparse.Namespace) -> dict[str, Any]:
     sources = [f"readings_{number}" for number in range(10)]
     with new_case(options.nodes, options.limit_seconds) as case:
         for table in sources:
@@ -291,13 +268,11 @@ def measure_idle(options: argparse.Namespace) -> dict[str, Any]:
         for number in range(options.idle_views):
             case.refresh(f"view_{number}")
         usage = idle_usage(case, options.seconds)
-    outcome = verdict(not usage["entries"] and max(usage["cores"]) < IDLE_GOAL_CORES)
-    print_header("Views", "Log entries", "Share of a core, by node", f"No entries, < {IDLE_GOAL_CORES:.0%}")
-    for count, each in ((0, without), (options.idle_views, usage)):
-        print_row(
-            count, each["entries"], ", ".join(f"{cores:.2%}" for cores in each["cores"]), outcome if count else ""
-        )
     return {"no_views": without, "views": usage}
+
+
+def measure_idle(options: argparse.Namespace) -> dict[str, Any]:
+    return {"views": options.idle_views, "runs": repeat(idle_round, options)}
 
 
 SCENARIOS = {
@@ -311,5 +286,7 @@ SCENARIOS = {
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints a Markdown table for each scenario, and returns all values. A failed case does not stop the others."""
-    return run_scenarios(SCENARIOS, options)
+    """Returns one part for each scenario. A failed scenario does not stop the others."""
+    report = run_scenarios(SCENARIOS, options)
+    parts = {name: {"rounds": options.rounds, **report[name]} for name in options.scenarios}
+    return {"parts": parts, "failures": report["failures"]}

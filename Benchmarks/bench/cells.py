@@ -1,0 +1,60 @@
+"""The cells of the tables that both the runner and docs/internals/benchmarks.md show: medians, ranges and goals."""
+
+import operator
+import statistics
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+MISSED = "**missed**"
+COMPARISONS: dict[str, Callable[[float, float], bool]] = {"≥": operator.ge, "≤": operator.le, "<": operator.lt}
+
+
+def spread(values: Iterable[float], unit: str = "", places: int | None = None) -> str:
+    """The median of the rounds, followed by their minimum and maximum if there are several."""
+    ordered = sorted(values)
+    if not ordered:
+        return "No result"
+    median = statistics.median(ordered)
+    if places is None:
+        places = 0 if median >= 100 else 1 if median >= 10 else 2 if median >= 0.1 else 3
+    middle, lowest, highest = (f"{each:,.{places}f}" for each in (median, ordered[0], ordered[-1]))
+    return f"{middle}{unit} ({lowest}–{highest})" if len(ordered) > 1 else f"{middle}{unit}"
+
+
+def factor(values: Iterable[float]) -> str:
+    return spread(values, "×", 2)
+
+
+def ratios(values: Iterable[float], baselines: Iterable[float]) -> list[float]:
+    """The ratio in each round. A round whose baseline is zero has none."""
+    return [value / baseline for value, baseline in zip(values, baselines, strict=True) if baseline]
+
+
+def verdict(goal: str, is_reached: bool) -> str:
+    return goal if is_reached else f"{goal}, {MISSED}"
+
+
+@dataclass(frozen=True)
+class Goal:
+    """A limit for the median of the rounds. It is missed if no round has a result."""
+
+    sign: Literal["≥", "≤", "<"]
+    limit: float
+    unit: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.sign} {self.limit:,g}{self.unit}"
+
+    def is_reached(self, values: Sequence[float]) -> bool:
+        return bool(values) and COMPARISONS[self.sign](statistics.median(values), self.limit)
+
+    def cell(self, values: Sequence[float]) -> str:
+        return verdict(str(self), self.is_reached(values))
+
+
+def markdown(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """A table whose columns are aligned right, except for the first and the goals."""
+    rules = ("---" if number == 0 or title == "Goal" else "--:" for number, title in enumerate(header))
+    head, *body = ("|" + "".join(f" {cell} |" if cell else " |" for cell in row) for row in (header, *rows))
+    return "\n".join([head, f"|{'|'.join(rules)}|", *body])

@@ -1,0 +1,129 @@
+"""The goals of the views benchmark, and the table of each scenario."""
+
+import statistics
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from .cells import Goal, factor, markdown, ratios, spread, verdict
+from .nexmark_queries import QUERIES
+from .results import Part, Parts
+
+SCALING_GOAL = Goal("≤", 1.2, "×")
+P50_GOAL_MS, P99_GOAL_MS = Goal("≤", 100), Goal("≤", 500)
+#: The latency counts only if the writer achieves this share of its rate.
+RATE_SHARE_GOAL = 0.98
+INGESTION_GOAL = Goal("≥", 0.7, "×")
+NEXMARK_GOAL = Goal("≥", 3, "×")
+INCREMENTAL_GOAL = Goal("≥", 16)
+IDLE_GOAL_PERCENT = Goal("<", 1, "%")
+
+
+def column(runs: Sequence[dict[str, Any]], key: str) -> list[Any]:
+    return [each[key] for each in runs]
+
+
+def scaling(part: Part) -> Iterator[str]:
+    rows = []
+    for view in part["runs"][0]:
+        sides = [[each[view][size] for each in part["runs"]] for size in ("small", "large")]
+        small, large = (column(side, "cpu_ms") for side in sides)
+        growth = ratios(large, small)
+        counts = " and ".join(f"{statistics.median(column(side, 'rows')):,.0f}" for side in sides)
+        rows.append([f"`{view}`", spread(small), spread(large), counts, factor(growth), SCALING_GOAL.cell(growth)])
+    times = (f"CPU with {size:,} rows, ms" for size in part["sizes"])
+    yield markdown(["View", *times, "Rows examined", "Ratio", "Goal"], rows)
+
+
+def latency(part: Part) -> Iterator[str]:
+    rows = []
+    for title, key, goal in (
+        ("Written rows/s", "rate", Goal("≥", RATE_SHARE_GOAL * part["rate"])),
+        ("p50, ms", "p50_ms", P50_GOAL_MS),
+        ("p99, ms", "p99_ms", P99_GOAL_MS),
+        ("Longest, ms", "longest_ms", None),
+    ):
+        values = column(part["runs"], key)
+        rows.append([title, spread(values), goal.cell(values) if goal else ""])
+    yield markdown(["From the acknowledgment to the view", "Result", "Goal"], rows)
+
+
+def ingestion(part: Part) -> Iterator[str]:
+    rows = []
+    for key, title in (
+        ("acknowledged", "Per second, until the last acknowledgment"),
+        ("current", "Per second, until the view is current"),
+        ("cpu", "Per CPU second"),
+    ):
+        plain, rollup = (column(column(part["runs"], side), key) for side in ("no_view", "rollup"))
+        shares = ratios(rollup, plain)
+        goal = INGESTION_GOAL.cell(shares) if key == "current" else ""
+        rows.append([title, spread(plain), spread(rollup), factor(shares), goal])
+    yield markdown(["Ingested rows", "No view", "One rollup", "Ratio", "Goal"], rows)
+
+
+def nexmark(part: Part) -> Iterator[str]:
+    """A query is compared only if it has a ratio in every round."""
+    queries = {int(number): column(part["runs"], number) for number in part["runs"][0]}
+    compared = {number: runs for number, runs in queries.items() if all("ratio" in each for each in runs)}
+
+    def means(numbers: Sequence[int], key: str = "ratio") -> list[float]:
+        by_round = zip(*(column(compared[number], key) for number in numbers), strict=True)
+        return [statistics.geometric_mean(each) for each in by_round]
+
+    rows = []
+    if ranked := sorted(compared, key=lambda number: statistics.median(means([number]))):
+        stateful = [number for number in ranked if QUERIES[number].has_state]
+        rows = [
+            [f"Geometric mean of {len(ranked)} queries", factor(means(ranked)), NEXMARK_GOAL.cell(means(ranked))],
+            [f"Geometric mean of the {len(stateful)} stateful queries", factor(means(stateful)), ""],
+            [f"Lowest ratio: q{ranked[0]}", factor(means(ranked[:1])), ""],
+            [f"Highest ratio: q{ranked[-1]}", factor(means(ranked[-1:])), ""],
+            ["Only storing the events, without a view", factor(means(ranked, "ratio_limit")), ""],
+        ]
+    correct = sum(all("rate" in each["marble"] for each in runs) for runs in queries.values())
+    count = f"{correct} of {len(queries)}"
+    rows.append(["Queries that are incremental and correct", count, INCREMENTAL_GOAL.cell([correct])])
+    yield markdown(["Events per CPU second, relative to Flink", "Result", "Goal"], rows)
+    reasons = []
+    for number, runs in queries.items():
+        if any("refusal" in each["marble"] for each in runs):
+            reasons.append(f"* q{number} is not compared, because MarbleDB refuses it.")
+        elif omission := QUERIES[number].flink_omission:
+            reasons.append(f"* q{number} is not compared: {omission}.")
+        elif failed := sum("failure" in each["flink"] for each in runs):
+            reasons.append(f"* q{number} is not compared, because Flink failed in {failed} of {len(runs)} rounds.")
+    if reasons:
+        yield "\n".join(reasons)
+
+
+def memory(part: Part) -> Iterator[str]:
+    by_round = column(part["runs"], "phases")
+    rows = []
+    for phase in zip(*by_round, strict=True):
+        peaks = [each / 2**20 for each in column(phase, "anonymous_bytes")]
+        goal = Goal("≤", part["budget_bytes"] >> 20).cell(peaks)
+        rows.append([phase[0]["phase"], spread(column(phase, "seconds")), spread(peaks, places=0), goal])
+    yield markdown(["Phase", "Time, s", "Peak anonymous memory, MiB", "Goal"], rows)
+    limit = f"a hard limit of {part['limit_bytes'] >> 20:,} MiB" if part["limit_bytes"] else "no memory limit"
+    yield f"The source and the view total {part['data_bytes'] >> 20:,} MiB, and the node has {limit}."
+    for omission in part["omissions"]:
+        yield f"The goal is undecided, because it requires {omission}."
+
+
+def idle(part: Part) -> Iterator[str]:
+    sides = [column(part["runs"], side) for side in ("no_views", "views")]
+    entries = [column(side, "entries") for side in sides]
+    busiest = [[100 * max(cores) for cores in column(side, "cores")] for side in sides]
+    rows = [
+        ["Log entries", *(spread(each, places=0) for each in entries), verdict("0", not any(entries[1]))],
+        ["Busiest node's share of a core", *(spread(each, "%", 2) for each in busiest), IDLE_GOAL_PERCENT.cell(busiest[1])],
+    ]
+    yield markdown(["Idle cluster", "No views", f"{part['views']:,} views", "Goal"], rows)
+
+
+TABLES = {each.__name__: each for each in (scaling, latency, ingestion, nexmark, memory, idle)}
+
+
+def table(parts: Parts) -> str:
+    """The tables of the scenarios that have run to their end."""
+    return "\n\n".join(text for name, part in parts.items() if "runs" in part for text in TABLES[name](part))
