@@ -3,7 +3,7 @@
 .DEFAULT_GOAL := help
 # Swift's dynamic exclusivity checks take a fifth of the instructions of a commit. The tests' build keeps them.
 RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
-.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -101,6 +101,10 @@ else
 	@Scripts/setup.sh python
 endif
 	@.venv/bin/python Benchmarks/run.py $(NAME) $(ARGS)
+
+figures: ## update the benchmarks' tables and plots in docs/ from bench-results/
+	@Scripts/setup.sh figures
+	@.venv/bin/python Benchmarks/figures.py
 
 docs: ## generate the API reference
 	@Scripts/setup.sh build

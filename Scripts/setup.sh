@@ -12,6 +12,7 @@
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
 #   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel and busybox unpacked in .build/rdma
 #   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++, Valgrind
+#   Scripts/setup.sh figures  python, and matplotlib
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -274,8 +275,9 @@ bench)
     Scripts/duckdb.sh
     peers
     ;;
+figures) python_environment demo test bench ;;
 *)
-    sed -n '2,14s/^# \{0,1\}//p' "$0"
+    sed -n '2,15s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac
