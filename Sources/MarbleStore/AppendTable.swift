@@ -117,8 +117,9 @@ package final class AppendTable: ShardStore {
     func remove(_ rows: RowMultiset, version: UInt64) throws(StoreError) -> Int {
         var rows: RowMultiset = rows
         let capture: TableCapture = capture()
-        return remove(
-            leaving: try rows.survivors(in: capture, at: capture.chunks.indices), version: version)
+        let survivors: [(place: Int, chunk: RowChunk)] = try rows.survivors(
+            in: capture, at: capture.chunks.indices, noting: configuration.files?.directory.lookups)
+        return remove(leaving: survivors, version: version)
     }
 
     package func stage(_ batch: ArrowRecordBatch, for change: StagedChange) {

@@ -47,9 +47,11 @@ package struct RowMultiset: Sendable {
     }
 
     /// The same for the chunks at some places of a capture. Returns those that change, as they are afterward.
-    mutating func survivors(in capture: TableCapture, at places: some Sequence<Int>)
-        throws(StoreError) -> [(place: Int, chunk: RowChunk)]
-    {
+    ///
+    /// - Parameter lookups: is told which batches of files were read without comparing their checksums anew.
+    mutating func survivors(
+        in capture: TableCapture, at places: some Sequence<Int>, noting lookups: KeyLookups? = nil
+    ) throws(StoreError) -> [(place: Int, chunk: RowChunk)] {
         guard openCount > 0 else { return [] }
         var survivors: [(place: Int, chunk: RowChunk)] = []
         func kill(_ row: Int, at place: Int) {
@@ -73,6 +75,9 @@ package struct RowMultiset: Sendable {
             guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }
             if let rows = candidates[place], rows.count <= chunk.rowCount / 16 {
                 try copied.append(rows, of: chunk.rows)
+                if chunk.rows.stored != nil {
+                    lookups?.note(values: Array(index.rows.columns.indices), of: chunk.rows)
+                }
                 for row in rows { origins.append((place, row)) }
                 // If they all match, no further chunk has to be read.
                 if copied.rowCount >= openCount || copied.isFull { try removeCopied() }

@@ -144,6 +144,24 @@ import Testing
         #expect(found.map { $0.chunk * 50 + $0.row } == Array(written.indices))
     }
 
+    @Test func `a removal confirms the batches of its candidates`() throws {
+        let batches: [ArrowRecordBatch] = [0..<100, 100..<200].map {
+            StoreFixtures.batch($0.map(Self.row))
+        }
+        let stored: TableFile = try file(batches, keyColumns: [], compresses: false)
+        _ = try IndexFiles(in: directory).requiredIndex(of: stored, on: [1])
+        var configuration: StoreConfiguration = StoreFixtures.configuration
+        configuration.files = TableFilesConfiguration(directory: directory, tableID: 1)
+        let table = AppendTable(schema: StoreFixtures.schema, configuration: configuration)
+        let part = StoredRun.Part(runID: 1, files: [stored], liveness: [[], []])
+        try table.restore(StoredRun(id: 1, rowCount: 200, sealCount: 1, parts: [part]))
+        // The damage hides the row, and the batch has been checked in this round.
+        try damage(0, of: stored.chunks[1])
+        let removal = RowMultiset(StoreFixtures.batch([5, 199].map(Self.row)))
+        #expect(try table.remove(removal, version: 1) == 1)
+        #expect(throws: StoreError.self) { try directory.lookups.confirm() }
+    }
+
     @Test func `a write confirms the batches by which it chose another`() throws {
         let stored: TableCapture = try capture(
             (0..<400).map(Self.row), batchRowCount: 100, keyColumns: [0], compresses: false)

@@ -9,7 +9,7 @@ package final class KeyLookups: Sendable {
     private typealias Parts = (file: TableFile, batches: Set<Int>)
 
     private let unconfirmed = Mutex<[ObjectIdentifier: Parts]>([:])
-    /// The columns whose values merges have copied, by chunk.
+    /// The columns whose values writes have copied, by chunk.
     private let copied = Mutex<[ObjectIdentifier: (rows: ChunkRows, columns: Set<Int>)]>([:])
     /// Whoever finds nothing left to confirm waits for the one who is at it.
     private let confirming = Mutex(())
