@@ -15,6 +15,9 @@ struct BatchGatherer: Sendable {
     private static let slowIntervalMin: Duration = .milliseconds(50)
     /// A single stall lengthens only two sums of consecutive intervals.
     private static let slowCountMin: Int = 3
+    /// Whole windows are answered half as often as halves, so they can stay slow by themselves. After this many slow answers,
+    /// the stream tries halves again.
+    private static let slowCountMax: Int = 64
     private static let slowLingerMax: Duration = .milliseconds(200)
 
     /// How many batches were unanswered just before the latest answers; 0 if none should wait.
@@ -58,7 +61,8 @@ struct BatchGatherer: Sendable {
         // The halves of a window need not be evenly spaced.
         let sum: Duration = interval + lastInterval
         let slowInterval: Duration = max(Self.slowIntervalMin, .milliseconds(window))
-        slowCount = sum >= slowInterval + slowInterval ? slowCount + 1 : 0
+        let counts: Bool = sum >= slowInterval + slowInterval && slowCount < Self.slowCountMax
+        slowCount = counts ? slowCount + 1 : 0
         let linger: Duration =
             isSlow ? min(sum / 8, Self.slowLingerMax) : min(interval / 4, Self.lingerMax)
         (lingerEnd, lastAnswer, lastInterval) = (time + linger, time, interval)

@@ -48,6 +48,23 @@ import Testing
         #expect(!gatherer.holds(count: 64, byteCount: 1))
     }
 
+    @Test(arguments: [(150, 0...0), (500, 90...99)])
+    mutating func `whole windows continue only if halves are slow too`(
+        latency: Int, wholeCounts: ClosedRange<Int>
+    ) {
+        for time in [0, 500, 1000, 1500] { answer(window: 128, at: time) }
+        var time: Int = 1500
+        var wereWhole: [Bool] = []
+        for _ in 0..<200 {
+            let isWhole: Bool = gatherer.holds(count: 64, byteCount: 1)
+            wereWhole.append(isWhole)
+            time += isWhole ? latency : latency / 2
+            answer(window: 128, at: time)
+        }
+        let wholeCount: Int = wereWhole.suffix(100).filter { $0 }.count
+        #expect(wholeCounts.contains(wholeCount))
+    }
+
     @Test mutating func `a single stall leaves the window in halves`() {
         for time in [0, 10, 5000, 5010, 5020] {
             answer(window: 128, at: time)
