@@ -75,6 +75,21 @@ import Testing
         #expect(isComplete)
     }
 
+    @Test func `an idle process above its budget rarely trims, until its memory grows`() {
+        let budget: MemoryBudget = database.storage.budget
+        var schedule: TrimSchedule = TrimSchedule()
+        let idle: [(trims: Bool, pause: Duration)] = (0..<1000).map { _ in
+            schedule.check(usedByteCount: 400 << 20, budget: budget)
+        }
+        let trimCount: Int = idle.filter(\.trims).count
+        #expect(trimCount == 11)
+        #expect(idle.last?.pause == .seconds(1))
+
+        schedule.noteTrim(usedByteCount: 350 << 20)
+        let (trims, pause) = schedule.check(usedByteCount: 400 << 20, budget: budget)
+        #expect(trims && pause == .milliseconds(50))
+    }
+
     @Test func `complete scratch tables share one limit`() throws {
         let schema: ArrowSchema = ArrowSchema([ArrowField(WeightedRows.weightColumn, .int8)])
         func scratch(rowCount: Int) throws -> WeightedRows {

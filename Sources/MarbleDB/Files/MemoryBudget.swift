@@ -29,10 +29,10 @@ package struct MemoryBudget: Sendable, Equatable {
     package var arenaByteCountMax: Int { min((4 << 20) + surplus / 16, 256 << 20) }
 
     /// A process that uses more memory returns what is freed to the system.
-    package var trimByteCount: Int { byteCount / 8 * 5 }
+    var trimByteCount: Int { byteCount / 8 * 5 }
 
     /// How long a process that uses so much memory needs at least to reach `trimByteCount`, at 2 GB/s.
-    package func checkInterval(atByteCount used: Int) -> Duration {
+    func checkInterval(atByteCount used: Int) -> Duration {
         .milliseconds(min(max((trimByteCount - used) / 2_000_000, 50), 1000))
     }
 }

@@ -29,6 +29,7 @@ enum FreedMemory {
     private static func watch(_ currentBudget: () -> MemoryBudget, trim: Trim, setOption: SetOption)
     {
         var applied: MemoryBudget?
+        var schedule: TrimSchedule = TrimSchedule()
         while true {
             let budget: MemoryBudget = currentBudget()
             if exchange(&applied, with: budget) != budget {
@@ -37,10 +38,12 @@ enum FreedMemory {
                 _ = setOption(topPad, CInt(min(budget.arenaByteCountMax / 4, padByteCountMax)))
             }
             let used: Int = ProcessMemory.anonymousByteCount ?? 0
-            var pause: Duration = budget.checkInterval(atByteCount: used)
-            if used > budget.trimByteCount {
+            var (trims, pause): (Bool, Duration) = schedule.check(
+                usedByteCount: used, budget: budget)
+            if trims {
                 // It locks each arena in turn, so it gets only a small share of the time.
                 pause = max(pause, ContinuousClock().measure { _ = trim(0) } * 8)
+                schedule.noteTrim(usedByteCount: ProcessMemory.anonymousByteCount ?? used)
             }
             Thread.sleep(forTimeInterval: pause / .seconds(1))
         }
