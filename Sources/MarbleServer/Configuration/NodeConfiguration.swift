@@ -36,7 +36,7 @@ public struct NodeConfiguration: Sendable {
     public var transferBytesPerSecond = 0
     /// A request larger than this is refused.
     public var messageByteCountMax: Int
-    /// The approximate memory budget for rows not yet flushed to table files, in bytes; `nil` for a quarter of the
+    /// The approximate memory budget for writes and view refreshes, in bytes; `nil` for a quarter of the
     /// machine's or container's memory.
     public var memoryByteCountMax: Int?
     /// The approximate memory budget for recent changes that subscribers can resume from, in bytes.
