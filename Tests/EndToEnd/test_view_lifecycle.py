@@ -122,7 +122,10 @@ def test_a_refused_statement_names_the_cause_and_leaves_nothing(db):
         f"{new} as from scratch": "temporary",
         f"{new} as select now(), id from t": "now.*refresh = 'full'",
         f"{new} as from t limit 3": "LIMIT.*refresh = 'full'",
-        f"{new} as select table_name from information_schema.tables": "catalog",
+        f"{new} as select table_name from information_schema.tables": "can't read the catalog",
+        f"{new} as select table_name from duckdb_tables()": "can't read the catalog",
+        f"{new} as from query_table('t')": "can't use query_table",
+        f"{new} {FULL} as from query_table('t')": "can't use query_table",
         f"{new} {FULL} as select table_name from information_schema.tables": "catalog",
         f"{new} as select k, max(('x' || note)::int) from t group by k": "Could not convert",
         "create temp materialized view w as from t": "temporary",
@@ -332,6 +335,7 @@ def test_a_source_and_its_used_columns_are_protected(db):
         "alter table t alter note type json",
     ]
     assert unexpected(db, dict.fromkeys(statements, IN_USE)) == {}
+    db.refuses("alter table t drop column k", "because materialized view")
     db.change()
     db.check()
     db.run("drop materialized view v", "alter table t drop column k", "drop table t")
@@ -643,6 +647,14 @@ def test_frozen_buckets_survive_late_changes_expiry_truncation_and_replacement(d
     db.replace("v", wider, FROZEN)
     db.run("insert into t (id, taken) values (1, now())")
     assert db.refreshed() == sorted([(*row, None) for row in frozen] + db.sql(wider), key=repr)
+
+
+def test_the_minimum_retention_is_exact(db):
+    fill_days(db)
+    db.create("v", DAILY, "with (freeze_after = '20 days')")
+    change = "alter table t set (retention = '{} seconds', retention_column = 'taken')"
+    db.refuses(change.format(1817999), r"\(1818000 seconds\)")
+    db.run(change.format(1818000))
 
 
 def test_changes_that_would_lose_frozen_buckets_are_refused(db):

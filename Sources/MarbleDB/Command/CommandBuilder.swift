@@ -294,8 +294,15 @@ package final class CommandBuilder: Sendable {
             }
             primaryKey.append(schema.fields[position].name)
         }
-        try table.options.check(
-            isKeptBy: schema, sources: sources, from: table.schema, table: name)
+        do throws(DatabaseError) {
+            try table.options.check(
+                isKeptBy: schema, sources: sources, from: table.schema, table: name)
+        } catch {
+            // The obstacle may be an index that exists only for a view.
+            try ViewGuard(catalog: catalog.current).checkColumns(
+                of: table, becoming: schema.withoutDictionaries, sources: sources)
+            throw error
+        }
         var metadata = schema.metadata
         if metadata[Table.primaryKeyMetadataKey] != nil {
             metadata[Table.primaryKeyMetadataKey] = primaryKey.joined(separator: ",")

@@ -45,15 +45,23 @@ struct ViewGuard {
     private func check(_ command: RedefineTableCommand, of table: Table) throws(DatabaseError) {
         try views.checkWritable(table.name)
         if command.name.exact != table.name.exact { try checkRemoval(of: table.name, "renamed") }
-        let readers: [MaterializedView] = views.readers(of: table.name)
-        guard !readers.isEmpty, !command.sources.isEmpty else { return }
+        guard !views.readers(of: table.name).isEmpty, !command.sources.isEmpty else { return }
         let schema: ArrowSchema = try TableDefinition.decodeSchema(
             command.schemaMessage, subject: "the table"
         ).0.withoutDictionaries
-        for reader in readers {
+        try checkColumns(of: table, becoming: schema, sources: command.sources)
+    }
+
+    /// Throws if a change of columns affects one that a view reads.
+    ///
+    /// - Parameter sources: for each new column, the position of the old one that it continues.
+    func checkColumns(of table: Table, becoming schema: ArrowSchema, sources: [Int?])
+        throws(DatabaseError)
+    {
+        for reader in views.readers(of: table.name) {
             for column in reader.sources.filter({ $0.table == table.name }).flatMap(\.columns) {
                 guard let old = table.schema.index(of: column), let new = schema.index(of: column),
-                    command.sources.dropFirst(new).first == old,
+                    sources.dropFirst(new).first == old,
                     schema.fields[new].type == table.schema.fields[old].type,
                     !table.options.declaresTypes
                         || schema.fields[new].declaredType == table.schema.fields[old].declaredType
@@ -82,13 +90,15 @@ struct ViewGuard {
     }
 
     static func checkRetention(of source: Table, for view: MaterializedView) throws(DatabaseError) {
-        guard let freeze = view.freeze, let retention = source.options.retention,
-            retention.column != freeze.timeColumn
-                || retention.period / .seconds(1) < freeze.retentionSecondsMin
-        else { return }
+        guard let freeze = view.freeze, let retention = source.options.retention else { return }
+        // A period has whole milliseconds, but the quotient of two durations is inexact.
+        let seconds: Double = (retention.period / .milliseconds(1)).rounded() / 1000
+        let minimum: Double = freeze.retentionSecondsMin
+        guard retention.column != freeze.timeColumn || seconds < minimum else { return }
+        let shown: String = Int64(exactly: minimum)?.description ?? minimum.description
         throw DatabaseError(
             .failedPrecondition,
-            "rows of table \"\(source.name)\" would expire before materialized view \"\(view.name)\" freezes their bucket; the retention must be on column \"\(freeze.timeColumn)\", and at least freeze_after plus one bucket (\(freeze.retentionSecondsMin) seconds)"
+            "rows of table \"\(source.name)\" would expire before materialized view \"\(view.name)\" freezes their bucket; the retention must be on column \"\(freeze.timeColumn)\", and at least freeze_after plus one bucket (\(shown) seconds)"
         )
     }
 }

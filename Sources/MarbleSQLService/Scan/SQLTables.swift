@@ -175,7 +175,9 @@ package final class SQLTables: FlightService {
             guard !request.wantsCatalog else {
                 throw FlightError(
                     .unimplemented,
-                    "a materialized view can't read the catalog; use an ordinary view")
+                    request.tables == nil
+                        ? "a materialized view can't use query_table(), histogram() or histogram_values() in FROM, because they can read any table; name the table itself, or use an ordinary view"
+                        : "a materialized view can't read the catalog; use an ordinary view")
             }
             captured = try state.only(names)
         case .scope(let own):

@@ -54,8 +54,15 @@ struct ViewCompiler {
             let types: [String] = try await bound.texts(
                 of: "SELECT column_type FROM (DESCRIBE \(all))"
             ).compactMap { $0[0] }
-            var plan: ViewPlan = try await plan(
-                exchange(&program.views, with: []), types: types, by: planner)
+            var plan: ViewPlan
+            do {
+                plan = try await self.plan(
+                    exchange(&program.views, with: []), types: types, by: planner)
+            } catch let error as FlightError where error.code == .unimplemented {
+                // That error recommends a full refresh.
+                try await checkFullRefresh(of: "\(all) LIMIT 0", by: bound)
+                throw error
+            }
             if let freezeAfter {
                 try await freeze(&plan, of: &view, after: freezeAfter, by: planner)
             }
@@ -172,13 +179,25 @@ struct ViewCompiler {
         )
     }
 
+    /// Throws if a full refresh would refuse a query too.
+    private func checkFullRefresh(of query: String, by engine: EngineClient) async throws {
+        let empty: DatabaseState = try sql.host.database.reader.state(of: [])
+        do {
+            try await engine.readStored(query, from: .refresh(empty)) { _ in }
+        } catch let error as FlightError where error.code != .unimplemented {
+            // The refusal precedes the search for the query's tables, which this state lacks.
+        }
+    }
+
     private func freeze(
         _ plan: inout ViewPlan, of view: inout MaterializedView, after age: Duration,
         by planner: ViewPlanner
     ) async throws {
+        // The quotient of two durations is inexact.
+        let microseconds: Double = (age / .milliseconds(1)).rounded() * 1000
         guard
             let frozen = try await planner.freezing(
-                plan, afterMicroseconds: Int64(age / .microseconds(1))), let freeze = frozen.freeze
+                plan, afterMicroseconds: Int64(microseconds)), let freeze = frozen.freeze
         else {
             throw FlightError(
                 .invalidArgument,
@@ -188,6 +207,6 @@ struct ViewCompiler {
         plan = frozen
         view.freeze = MaterializedView.Freeze(
             timeColumn: freeze.timeColumn,
-            retentionSecondsMin: age / .seconds(1) + freeze.bucketSeconds)
+            retentionSecondsMin: (microseconds + (freeze.bucketSeconds * 1e6).rounded()) / 1e6)
     }
 }
