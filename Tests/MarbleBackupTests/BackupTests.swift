@@ -4,6 +4,7 @@ import MarbleCluster
 import MarbleDB
 import MarbleEnvironment
 import MarbleRaft
+import MarbleReplication
 import MarbleStore
 import NIOCore
 import Testing
@@ -135,6 +136,33 @@ import Testing
         #expect(try Self.rows(restored) == expected)
         #expect(restored.lastWrite(ofSession: "s")?.sequence == session?.sequence)
         #expect(restored.lastApplied == index)
+    }
+
+    @Test func `a snapshot of a newer format is refused before anything is written`() throws {
+        let log = try Self.filled(seed: 1)
+        let disk = VirtualFileSystem()
+        try Self.backUp(log, at: Self.pin(log), on: disk)
+        let backup: StoredBackup = try Self.backups("backups", on: disk).backup(named: nil)
+        let manifest: BackupManifest = try backup.content.get()
+        let name = SnapshotStore.Name(index: manifest.index, term: manifest.term)
+        let file = try disk.open("backups/\(backup.name)/\(manifest.snapshot.name)", .readWrite)
+        defer { file.close() }
+        var header: ByteBuffer = try #require(try SnapshotFileSource(file: file, name: name).next())
+        // The version follows the chunk's prefix and the magic number.
+        header.setInteger(UInt32(9999), at: header.readerIndex + 16, endianness: .little)
+        var encoder = SnapshotFileEncoder(name)
+        var bytes: ByteBuffer = encoder.header
+        for part in encoder.encode(header) { bytes.writeImmutableBuffer(part) }
+        bytes.writeImmutableBuffer(encoder.end())
+        try bytes.withUnsafeReadableBytes { try file.write($0, at: 0) }
+
+        let refusal = #expect(throws: BackupError.self) { try Self.restored(on: disk) }
+        #expect(refusal?.message.contains("format version 9999") == true)
+        #expect(try !disk.exists("data"))
+        let listing = #expect(throws: DatabaseError.self) {
+            try StoredDatabase.files(in: SnapshotFileSource(file: file, name: name))
+        }
+        #expect(listing?.code == .unimplemented)
     }
 
     @Test func `a second backup brings only what is new, and what only a removed one had goes`()

@@ -1,5 +1,6 @@
 import MarbleDB
 package import MarbleEnvironment
+import MarbleReplication
 import MarbleStore
 
 extension BackupDirectory {
@@ -14,7 +15,8 @@ extension BackupDirectory {
     ///   - point: a later state, which is reached by replaying the archived log.
     ///   - complete: adds the node's identity, after the data is durable.
     ///   - progress: receives the byte count of each part that was copied.
-    /// - Throws: `failedPrecondition` if the directory has other content; `dataLoss` if a file is corrupt or missing.
+    /// - Throws: `failedPrecondition` if the directory has other content; `dataLoss` if a file is corrupt or missing;
+    ///   `unimplemented`, before anything is written, if the snapshot has a newer format.
     package func restore(
         _ backup: StoredBackup, to dataDirectory: String,
         on fileSystem: any FileSystem = PosixFileSystem(), upTo point: RestorePoint? = nil,
@@ -22,6 +24,7 @@ extension BackupDirectory {
         progress: (Int) -> Void
     ) throws {
         let manifest = try backup.content.get()
+        try checkVersion(of: manifest, named: backup.name)
         try fileSystem.createDirectory(dataDirectory)
         let mark = FilePaths.join(dataDirectory, StoredDatabase.restoreMarkName)
         let isUnfinished = try fileSystem.exists(mark)
@@ -67,6 +70,23 @@ extension BackupDirectory {
         try complete()
         try fileSystem.remove(mark)
         try fileSystem.syncDirectory(dataDirectory)
+    }
+
+    private func checkVersion(of manifest: BackupManifest, named name: String) throws(BackupError) {
+        do {
+            let file: any File = try store.open("\(name)/\(manifest.snapshot.name)")
+            defer { file.close() }
+            try StoredDatabase.checkVersion(
+                of: SnapshotFileSource(
+                    file: file, name: SnapshotStore.Name(index: manifest.index, term: manifest.term)
+                ))
+        } catch let error as DatabaseError where error.code == .unimplemented {
+            throw BackupError(
+                .unimplemented, "the backup \(name) cannot be restored: \(error.message)",
+                cause: error)
+        } catch {
+            // Copying the snapshot reports that it is missing, corrupt or unreadable.
+        }
     }
 
     private func copy(

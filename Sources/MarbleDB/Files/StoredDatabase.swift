@@ -58,6 +58,11 @@ package struct StoredDatabase: Sendable {
         }
     }
 
+    /// Reads only a snapshot's header. Throws `unimplemented` if this release can't read its format.
+    package static func checkVersion(of source: SnapshotFileSource) throws {
+        try SnapshotReader.checkVersion(of: source)
+    }
+
     /// The tables of a snapshot, each with the files that it names.
     package static func files(
         in source: SnapshotFileSource

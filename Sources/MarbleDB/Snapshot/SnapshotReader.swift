@@ -43,22 +43,7 @@ struct SnapshotReader {
     /// - Parameter index: the log index that the snapshot is said to cover.
     mutating func read(_ source: any RaftSnapshotSource, index: RaftIndex) throws {
         var header = try expect(.header, in: source, or: "it doesn't begin with a header")
-        guard try header.integer(UInt64.self) == SnapshotFormat.magic else {
-            throw damaged("it isn't a MarbleDB snapshot")
-        }
-        let version = try header.integer(UInt32.self)
-        let versions =
-            SnapshotFormat.version...SnapshotFormat.filesVersion
-            + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
-            + SnapshotFormat.objectsIncrement + SnapshotFormat.positionsIncrement
-            + SnapshotFormat.scaleIncrement
-        guard versions.contains(version) else {
-            throw DatabaseError(
-                .unimplemented,
-                "the snapshot is of format version \(version), this node reads versions "
-                    + "\(versions.lowerBound) to \(versions.upperBound); upgrade this node"
-            )
-        }
+        let version: UInt32 = try readVersion(&header)
         hasRuns = version.isMultiple(of: SnapshotFormat.filesVersion)
         let tableCount = try header.integer(UInt32.self)
         capturedIndex = try header.integer(UInt64.self)
@@ -95,6 +80,35 @@ struct SnapshotReader {
         files?.name(namedFiles, snapshot: index)
     }
 
+    /// Reads only the header. Throws `unimplemented` if this release can't read the snapshot's format.
+    static func checkVersion(of source: any RaftSnapshotSource) throws {
+        var reader = SnapshotReader(
+            configuration: DatabaseConfiguration(), storeConfiguration: StoreConfiguration(),
+            files: nil)
+        var header = try reader.expect(.header, in: source, or: "it doesn't begin with a header")
+        _ = try reader.readVersion(&header)
+    }
+
+    private func readVersion(_ header: inout SnapshotRecord) throws -> UInt32 {
+        guard try header.integer(UInt64.self) == SnapshotFormat.magic else {
+            throw damaged("it isn't a MarbleDB snapshot")
+        }
+        let version = try header.integer(UInt32.self)
+        let versions =
+            SnapshotFormat.version...SnapshotFormat.filesVersion
+            + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
+            + SnapshotFormat.objectsIncrement + SnapshotFormat.positionsIncrement
+            + SnapshotFormat.scaleIncrement
+        guard versions.contains(version) else {
+            throw DatabaseError(
+                .unimplemented,
+                "the snapshot is of format version \(version), this node reads versions "
+                    + "\(versions.lowerBound) to \(versions.upperBound); upgrade this node"
+            )
+        }
+        return version
+    }
+
     /// The files that a snapshot names, each once.
     ///
     /// - Parameter nodeID: the files of another node's shards are left out.
@@ -124,6 +138,8 @@ struct SnapshotReader {
         }
         while var record = try reader.next(source) {
             switch record.kind {
+            // The records of a newer format would seem damaged.
+            case .header: _ = try reader.readVersion(&record)
             case .layout: hasOwnShards = try reader.read(layout: record)
             case .table:
                 // Its ID, its last change and how many rows come here.
