@@ -145,6 +145,20 @@ def test_a_backup_through_any_node_is_complete_and_incremental(distributed_clust
     assert_rows(restored.nodes, model)
 
 
+def memtable_scale(node):
+    return next(each["value"] for each in act(node, "metrics")["metrics"] if each["name"] == "table_memtable_scale")
+
+
+def test_a_restored_cluster_without_partitioned_tables_resets_the_memtable_scale(make_cluster, tmp_path):
+    cluster = make_cluster(flags=placement.FLAGS)
+    placement.distribute(cluster, 5)
+    node, directory = cluster.nodes[0], tmp_path / "backups"
+    wait_until(lambda: memtable_scale(node) > 1, 90, "the memtables are scaled")
+    assert back_up(directory, node)["tables"] == []
+    restored = restore(make_cluster, directory, "restored").nodes[0]
+    wait_until(lambda: memtable_scale(restored) == 1, 30, "the scale is reset")
+
+
 def test_every_node_returns_the_same_inlined_log(distributed_cluster, table):
     nodes, model = distributed_cluster.nodes, {}
     create_table(nodes[0], table, KEYED, ["id"])

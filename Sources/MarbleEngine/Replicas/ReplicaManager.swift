@@ -36,11 +36,13 @@ struct ReplicaManager: Sendable {
     func start(in jobs: PeriodicJobs) {
         func start(
             _ name: String, isReport: Bool = false,
+            withoutPool: @escaping @Sendable () async throws -> Void = {},
             _ job: @escaping @Sendable (any ShardHost, _ round: Int) async throws -> Void
         ) {
             jobs.start(name, every: isReport ? reportInterval : interval, after: .zero, with: 0) {
                 round in
-                guard let pool,
+                guard let pool else { return try await withoutPool() }
+                guard
                     pool.placements != nil || node.database.isDistributed
                         || node.database.membersHave(.placement)
                 else { return }
@@ -55,7 +57,9 @@ struct ReplicaManager: Sendable {
         start("reporting", isReport: true) { host, _ in
             try await reporter.report(fetches.progress, host)
         }
-        start("balancing") { host, _ in try await balancer.step(host) }
+        start("balancing", withoutPool: { try await balancer.resetScale() }) { host, _ in
+            try await balancer.step(host)
+        }
         start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
         jobs.start("backfilling the log", every: interval, with: 0) { failureCount in
             guard node.database.isDistributed else { return }

@@ -57,6 +57,19 @@ struct ShardBalancer: Sendable {
                 after: database.storage.memtableScale, for: pool, isPlanComplete: isPlanComplete,
                 isSupported: database.membersHave(.memtableScale))
         else { return }
+        try await commit(scale)
+    }
+
+    /// Removes the scale that a cluster without shards has inherited from a backup.
+    func resetScale() async throws {
+        guard node.raft.isLeader, !node.raft.isWitness, database.storage.memtableScale != .one
+        else { return }
+        try await pipeline.establishedTerm()
+        guard node.directory.pool == nil else { return }
+        try await commit(.one)
+    }
+
+    private func commit(_ scale: MemtableScale) async throws {
         try await pipeline.commit(database.commands.setMemtableScaleCommand(scale))
         logger.info(
             "scaled the memtables of partitioned tables",

@@ -127,6 +127,11 @@ extension MetricCatalog {
         gauge(
             "table_sealed_bytes",
             meaning: "Bytes of in-memory rows waiting to be flushed to table files."),
+        gauge(
+            "table_memtable_scale",
+            meaning:
+                "The memtable scale of partitioned tables. It exceeds 1 only in a distributed cluster, or after a restore of its backup."
+        ),
         gauge("table_merging_bytes", meaning: "Bytes of table files waiting for compaction."),
         gauge(
             "table_files_damaged",

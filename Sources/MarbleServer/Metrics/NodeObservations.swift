@@ -134,6 +134,10 @@ struct NodeObservations: Sendable {
         let stalls: StalledReads.Status = stalledReads.status
         var observations = [
             MetricObservation("table_sealed_bytes", Double(load.sealedByteCount)),
+            MetricObservation(
+                "table_memtable_scale",
+                Double(database.storage.memtableScale.numerator) / Double(MemtableScale.denominator)
+            ),
             MetricObservation("table_merging_bytes", Double(load.mergedByteCount)),
             MetricObservation("table_files_damaged", Double(load.damagedFileCount)),
             MetricObservation("table_files_pinned_bytes", Double(stalls.files.pinnedByteCount)),
