@@ -26,11 +26,11 @@ ORIGIN = {
     "date": "2001-02-03",
     "options": "",
 }
-EARLIER = "Earlier figures."
+OLD_FIGURES = "Earlier figures."
 
 
 def marked(*names):
-    return "".join(f"Prose.\n<!-- figures: {name} -->\n{EARLIER}\n<!-- end of figures -->\n" for name in names)
+    return "".join(f"Prose.\n<!-- figures: {name} -->\n{OLD_FIGURES}\n<!-- end of figures -->\n" for name in names)
 
 
 @pytest.fixture
@@ -85,7 +85,7 @@ def test_a_table_has_the_spread_of_the_rounds_and_judges_their_median(bench, clu
     assert missed in text and missed in capsys.readouterr().out
     build = "release build of marble 9.9.9 at commit `0123abcd`; Some CPU, 2 cores; 2001-02-03"
     assert text.endswith(f"\n\n*`nodes --seconds 5`, 3 rounds; {build}.*\n\n<!-- end of figures -->\n")
-    assert text.startswith("Prose.\n") and EARLIER not in text
+    assert text.startswith("Prose.\n") and OLD_FIGURES not in text
     assert page.renew(text, tmp_path).text == text
 
 
@@ -137,7 +137,7 @@ def test_the_command_writes_the_acceptable_blocks_and_names_the_others(bench, cl
     bench("nodes --scenarios entries --rounds 1")
     capsys.readouterr()
     assert figures.main(tmp_path, tmp_path) == 1
-    assert path.read_text().count(EARLIER) == 2
+    assert path.read_text().count(OLD_FIGURES) == 2
     out, err = capsys.readouterr()
     assert "Unchanged: store" in out and "different commits:\n  aaaa: nodes batches\n  bbbb: nodes inserts" in out
     assert err == "Refused: nodes entries (entries has 1 of at least 3 rounds)\n"
