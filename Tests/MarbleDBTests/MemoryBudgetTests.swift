@@ -23,7 +23,7 @@ import Testing
         ids.map { DatabaseFixtures.Row(id: $0, price: 1) }
     }
 
-    @Test func `at the limit, a large write waits for a flush unless flushes fail`() throws {
+    @Test func `past the limit, writes slow down but do not wait for the whole flush`() throws {
         let jobs: FileJobs = try #require(database.files).jobs
         func pause(ofWriting count: Int64) throws -> Duration {
             let before: Duration = jobs.writePauses
@@ -33,12 +33,11 @@ import Testing
         try log.create()
         #expect(try pause(ofWriting: 20_000) == .zero)
         jobs.setMemoryLimit(byteCount: jobs.sealedByteCount + 1)
-        #expect(try pause(ofWriting: 8000) < WritePace.pauseMax)
-        #expect(try pause(ofWriting: 8000) == WritePace.pauseMax)
-        #expect(try pause(ofWriting: 1) < WritePace.pauseMax)
+        let first: Duration = try pause(ofWriting: 8000)
+        let second: Duration = try pause(ofWriting: 8000)
+        // These pauses are computed, not measured. Small writes to other tables wait behind them.
+        #expect(.zero < first && first < second && second < .milliseconds(500))
 
-        jobs.failure.set(StoreError(.noSpace, "the disk is full"), of: .sealing)
-        #expect(!jobs.isFull)
         database.runFileJobs()
         #expect(try pause(ofWriting: 8000) == .zero)
     }

@@ -3,11 +3,11 @@ import Testing
 @testable import MarbleDB
 
 @Suite struct WritePaceTests {
-    /// Writes through a memory of 100 MB to a disk, and returns the longest pause and the most that waited.
+    /// Writes through a memory of 300 MB to a disk, and returns the longest pause and the most that waited.
     private func write(
         byteCount: Int, every interval: Duration, diskSpeed: Double
     ) -> (longestPause: Duration, mostWaiting: Double) {
-        var pace = WritePace(limitByteCount: 100_000_000)
+        var pace = WritePace(limitByteCount: 300_000_000)
         var waiting = 0.0
         var most = 0.0
         var longest = Duration.zero
@@ -42,11 +42,16 @@ import Testing
             pace(budget: 512 << 20), pace(budget: 4 << 30)
         )
         #expect(small.waitingByteCount(sealedByteCount: 0) == 0)
-        #expect(!small.isFull(sealedByteCount: 0))
         #expect(small.waitingByteCount(sealedByteCount: 64 << 20) == 264 << 20)
-        #expect(small.isFull(sealedByteCount: 64 << 20))
         #expect(large.waitingByteCount(sealedByteCount: 1 << 30) == 1 << 30)
-        #expect(!large.isFull(sealedByteCount: 1 << 30))
+    }
+
+    @Test func `at the limit of the smallest budget, a pause lasts as long as the write's flush`() {
+        let limit: Int = MemoryBudget(byteCount: 512 << 20).unflushedByteCountMax
+        var pace = WritePace(limitByteCount: limit)
+        pace.wrote(100_000_000, in: .seconds(1))
+        let pause = pace.pause(beforeApplying: 1_000_000, waitingByteCount: limit)
+        #expect(pause > .milliseconds(9) && pause < .milliseconds(11))
     }
 
     @Test func `who writes slower than the disk never waits`() {
@@ -62,6 +67,6 @@ import Testing
         #expect(run.longestPause > .zero)
         // About as long as the disk takes for what was written.
         #expect(run.longestPause <= .seconds(2 * 1_000_000 / diskSpeed))
-        #expect(run.mostWaiting < 100e6)
+        #expect(run.mostWaiting < 300e6)
     }
 }

@@ -36,9 +36,6 @@ final class DatabaseFiles: Sendable {
     /// For checks that take too long for the thread that applies; nil without threads.
     private let checks: DispatchQueue?
 
-    /// How often a write that waits for a flush checks whether it may continue.
-    private static let flushCheckInterval: Duration = .milliseconds(2)
-
     /// - Parameters:
     ///   - memoryByteCountMax: see `MemoryBudget.unflushedByteCountMax`.
     ///   - hasThreads: false for a simulation, which runs jobs itself and has a time of its own.
@@ -68,18 +65,10 @@ final class DatabaseFiles: Sendable {
     /// Slows down whoever writes faster than files are written.
     func slowDown(beforeApplying byteCount: Int) {
         if byteCount > 0 { throttle.noteWrite() }
-        var waited: Duration = .zero
-        // Smaller writes may be applied on Raft's event loop.
-        while byteCount > RowStateMachine.promptByteCountMax, waited < WritePace.pauseMax,
-            jobs.isFull
-        {
-            sleep(Self.flushCheckInterval)
-            waited += Self.flushCheckInterval
-        }
-        let pause: Duration = min(
-            jobs.pause(beforeApplying: byteCount), WritePace.pauseMax - waited)
-        if pause > .zero { sleep(pause) }
-        if waited + pause > .zero { jobs.notePause(waited + pause) }
+        let pause: Duration = jobs.pause(beforeApplying: byteCount)
+        guard pause > .zero else { return }
+        sleep(pause)
+        jobs.notePause(pause)
     }
 
     /// Begins to check what writes have looked their keys up in. What it finds becomes the database's failure.

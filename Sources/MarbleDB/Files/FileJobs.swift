@@ -106,12 +106,6 @@ final class FileJobs: Sendable {
         }
     }
 
-    /// Whether large writes must wait for a flush. They don't wait for one that fails, as on a full disk.
-    var isFull: Bool {
-        let sealed: Int = sealedByteCount
-        return pace.withLock { $0.isFull(sealedByteCount: sealed) } && failure.current == nil
-    }
-
     /// How long a write of so many bytes is to wait.
     func pause(beforeApplying byteCount: Int) -> Duration {
         let (written, time) = sealer.takeWritten()

@@ -8,7 +8,7 @@ package struct MemoryBudget: Sendable, Equatable {
     /// What the budget has beyond the smallest one.
     private var surplus: Int { byteCount - DatabaseConfiguration.memoryByteCountMin }
 
-    /// Writes wait for a flush at this size of all memtables, sealed or not. A snapshot can retain as much again.
+    /// At this size of all memtables, sealed or not, writes are no faster than flushes. A snapshot can retain as much again.
     var unflushedByteCountMax: Int { (byteCount - Self.fixedByteCount) / 2 }
 
     /// The drafts of a transaction spill at this size.

@@ -3,7 +3,7 @@
 struct WritePace {
     /// So many bytes may wait before writers do.
     var startByteCount: Int { endByteCount / 2 }
-    /// With so many, writers are held to half of the speed of the disk.
+    /// With so many, writers are held to half of the speed of the disk; to its full speed under the smallest budget.
     var endByteCount: Int { min(limitByteCount, Self.endByteCountMax) }
     /// For all memtables, sealed or not.
     var limitByteCount: Int
@@ -11,11 +11,13 @@ struct WritePace {
     var unsealedByteCount: Int = 0
     /// A start after a crash applies again whatever has waited; that should take seconds, however much memory there is.
     private static let endByteCountMax = 1 << 30
+    /// Two memtables. Over a shorter range, each seal would cause long pauses, also for the small writes behind the large ones.
+    private static let rampByteCountMin: Int = 128 << 20
     /// How fast files were written lately, in bytes a second.
     private var speed = 100e6
 
     /// Of one pause, so that a node never stops applying its log.
-    static let pauseMax = Duration.seconds(1)
+    private static let pauseMax = Duration.seconds(1)
 
     init(limitByteCount: Int) {
         self.limitByteCount = limitByteCount
@@ -34,16 +36,11 @@ struct WritePace {
         return sealedByteCount + max(unsealedByteCount - (limitByteCount - endByteCount), 0)
     }
 
-    /// Whether large writes must wait for a flush to finish.
-    func isFull(sealedByteCount: Int) -> Bool {
-        sealedByteCount > 0 && sealedByteCount + unsealedByteCount >= limitByteCount
-    }
-
     /// How long to wait before applying so many bytes, while others wait for their files.
     func pause(beforeApplying byteCount: Int, waitingByteCount: Int) -> Duration {
         guard waitingByteCount > startByteCount else { return .zero }
         let excess = Double(waitingByteCount - startByteCount)
-        let pressure = excess / Double(max(endByteCount - startByteCount, 1))
+        let pressure = excess / Double(max(endByteCount - startByteCount, Self.rampByteCountMin))
         return min(.seconds(2 * pressure * Double(byteCount) / speed), Self.pauseMax)
     }
 }

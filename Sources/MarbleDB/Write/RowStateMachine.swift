@@ -348,7 +348,7 @@ final class RowStateMachine: Sendable {
         }
     }
 
-    static let promptByteCountMax: Int = 128 << 10
+    private static let promptByteCountMax: Int = 128 << 10
     private static let promptWriteCountMax: Int = 16
 
     /// A few small batches for tables that needn't merge for them.
