@@ -13,9 +13,10 @@ for release in $releases; do
     if [ ! -x "$folder/marble" ]; then
         mkdir -p "$folder/source"
         git archive "$release" | tar -x -C "$folder/source"
-        # The releases share the build of their dependencies.
+        # The releases share the build of their dependencies. Optimization changes neither formats nor protocols, and
+        # would take most of the time.
         swift build -c release --package-path "$folder/source" --scratch-path .build/earlier/build \
-            -debug-info-format none -Xcc -O0 -Xcxx -O0 --product marble
+            -debug-info-format none -Xswiftc -Onone -Xcc -O0 -Xcxx -O0 --product marble
         # An interrupted copy must not pass for a finished build.
         cp .build/earlier/build/release/marble "$folder/marble.partial"
         mv "$folder/marble.partial" "$folder/marble"
