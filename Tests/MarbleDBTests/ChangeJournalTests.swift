@@ -178,50 +178,6 @@ import Testing
         #expect(CommitTime.stamp([payload], in: log.database.catalog) { .now } == [payload])
     }
 
-    /// Stamps a command whose early time is 1 s, and checks the result's bytes.
-    private func expectStamp(of payload: ByteBuffer, in log: LoggedDatabase) throws {
-        let cases: [(now: Int64, isCopied: Bool)] = [
-            (1_000_000, false), (1_100_000, false), (1_100_001, true), (999_999, true),
-        ]
-        for (now, isCopied) in cases {
-            let stamped: ByteBuffer = CommitTime.stamp([payload], in: log.database.catalog) {
-                CommitTime(microseconds: now)
-            }[0]
-            let time = CommitTime(microseconds: isCopied ? now : 1_000_000)
-            #expect(stamped == CommandEncoder.timed(payload, at: time))
-            let ends: [UInt] = [payload, stamped].map { buffer in
-                buffer.withUnsafeReadableBytes { UInt(bitPattern: $0.baseAddress) + UInt($0.count) }
-            }
-            #expect((ends[0] != ends[1]) == isCopied)
-        }
-    }
-
-    @Test func `a write with a recent early time is stamped without a copy`() throws {
-        let log = try create()
-        let batch = DatabaseFixtures.batch([Row(id: 1)])
-        let (header, body) = DatabaseFixtures.message(batch)
-        let writer = try log.database.writer(
-            table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema))
-        let payload: ByteBuffer? = try writer.encode(
-            dataHeader: header, dataBody: body, appMetadata: ByteBuffer(), streamID: nil,
-            time: CommitTime(microseconds: 1_000_000))
-        #expect(try payload == log.payload(batch))
-        try expectStamp(of: #require(payload), in: log)
-    }
-
-    @Test func `a large commit is stamped without a copy`() throws {
-        let log = try create()
-        let batch = DatabaseFixtures.batch((0..<5000).map { Row(id: $0) })
-        let write = TableWrite(table: "t", operation: .upsert, rows: batch)
-        let commands: CommitCommands = try log.database.commands.entries(
-            for: Commit(reads: ReadSet(index: 1), writes: [write, write]), streamID: 1,
-            time: CommitTime(microseconds: 1_000_000))
-        guard case .one(let payload) = commands else { return #expect(Bool(false)) }
-        try expectStamp(of: payload, in: log)
-        // It stays unwrapped if the journal is dropped before the command is proposed.
-        #expect(try log.commit(payload).rowCount == 10_000)
-    }
-
     @Test func `a merge continues within an entry that takes several reads`() throws {
         let schema = ArrowSchema([ArrowField("index", .uint64)])
         func rows(_ shard: Int, _ indexes: [UInt64], isAll: Bool) throws -> JournalRows {

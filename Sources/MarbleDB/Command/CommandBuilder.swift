@@ -491,8 +491,7 @@ package final class CommandBuilder: Sendable {
     /// - Parameter isCommit: whether the leader validates the reads that the writes were made of.
     private func transactionCommand(
         _ writes: [TableWrite], condition: WriteCondition?,
-        emptying emptied: [String], spareIndexes: [RaftIndex], header: CommitHeader, isCommit: Bool,
-        time: CommitTime? = nil
+        emptying emptied: [String], spareIndexes: [RaftIndex], header: CommitHeader, isCommit: Bool
     ) throws(DatabaseError) -> ByteBuffer {
         try features.require(command: .transaction)
         var truncations: [TransactionCommand.Truncation] = []
@@ -535,12 +534,9 @@ package final class CommandBuilder: Sendable {
         }
         // A commit has the net effect of its statements already.
         if !isCommit { payloads = try OrderedWrites.rewrite(payloads, in: catalog.current) }
-        let isTimed: Bool =
-            byteCount >= CommitTime.earlyByteCountMin && catalog.withLock { !$0.journals.isEmpty }
         return CommandEncoder.transaction(
             payloads, rowCount: rowCount, condition: condition, truncations: truncations,
-            removesRows: removesRows, header: needsHeader ? header : nil, time: isTimed ? time : nil
-        )
+            removesRows: removesRows, header: needsHeader ? header : nil)
     }
 
     /// Nil for a write without rows.
@@ -565,10 +561,8 @@ package final class CommandBuilder: Sendable {
     ///   - streamID: unique in the term; identifies the parts of a large write.
     ///   - spareIndexes: indexes of entries that created no table, one for each emptied table after the first. A table's ID is
     ///     a log index, and the commit's own entry provides only one.
-    ///   - time: the leader's; see `CommitTime.earlyByteCountMin`.
     package func entries(
-        for commit: Commit, streamID: UInt64, spareIndexes: [RaftIndex] = [],
-        time: CommitTime? = nil
+        for commit: Commit, streamID: UInt64, spareIndexes: [RaftIndex] = []
     ) throws(DatabaseError) -> CommitCommands {
         if let change = commit.objectChange { return .one(try objectCommand(change)) }
         if let publication = commit.publication {
@@ -602,7 +596,7 @@ package final class CommandBuilder: Sendable {
         return .one(
             try transactionCommand(
                 commit.writes, condition: nil, emptying: commit.emptiedTables,
-                spareIndexes: spareIndexes, header: commit.header, isCommit: true, time: time))
+                spareIndexes: spareIndexes, header: commit.header, isCommit: true))
     }
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {

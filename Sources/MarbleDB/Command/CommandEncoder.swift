@@ -20,8 +20,7 @@ enum CommandEncoder {
             part: options.part,
             condition: options.condition, columns: layout.columnWords,
             rowCount: rowCount, headerByteCount: header.readableBytes,
-            textByteCount: textByteCount, bodyByteCount: body.readableBytes + spareByteCount,
-            time: options.time)
+            textByteCount: textByteCount, bodyByteCount: body.readableBytes + spareByteCount)
         if let session = options.session {
             buffer.writeString(session)
             pad(&buffer, after: textByteCount)
@@ -146,13 +145,11 @@ enum CommandEncoder {
 
     static func truncateTable(id: UInt64) -> ByteBuffer { encode(.truncateTable, id: id) }
 
-    /// - Parameters:
-    ///   - writes: commands of writes.
-    ///   - time: see `CommitTime.earlyByteCountMin`.
+    /// - Parameter writes: commands of writes.
     static func transaction(
         _ writes: [ByteBuffer], rowCount: Int, condition: WriteCondition?,
         truncations: [TransactionCommand.Truncation] = [], removesRows: Bool = false,
-        header: CommitHeader? = nil, time: CommitTime? = nil
+        header: CommitHeader? = nil
     ) -> ByteBuffer {
         let header: ByteBuffer? = header?.encoded
         let writes =
@@ -165,8 +162,7 @@ enum CommandEncoder {
                 | (removesRows ? CommandFormat.removesFlag : 0),
             tableID: 0, sequence: 0,
             condition: condition ?? WriteCondition(index: 0, tableIDs: []), rowCount: rowCount,
-            headerByteCount: header?.readableBytes ?? 0, textByteCount: 0, bodyByteCount: byteCount,
-            time: time)
+            headerByteCount: header?.readableBytes ?? 0, textByteCount: 0, bodyByteCount: byteCount)
         if let header { writePadded(header, to: &buffer) }
         for write in writes {
             buffer.writeInteger(UInt64(write.readableBytes), endianness: .little)
@@ -266,12 +262,11 @@ enum CommandEncoder {
         return buffer
     }
 
-    /// - Parameter time: its `timed` prefix is stored before the reader index, where only `CommitTime.stamp` reads it.
     private static func prefix(
         operation: CommandOperation, layout: UInt8, tableID: UInt64, sequence: UInt64,
         streamID: UInt64? = nil, part: BatchPart? = nil, condition: WriteCondition? = nil,
         columns: [UInt64] = [], rowCount: Int, headerByteCount: Int,
-        textByteCount: Int, bodyByteCount: Int, time: CommitTime? = nil
+        textByteCount: Int, bodyByteCount: Int
     ) -> ByteBuffer {
         let capacity =
             CommandFormat.prefixByteCount + CommandFormat.streamByteCount
@@ -279,12 +274,7 @@ enum CommandEncoder {
             + textByteCount
             + headerByteCount + bodyByteCount
             + 2 * CommandFormat.alignment
-        var buffer = ByteBufferAllocator().buffer(
-            capacity: capacity + (time == nil ? 0 : CommandFormat.prefixByteCount))
-        if let time {
-            buffer.writeImmutableBuffer(timed(ByteBuffer(), at: time))
-            buffer.moveReaderIndex(to: buffer.writerIndex)
-        }
+        var buffer = ByteBufferAllocator().buffer(capacity: capacity)
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { bytes in
             func store<Number: FixedWidthInteger & BitwiseCopyable>(
                 _ number: Number, at offset: Int

@@ -8,11 +8,6 @@ package struct CommitTime: Sendable, Comparable {
     /// Since 1970, in UTC.
     package var microseconds: Int64
 
-    /// A command of this size that needs a time is encoded with an *early* one, so that `stamp` needn't copy it.
-    package static let earlyByteCountMin: Int = 64 << 10
-    /// A command that has waited longer since it was encoded gets a new time.
-    private static let earlyAgeMax: Duration = .milliseconds(100)
-
     package init(microseconds: Int64) { self.microseconds = microseconds }
 
     /// This node's clock. State machines must not read it.
@@ -62,18 +57,6 @@ package struct CommitTime: Sendable, Comparable {
         }
         guard payloads.contains(where: needsTime) else { return payloads }
         let time: CommitTime = now()
-        return payloads.map { needsTime($0) ? time.added(to: $0) : $0 }
-    }
-
-    /// Wraps a command in `timed`, with its early time if that is recent.
-    private func added(to command: ByteBuffer) -> ByteBuffer {
-        var whole: ByteBuffer = command
-        whole.moveReaderIndex(to: 0)
-        guard command.readerIndex == CommandFormat.prefixByteCount,
-            case (let early?, let inner)? = try? Self.split(whole),
-            inner.readableBytes == command.readableBytes,
-            early <= self, duration(since: early) <= Self.earlyAgeMax
-        else { return CommandEncoder.timed(command, at: self) }
-        return whole
+        return payloads.map { needsTime($0) ? CommandEncoder.timed($0, at: time) : $0 }
     }
 }

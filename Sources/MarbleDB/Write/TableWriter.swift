@@ -139,26 +139,22 @@ public final class TableWriter: Sendable {
 
     /// The same, for a batch of a stream: behind a batch that is refused nothing of the stream is written.
     ///
-    /// - Parameters:
-    ///   - streamID: no other stream's of the term; nil while a member can't read it.
-    ///   - time: see `CommitTime.earlyByteCountMin`.
+    /// - Parameter streamID: no other stream's of the term; nil while a member can't read it.
     package func encode(
-        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64?,
-        time: CommitTime? = nil
+        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64?
     ) throws(DatabaseError) -> ByteBuffer? {
         let checked = try check(
             (dataHeader, dataBody), appMetadata, byteCountMax: entryByteCountMax)
         guard let checked else { return nil }
-        return try command(of: checked, streamID: streamID, time: time)
+        return try command(of: checked, streamID: streamID)
     }
 
     /// The proposal of a batch that fits into one entry.
-    package func command(of checked: Checked, streamID: UInt64?, time: CommitTime? = nil)
-        throws(DatabaseError) -> ByteBuffer
+    package func command(of checked: Checked, streamID: UInt64?) throws(DatabaseError) -> ByteBuffer
     {
         try checkByteCount(checked.message, rowCount: checked.batch.rowCount, entryByteCountMax)
         var options = checked.options
-        (options.streamID, options.time) = (streamID, time)
+        options.streamID = streamID
         return CommandEncoder.write(
             operation: options.operation, layout: checked.layout, tableID: target.writeID,
             options: options, rowCount: checked.batch.rowCount, header: checked.message.header,

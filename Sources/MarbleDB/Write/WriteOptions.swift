@@ -11,8 +11,6 @@ struct WriteOptions: Sendable {
     var retriesRefused = false
     /// The stream that the batch belongs to, which the leader names, not the client.
     var streamID: UInt64?
-    /// See `CommitTime.earlyByteCountMin`.
-    var time: CommitTime?
     var part: BatchPart?
     var hasPieces = false
     /// The index of the log up to which tables may have changed, if the write depends on that.

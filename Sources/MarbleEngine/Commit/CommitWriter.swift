@@ -99,8 +99,7 @@ struct CommitWriter: Sendable {
             toEmpty: commit.emptiedTables)
         do {
             return try database.commands.entries(
-                for: commit, streamID: pipeline.node.runtime.random(), spareIndexes: spareIndexes,
-                time: pipeline.node.runtime.wallTime)
+                for: commit, streamID: pipeline.node.runtime.random(), spareIndexes: spareIndexes)
         } catch {
             // Rows that were made for a table's former columns are a conflict, not the client's mistake.
             try database.checkApplied(against: commit.reads)

@@ -88,13 +88,6 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
         if parts != nil { cut() }
     }
 
-    private func earlyTime(forByteCount byteCount: Int) -> CommitTime? {
-        guard byteCount >= CommitTime.earlyByteCountMin,
-            stream.node.database.catalog.hasJournal(validator.writer.tableName)
-        else { return nil }
-        return stream.node.runtime.wallTime
-    }
-
     /// The path of small batches. Any other message goes through the validator, and nil is returned.
     private func encodeWaiting(_ streamID: UInt64?) throws(DatabaseError) -> ByteBuffer? {
         while validator.canStep {
@@ -105,8 +98,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
                 do throws(DatabaseError) {
                     let command: ByteBuffer? = try validator.writer.encode(
                         dataHeader: message.header, dataBody: message.body,
-                        appMetadata: message.appMetadata, streamID: streamID,
-                        time: earlyTime(forByteCount: message.body.readableBytes))
+                        appMetadata: message.appMetadata, streamID: streamID)
                     stream.buffer.take(message)
                     if let command { return command } else { continue }
                 } catch {
@@ -130,9 +122,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
         let writer: TableWriter = validator.writer
         let byteCountMax: Int = min(WriteStream.largeByteCountMin, writer.entryByteCountMax)
         guard let streamID, turn == .held || validated[offset: 0].byteCount > byteCountMax else {
-            let checked: TableWriter.Checked = validated.removeFirst()
-            return try writer.command(
-                of: checked, streamID: streamID, time: earlyTime(forByteCount: checked.byteCount))
+            return try writer.command(of: validated.removeFirst(), streamID: streamID)
         }
         if takeTurn() { parts = writer.parts(of: validated.removeFirst(), streamID: streamID) }
         return nil
