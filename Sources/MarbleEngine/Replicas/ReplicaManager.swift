@@ -13,6 +13,12 @@ struct ReplicaManager: Sendable {
 
     private var pool: ShardPool? { node.directory.pool }
 
+    private var managesShards: Bool {
+        guard let pool else { return false }
+        return pool.placements != nil || node.database.isDistributed
+            || node.database.membersHave(.placement)
+    }
+
     private var isMoving: Bool { pool?.placements?.contains { !$0.isSettled } == true }
 
     private var interval: Duration {
@@ -36,16 +42,11 @@ struct ReplicaManager: Sendable {
     func start(in jobs: PeriodicJobs) {
         func start(
             _ name: String, isReport: Bool = false,
-            withoutPool: @escaping @Sendable () async throws -> Void = {},
             _ job: @escaping @Sendable (any ShardHost, _ round: Int) async throws -> Void
         ) {
             jobs.start(name, every: isReport ? reportInterval : interval, after: .zero, with: 0) {
                 round in
-                guard let pool else { return try await withoutPool() }
-                guard
-                    pool.placements != nil || node.database.isDistributed
-                        || node.database.membersHave(.placement)
-                else { return }
+                guard managesShards else { return }
                 round += 1
                 try await job(node.replicas.host, round)
             }
@@ -57,8 +58,9 @@ struct ReplicaManager: Sendable {
         start("reporting", isReport: true) { host, _ in
             try await reporter.report(fetches.progress, host)
         }
-        start("balancing", withoutPool: { try await balancer.resetScale() }) { host, _ in
-            try await balancer.step(host)
+        jobs.start("balancing", every: interval, after: .zero, with: ()) { _ in
+            guard pool != nil else { return try await balancer.resetScale() }
+            if managesShards { try await balancer.step(node.replicas.host) }
         }
         start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
         jobs.start("backfilling the log", every: interval, with: 0) { failureCount in
