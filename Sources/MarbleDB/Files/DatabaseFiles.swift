@@ -66,9 +66,7 @@ final class DatabaseFiles: Sendable {
     func slowDown(beforeApplying byteCount: Int) {
         if byteCount > 0 { throttle.noteWrite() }
         let pause: Duration = jobs.pause(beforeApplying: byteCount)
-        guard pause > .zero else { return }
-        sleep(pause)
-        jobs.notePause(pause)
+        if pause > .zero { sleep(pause) }
     }
 
     /// Begins to check what writes have looked their keys up in. What it finds becomes the database's failure.

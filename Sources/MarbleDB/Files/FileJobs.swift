@@ -106,16 +106,16 @@ final class FileJobs: Sendable {
         }
     }
 
-    /// How long a write of so many bytes is to wait.
+    /// How long a write of so many bytes is to wait. The result is added to `writePauses`.
     func pause(beforeApplying byteCount: Int) -> Duration {
         let (written, time) = sealer.takeWritten()
-        return withPressingByteCount { pace, waiting in
+        let pause: Duration = withPressingByteCount { pace, waiting in
             pace.wrote(written, in: time)
             return pace.pause(beforeApplying: byteCount, waitingByteCount: waiting)
         }
+        if pause > .zero { pausedTime.withLock { $0 += pause } }
+        return pause
     }
-
-    func notePause(_ pause: Duration) { pausedTime.withLock { $0 += pause } }
 
     /// Calls `body` with what waits for files, and what is merged too late, as if that took memory as well.
     private func withPressingByteCount<Value: Sendable>(_ body: (inout WritePace, Int) -> Value)
