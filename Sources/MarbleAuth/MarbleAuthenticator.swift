@@ -20,7 +20,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
     private let access: ReloadedValue<NodeAccess>?
     private let jwtKeys: ReloadedValue<JWTKeys>?
     private let sessions: SessionTokens
-    private let passwords: PasswordChecker
+    private let passwords: PasswordChecker = PasswordChecker()
     private let state = NIOLockedValueBox(State())
 
     /// Reads the files. Blocking.
@@ -29,7 +29,6 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         configuration: AuthConfiguration, logger: Logger = Logger(label: "marble.auth")
     ) throws(FlightError) {
         self.configuration = configuration
-        passwords = try PasswordChecker()
         if let path = configuration.sessionKeyPath {
             let key = try WatchedFile.read(path, byteCountMax: Self.keysByteCountMax)
             guard key.count >= 32 else {

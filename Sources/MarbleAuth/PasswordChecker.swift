@@ -10,11 +10,7 @@ final class PasswordChecker: Sendable {
     private let waitingCount = NIOLockedValueBox(0)
     /// Passwords of unknown users are checked against this hash, so that the answer takes as long as for
     /// known ones.
-    private let decoy: PasswordHash
-
-    init() throws(FlightError) {
-        decoy = try PasswordHash(of: TokenHash.makeToken())
-    }
+    private let decoy: PasswordHash = .random()
 
     /// - Throws: `RESOURCE_EXHAUSTED` when too many checks are waiting or running.
     func isRight(_ password: String, _ hash: PasswordHash?) async throws(FlightError) -> Bool {

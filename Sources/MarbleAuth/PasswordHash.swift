@@ -14,18 +14,28 @@ package struct PasswordHash: Sendable, Equatable {
     private let blockSize: Int
     private let parallelism: Int
     private let salt: [UInt8]
-    private let hash: [UInt8]
+    private var hash: [UInt8]
 
     /// Hashes a new password, with the cost that RFC 7914 suggests for logins. Slow, on purpose.
     package init(of password: String) throws(FlightError) {
-        var generator = SystemRandomNumberGenerator()
-        roundsExponent = 14
-        blockSize = 8
-        parallelism = 1
-        salt = (0..<Self.saltByteCount).map { _ in .random(in: .min ... .max, using: &generator) }
+        self = .random()
         hash = try Self.derive(
             password, salt, exponent: roundsExponent, blockSize: blockSize,
             parallelism: parallelism)
+    }
+
+    private init(salt: [UInt8], hash: [UInt8]) {
+        roundsExponent = 14
+        blockSize = 8
+        parallelism = 1
+        self.salt = salt
+        self.hash = hash
+    }
+
+    /// A hash of no known password. It is cheap to create, and as slow to check as that of a new password.
+    static func random() -> PasswordHash {
+        func bytes(_ count: Int) -> [UInt8] { (0..<count).map { _ in .random(in: .min ... .max) } }
+        return PasswordHash(salt: bytes(saltByteCount), hash: bytes(byteCount))
     }
 
     /// - Returns: `nil` for text of another form, and for a higher cost than a node should accept.

@@ -119,6 +119,13 @@ struct AccessListTests {
         #expect(!read.matches("Secret"))
     }
 
+    @Test func `the hash for unknown users has the cost of a new password`() {
+        let decoy = PasswordHash.random()
+        #expect(decoy.text.hasPrefix("scrypt:14:8:1:"))
+        #expect(PasswordHash(decoy.text) == decoy)
+        #expect(decoy != PasswordHash.random())
+    }
+
     @Test func `scrypt is the one of RFC 7914`() throws {
         // The third test vector of section 12; the first 32 of its bytes don't depend on how many follow.
         let hash = PasswordHash(
