@@ -157,9 +157,14 @@ struct MarbleAuthenticatorTests: AuthenticatorSuite {
 
     // MARK: Users
 
+    /// The hashes of "secret: ü" and "new", with the lowest cost that a node accepts.
+    private static let hash =
+        "scrypt:10:1:1:c2FsdC1vbmU:va971lyJORB/crkjM5JWMYICXUuXxxh1VsIqrFi2Q0Y"
+    private static let newHash =
+        "scrypt:10:1:1:c2FsdC10d28:iWub9f+jHI9pw7z013090tcUBmwiWwmALJYTemYm2f0"
+
     @Test func `a user logs in with a password, and gets a token for it`() async throws {
-        let hash = try PasswordHash(of: "secret: ü")
-        try await withAuthenticator("user ann writer \(hash.text)") { authenticator in
+        try await withAuthenticator("user ann writer \(Self.hash)") { authenticator in
             let right = FlightCredentials.basic(user: "ann", password: "secret: ü")
             #expect(await outcome(authenticator, right) == "ann writer")
             for (user, password) in [("ann", "wrong"), ("bob", "secret: ü"), ("", "")] {
@@ -174,7 +179,7 @@ struct MarbleAuthenticatorTests: AuthenticatorSuite {
             #expect(await outcome(authenticator, "Bearer \(token)") == "ann writer")
             #expect(await outcome(authenticator, "Bearer \(token)A").contains("log in again"))
             // Another password ends what the old one began.
-            _ = try write("user ann writer \(try PasswordHash(of: "new").text)", "access-list")
+            _ = try write("user ann writer \(Self.newHash)", "access-list")
             try await eventually {
                 await outcome(authenticator, "Bearer \(token)").contains("log in again")
             }
@@ -182,7 +187,7 @@ struct MarbleAuthenticatorTests: AuthenticatorSuite {
     }
 
     @Test func `a login is good on all nodes that share a key, and on no other`() async throws {
-        let list = "user ann writer \(try PasswordHash(of: "secret").text)"
+        let list = "user ann writer \(Self.hash)"
         let key = try write(String(repeating: "k", count: 40), "session-key")
         try await withAuthenticator(list, configure: { $0.sessionKeyPath = key }) { first in
             let token = try #require(
@@ -203,7 +208,7 @@ struct MarbleAuthenticatorTests: AuthenticatorSuite {
     }
 
     @Test func `a login ends when its time is over`() async throws {
-        let list = "user ann writer \(try PasswordHash(of: "secret").text)"
+        let list = "user ann writer \(Self.hash)"
         let ann = FlightIdentity(name: "ann", role: .writer)
         try await withAuthenticator(list) {
             let token = try #require(try await $0.sessionToken(for: ann))

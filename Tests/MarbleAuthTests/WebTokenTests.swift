@@ -47,15 +47,18 @@ struct WebTokenTests: AuthenticatorSuite {
             }, body)
     }
 
-    private func rsaKey() throws -> JWTKit.Insecure.RSA.PrivateKey {
-        try JWTKit.Insecure.RSA.PrivateKey(backing: .init(keySize: .bits2048))
+    /// Shared by the tests, because generating an RSA key is slow.
+    private static let rsaKeys = Result {
+        try (0..<3).map { _ in
+            try JWTKit.Insecure.RSA.PrivateKey(backing: .init(keySize: .bits2048))
+        }
     }
 
     // MARK: Keys
 
     @Test func `a public key in PEM is for the algorithm of its kind`() async throws {
         let (p256, p384, p521) = (ES256PrivateKey(), ES384PrivateKey(), ES512PrivateKey())
-        let rsa = try rsaKey()
+        let rsa = try Self.rsaKeys.get()[0]
         let signers = JWTKeyCollection()
         await signers.add(ecdsa: p256, kid: "ES256")
         await signers.add(ecdsa: p384, kid: "ES384")
@@ -76,7 +79,7 @@ struct WebTokenTests: AuthenticatorSuite {
     }
 
     @Test func `each algorithm's tokens are taken by its key, and by no other`() async throws {
-        let rsa = try rsaKey()
+        let rsa = try Self.rsaKeys.get()[0]
         let secret = (0..<64).map { UInt8($0) }
         let (p256, p384, p521) = (ES256PrivateKey(), ES384PrivateKey(), ES512PrivateKey())
         let edwards = try EdDSA.PrivateKey()
@@ -124,7 +127,7 @@ struct WebTokenTests: AuthenticatorSuite {
     func `of an identity provider's set the keys for signatures are used, the others logged`()
         async throws
     {
-        let rsa = try (0..<3).map { _ in try rsaKey() }
+        let rsa = try Self.rsaKeys.get()
         let (p256, p384, p521) = (ES256PrivateKey(), ES384PrivateKey(), ES512PrivateKey())
         let agreement = ES256PrivateKey()
         let set = JWKText.set([
