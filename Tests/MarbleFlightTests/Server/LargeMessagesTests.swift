@@ -37,11 +37,16 @@ struct LargeMessagesTests {
     }
 
     private static func messages(_ seed: Int) -> [FlightData] {
-        byteCounts.map { byteCount in
-            let bytes = (0..<byteCount).map { UInt8(truncatingIfNeeded: ($0 &+ seed) % 251) }
+        let period = (0..<251).map { UInt8(($0 + seed) % 251) }
+        return byteCounts.map { byteCount in
+            // In bulk, because tests are compiled without optimization.
+            var bytes = period
+            while bytes.count < byteCount { bytes += bytes }
             return FlightData(
                 appMetadata: ByteBuffer(string: "\(seed) \(byteCount)"),
-                dataBody: ByteBuffer(bytes: bytes))
+                dataBody: bytes.withUnsafeBytes {
+                    ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: $0[..<byteCount]))
+                })
         }
     }
 

@@ -98,9 +98,17 @@ struct ModelledLink {
         return report
     }
 
+    /// A plain loop, because this runs for every receipt and tests are compiled without optimization.
     private var nextReceipt: (Int, Double)? {
-        senders.indices.compactMap { index in senders[index].receipts.first.map { (index, $0) } }
-            .min { $0.1 < $1.1 }
+        var next: (index: Int, time: Double) = (-1, .infinity)
+        var index = 0
+        while index < senders.count {
+            if senders[index].receipts.count > 0, senders[index].receipts[0] < next.time {
+                next = (index, senders[index].receipts[0])
+            }
+            index += 1
+        }
+        return next.index < 0 ? nil : next
     }
 
     private mutating func send(_ index: Int) {
