@@ -68,8 +68,8 @@ simulate: ## run clusters under faults in virtual time
 	@.build/release/marble-sim --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 5000
 
 mutants: ## check that the tests detect planted bugs
-	@Scripts/setup.sh build
-	@Scripts/mutants.sh $(NAME)
+	@Scripts/setup.sh check
+	@$(or $(PYTHON),python3) Scripts/mutants.py $(NAME)
 
 model: ## check the protocol models with Spin
 	@Scripts/model.sh $(NAME)
