@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import random
 import shutil
 import subprocess
 
@@ -21,23 +22,26 @@ from rig.client import (
     status_of,
     write,
 )
+from rig.cluster import Cluster
 from rig.processes import binary, wait_until
 
 # So many bytes of rows are sealed and written to files.
 SEALED_BYTES = 64 << 20
 SCHEMA = pa.schema([("id", pa.int64()), ("text", pa.string()), ("filler", pa.binary())])
 ROWS = 1000
+FLAGS = ["--snapshot-distance", "5"]
 
 
 def marble(*arguments, check=True):
     return subprocess.run([binary("marble"), *map(str, arguments)], capture_output=True, text=True, check=check)
 
 
-def rows(first, version):
+def rows(first, version, filler=None):
     ids = range(first, first + ROWS)
-    filler = bytes([version]) * (SEALED_BYTES // ROWS // 4)
+    source = random.Random(first + version)
+    fillers = [filler or source.randbytes(300) for _ in ids]
     return pa.table(
-        [list(ids), [f"row {id} of {version}" for id in ids], [filler] * ROWS], schema=SCHEMA
+        [list(ids), [f"row {id} of {version}" for id in ids], fillers], schema=SCHEMA
     )
 
 
@@ -60,17 +64,30 @@ def wait_written(cluster):
     wait_until(lambda: all(map(is_done, cluster.nodes)), 60, "all files are written")
 
 
+def compact(cluster, table, row_count):
+    """Moves all rows of a table to files, on every node."""
+
+    def is_done(node):
+        listed = read_system(node, "sstables").filter(pc.field("table") == table)
+        return sum(listed["live_rows"].to_pylist()) == row_count
+
+    act(cluster.nodes[0], "compact", {"table": table})
+    wait_until(lambda: all(map(is_done, cluster.nodes)), 60, f"the rows of {table} are in files")
+    wait_written(cluster)
+
+
 def name_files_in_snapshots(cluster):
     """Writes until each node has made two more snapshots: the second one was begun after this was called."""
     create_table(cluster.nodes[0], "others", SCHEMA)
+    row = rows(0, 3).slice(0, 1)
     # A lagging node's next snapshots could end before the last rows.
     cluster.wait_applied()
     for _ in range(2):
         before = [newest_snapshot(node) for node in cluster.nodes]
 
         def all_made(before=before):
-            # A snapshot that holds many bytes is followed by the next one after as many.
-            write(cluster.nodes[0], "others", rows(0, 3))
+            # Only a snapshot with more than 1 MiB of rows would wait for more bytes.
+            write(cluster.nodes[0], "others", row)
             now = [newest_snapshot(node) for node in cluster.nodes]
             return all(new > old for new, old in zip(now, before, strict=True))
 
@@ -79,18 +96,30 @@ def name_files_in_snapshots(cluster):
 
 @pytest.fixture
 def filled(make_cluster):
-    """A cluster with a table of some runs of files, of which each row was written twice."""
-    cluster = make_cluster(flags=["--snapshot-distance", "5"])
+    """A cluster with a table in a file. Rows in memory overwrite some of its rows, and add others."""
+    cluster = make_cluster(flags=FLAGS)
     create_table(cluster.nodes[0], "rows", SCHEMA, ["id"])
-    expected = None
-    for version in (1, 2):
-        batches = [rows(first, version) for first in range(0, 5 * ROWS, ROWS)]
-        for batch in batches:
-            write(cluster.nodes[0], "rows", batch)
-        expected = pa.concat_tables(batches)
-    for node in cluster.nodes:
-        wait_until(lambda node=node: files(node), 60, f"files of {node.endpoint}")
-    yield cluster, expected
+    stored = pa.concat_tables(rows(first, 1) for first in range(0, 5 * ROWS, ROWS))
+    write(cluster.nodes[0], "rows", stored)
+    compact(cluster, "rows", len(stored))
+    first = len(stored) - ROWS // 2
+    write(cluster.nodes[0], "rows", rows(first, 2))
+    return cluster, pa.concat_tables([stored.slice(0, first), rows(first, 2)])
+
+
+@pytest.fixture(scope="module")
+def flushed(tmp_path_factory):
+    """A cluster whose table has filled its memtable twice. Each row was written twice. A test restarts the nodes that it stops."""
+    with Cluster(tmp_path_factory.mktemp("flushed"), flags=FLAGS) as cluster:
+        create_table(cluster.nodes[0], "rows", SCHEMA, ["id"])
+        for version in (1, 2):
+            filler = bytes([version]) * (SEALED_BYTES // ROWS // 4)
+            batches = [rows(first, version, filler) for first in range(0, 5 * ROWS, ROWS)]
+            for batch in batches:
+                write(cluster.nodes[0], "rows", batch)
+        for node in cluster.nodes:
+            wait_until(lambda node=node: files(node), 60, f"files of {node.endpoint}")
+        yield cluster, pa.concat_tables(batches)
 
 
 def check(cluster, expected):
@@ -98,13 +127,14 @@ def check(cluster, expected):
         assert read(node, "rows").equals(expected)
 
 
-def test_files_are_arrow_files_that_all_replicas_have_alike(filled):
-    cluster, expected = filled
+def test_files_are_arrow_files_that_all_replicas_have_alike(flushed, request):
+    cluster, expected = flushed
     check(cluster, expected)
     wait_written(cluster)
     # Each node removes replaced files in its own time.
     for node in cluster.nodes:
         node.terminate()
+    request.addfinalizer(cluster.start)
     names = [{path.name for path in files(node)} for node in cluster.nodes]
     common = names[0] & names[1] & names[2]
     assert common
@@ -134,12 +164,11 @@ def test_a_node_that_lacks_files_gets_them_from_the_others(filled):
 
 def test_nodes_that_lack_each_others_files_start_together(filled):
     cluster, expected = filled
-    # Only one file of "rows" has live rows, and the others may be gone at any time.
     small = pa.table({"id": range(ROWS)})
     for table in ("second", "third"):
         create_table(cluster.nodes[0], table, small.schema, ["id"])
         write(cluster.nodes[0], table, small)
-        act(cluster.nodes[0], "compact", {"table": table})
+        compact(cluster, table, ROWS)
     name_files_in_snapshots(cluster)
     for node in cluster.nodes:
         node.terminate()
@@ -159,12 +188,9 @@ def test_nodes_that_lack_each_others_files_start_together(filled):
 
 def test_a_damaged_file_is_named_and_replaced_by_another_nodes(filled):
     cluster, expected = filled
-    # A merge that resumed after the start would find the damage before the read does.
-    wait_written(cluster)
     name_files_in_snapshots(cluster)
     node = cluster.nodes[2]
     node.terminate()
-    # Some have only rows that were overwritten, which nobody reads.
     for path in files(node):
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 1
@@ -320,7 +346,7 @@ def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
         listed = read_system(node, "sstables").filter(pc.field("table") == "rows")
         return (
             len(set(listed["run"].to_pylist())) == 1
-            and listed["rows"].to_pylist() == listed["live_rows"].to_pylist()
+            and sum(listed["rows"].to_pylist()) == sum(listed["live_rows"].to_pylist()) == len(expected)
         )
 
     wait_until(is_compact, 60, "one run")
@@ -338,8 +364,8 @@ def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
         wait_until(lambda each=each: are_gone(each), 60, f"files of {each.endpoint} to go")
 
 
-def test_an_empty_node_is_filled_with_snapshot_and_files(filled):
-    cluster, expected = filled
+def test_an_empty_node_is_filled_with_snapshot_and_files(flushed):
+    cluster, expected = flushed
     node = cluster.nodes[0]
     node.terminate()
     node.wipe()
@@ -348,7 +374,6 @@ def test_an_empty_node_is_filled_with_snapshot_and_files(filled):
 
 
 def rows_of_all_types(first):
-    """Few rows, with a filler that makes them large."""
     types = pa.Table.from_batches([all_types()]).drop(["id"])
     count = types.num_rows
     for name in KEYLESS:
@@ -356,23 +381,19 @@ def rows_of_all_types(first):
         values = column.to_pylist()
         repeated = [values[row % len(values)] for row in range(count)]
         types = types.append_column(name, pa.array(repeated, column.type))
-    filler = bytes(SEALED_BYTES // count // 4)
-    types = types.append_column("filler", pa.array([filler] * count, pa.binary()))
     return types.add_column(0, "id", pa.array(range(first, first + count), pa.int64()))
 
 
 @pytest.mark.parametrize("key", [[], ["id"]])
-def test_all_types_come_back_from_files(make_cluster, key):
-    cluster = make_cluster()
+def test_all_types_come_back_from_files(cluster, table, key):
     count = all_types().num_rows
-    written = [rows_of_all_types(first) for first in range(0, 6 * count, count)]
-    create_table(cluster.nodes[0], "types", written[0].schema, key)
-    for table in written:
-        write(cluster.nodes[0], "types", table)
+    written = [rows_of_all_types(first) for first in range(0, 5 * count, count)]
+    create_table(cluster.nodes[0], table, written[0].schema, key)
+    # The second compaction merges two runs, and the last rows stay in memory.
+    for number, part in enumerate(written, start=1):
+        write(cluster.nodes[0], table, part)
+        if number % 2 == 0:
+            compact(cluster, table, number * count)
+    expected = pa.concat_tables(written).to_pylist()
     for node in cluster.nodes:
-        wait_until(lambda node=node: files(node), 60, f"files of {node.endpoint}")
-    # Files are read from with the next change.
-    write(cluster.nodes[0], "types", rows_of_all_types(6 * count))
-    expected = pa.concat_tables([*written, rows_of_all_types(6 * count)])
-    for node in cluster.nodes:
-        assert read(node, "types").to_pylist() == expected.to_pylist()
+        assert read(node, table).to_pylist() == expected
