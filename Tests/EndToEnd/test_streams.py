@@ -3,10 +3,11 @@
 import concurrent.futures
 import json
 
+import numpy as np
 import pyarrow as pa
 import pytest
 from pyarrow import flight
-from rig.client import TIMEOUT, connected, create_table, keyed, read, write
+from rig.client import TIMEOUT, connected, create_table, keyed, read, status_of, write
 from rig.processes import wait_until
 
 REFUSED = (flight.FlightError, pa.ArrowException)
@@ -116,7 +117,7 @@ def blobs(count, first=0):
 
 def test_a_table_of_three_million_rows_is_written_as_one_batch(cluster, table):
     rows = 3_000_000
-    data = pa.table({"id": range(rows), "price": [1.5] * rows, "symbol": ["ABCDEFGH"] * rows})
+    data = pa.table({"id": np.arange(rows), "price": pa.repeat(1.5, rows), "symbol": pa.repeat("ABCDEFGH", rows)})
     assert [result["rows"] for result in write(cluster.nodes[0], table, data)] == [rows]
     for node in cluster.nodes:
         assert read(node, table).combine_chunks().equals(data.combine_chunks())
@@ -124,11 +125,12 @@ def test_a_table_of_three_million_rows_is_written_as_one_batch(cluster, table):
 
 @pytest.mark.parametrize("key", [[], ["id"]], ids=["append-only", "keyed"])
 def test_a_large_batch_is_seen_whole_or_not_at_all(cluster, table, key):
-    batch = blobs(100)
+    # A batch of more than 16 MiB is written in parts. The three together fill a memtable.
+    batch = blobs(24)
     create_table(cluster.nodes[0], table, batch.schema, key)
     seen = set()
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
-        writers = [pool.submit(write, node, table, blobs(100, i << 20))
+        writers = [pool.submit(write, node, table, blobs(24, i << 20))
                    for i, node in enumerate(cluster.nodes)]  # fmt: skip
         while not all(writer.done() for writer in writers):
             for node in cluster.nodes:
@@ -154,10 +156,13 @@ def test_a_refusal_directly_after_a_large_batch_is_reported(cluster, table):
             writer.close()
 
 
-def kill_while_growing(node, byte_count, writer):
-    """Kills a node once so much more is on its disk, or the writer has ended."""
-    before = node.stored_bytes()
-    wait_until(lambda: writer.done() or node.stored_bytes() - before > byte_count, 60, "parts come")
+def last_index(node):
+    return wait_until(lambda: status_of(node), 60, "a status")["groups"][0]["last_index"]
+
+
+def kill_at(node, index, writer):
+    """Kills a node once its log has reached an index, or the writer has ended."""
+    wait_until(lambda: writer.done() or last_index(node) >= index, 60, "parts come")
     node.kill()
 
 
@@ -168,9 +173,11 @@ def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster):
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         for turn in range(3):
             leader = cluster.leader()
-            batch = blobs(100, first=turn << 20)
+            batch = blobs(40, first=turn << 20)
+            # Each part is an entry of about 2 MiB.
+            start = last_index(leader)
             writer = pool.submit(write, cluster.nodes[turn % 3], "rows", batch)
-            kill_while_growing(leader, 30 * MEBIBYTE, writer)
+            kill_at(leader, start + 3, writer)
             failed = writer.exception() is not None
             leader.start()
             ids = ids_of(cluster.nodes[turn % 3], "rows")
@@ -188,9 +195,9 @@ def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster):
 
 def test_a_batch_past_the_limit_is_refused_with_what_to_do(make_cluster):
     cluster = make_cluster(flags=["--max-message-bytes", str(20 * MEBIBYTE)])
-    for node in cluster.nodes:
+    for node, size in zip([cluster.leader(), *cluster.followers()], (21, 21, 300), strict=True):
         with pytest.raises(REFUSED, match="max_chunksize"):
-            write(node, "rows", blobs(300))
+            write(node, "rows", blobs(size))
     write(cluster.nodes[0], "rows", blobs(19))
     assert read(cluster.nodes[1], "rows").num_rows == 19 * 16
 
