@@ -12,7 +12,7 @@ import pytest
 from commits import SMALL_ENTRIES, archiving, in_parts, last_index, logged, marble, repeating, restart, restored, setting
 from pyarrow import flight
 from rig import placement
-from rig.client import TIMEOUT, act, connected, read, write
+from rig.client import TIMEOUT, act, connected, drop_table, read, write
 from rig.cluster import Cluster
 from rig.disks import FaultyDisk, SmallDisk
 from rig.processes import wait_until
@@ -24,10 +24,12 @@ LAYOUTS = ["ordinary", "partitioned", "distributed"]
 KEYED, UNKEYED = ([f"{key}-{each}" for each in LAYOUTS] for key in ("keyed", "unkeyed"))
 UNDISTRIBUTED = KEYED[:2] + UNKEYED[:2]
 KEEP_CHANGES = "with (keep_changes = '1 hour')"
+#: The other four kinds already have both forms of key and all layouts. Tests of the commit itself run on all six.
+CROSSED = ["keyed-partitioned", "unkeyed-distributed"]
 
 
-def on(kinds):
-    return pytest.mark.parametrize("kind", kinds)
+def on(kinds, slow=()):
+    return pytest.mark.parametrize("kind", [pytest.param(each, marks=[pytest.mark.slow] * (each in slow)) for each in kinds])
 
 
 def source(first=0, count=COUNT, note="a"):
@@ -129,7 +131,9 @@ def distributed_cluster(tmp_path_factory):
 @pytest.fixture
 def make_twins(request, table, kind):
     cluster = request.getfixturevalue("distributed_cluster" if "distributed" in kind else "cluster")
-    return lambda **definition: Twins(cluster, table, kind, **definition)
+    yield lambda **definition: Twins(cluster, table, kind, **definition)
+    # Later tests back up and restore the whole cluster.
+    drop_table(cluster.nodes[0], table)
 
 
 @pytest.fixture
@@ -157,7 +161,7 @@ def test_inserts_updates_and_deletes_match_duckdb(make_twins):
     wait_discarded(t.node, start)
 
 
-@on(KEYED)
+@on(KEYED, slow=CROSSED)
 def test_a_merge_that_keeps_only_the_key_matches_duckdb(t):
     t.change(
         f"""merge into $t t using ({source(2000, note="m")}) s on t.id = s.id
@@ -166,7 +170,7 @@ def test_a_merge_that_keeps_only_the_key_matches_duckdb(t):
     t.check()
 
 
-@on(KEYED + UNKEYED)
+@on(KEYED + UNKEYED, slow=CROSSED)
 def test_a_merge_with_all_kinds_of_clauses_matches_duckdb(t):
     t.change(
         f"""merge into $t t using ({source(2000, note="m")}) s on t.id = s.id
@@ -183,7 +187,7 @@ def test_a_merge_with_all_kinds_of_clauses_matches_duckdb(t):
     t.check()
 
 
-@on(KEYED)
+@on(KEYED, slow=CROSSED)
 def test_conflict_clauses_match_duckdb(t):
     t.change(f"insert into $t {source(5000, 3000, 'b')} on conflict do nothing")
     t.change(f"insert into $t {source(6000, 3000, 'c')} on conflict do update set note = note || excluded.note where v > 1")
@@ -191,7 +195,7 @@ def test_conflict_clauses_match_duckdb(t):
     t.check()
 
 
-@on(UNKEYED)
+@on(UNKEYED, slow=CROSSED)
 def test_identical_rows_keep_their_number(make_twins):
     t = make_twins(is_filled=False)
     t.change("insert into $t select range % 40, 0, 'same' from range(4000)")
@@ -222,7 +226,7 @@ def test_nested_declared_and_added_columns_keep_their_values(make_twins):
     t.run("select typeof(u), typeof(j), e, sum(added)::int from $t group by all")
 
 
-@on(KEYED + UNKEYED[:1])
+@on(KEYED + UNKEYED[:1], slow=CROSSED)
 def test_an_index_finds_the_changed_rows(t):
     t.sql("create index $t_note on $t (note)")
     t.change("update $t set note = 'n' || id where id % 3 = 0")
@@ -230,7 +234,7 @@ def test_an_index_finds_the_changed_rows(t):
         assert rows_of(read(t.node, t.name, where=f"note = '{note}'")) == t.expected(f"from $t where note = '{note}'")
 
 
-@on(KEYED + UNKEYED[:1])
+@on(KEYED + UNKEYED[:1], slow=CROSSED)
 def test_unique_values_can_move_but_not_repeat(make_twins, kind):
     t = make_twins(is_filled=False)
     # A constraint must include the partition key.
@@ -320,7 +324,7 @@ def test_failed_statements_and_rollbacks_change_nothing(make_twins):
     t.check()
 
 
-@on(KEYED + UNKEYED)
+@on(KEYED + UNKEYED, slow=CROSSED)
 def test_a_delete_and_an_ingestion_replace_the_rows_together(t):
     rows = pa.table(t.duck.sql(source(5000, 3000, "loaded")))
     with adbc.connect(t.node.location) as connection, connection.cursor() as cursor:
@@ -337,7 +341,7 @@ def test_a_delete_and_an_ingestion_replace_the_rows_together(t):
 # Other clients
 
 
-@on(KEYED + UNKEYED)
+@on(KEYED + UNKEYED, slow=CROSSED)
 def test_writes_of_other_rows_do_not_conflict(t):
     t.begin()
     t.run("update $t set v = -1 where id between 1000 and 3000")
@@ -382,7 +386,7 @@ def test_a_redefined_table_aborts_the_commit(t, other):
     t.check()
 
 
-@on(KEYED + UNKEYED[:1])
+@on(KEYED + UNKEYED[:1], slow=CROSSED)
 def test_a_statement_loses_no_update_of_a_busy_row(t):
     with repeating(lambda _: t.sql("update $t set v = v + 1 where id = 0")) as updates, in_parts(t.node):
         t.run("update $t set v = v + 1000 where id < 1500")
@@ -390,7 +394,7 @@ def test_a_statement_loses_no_update_of_a_busy_row(t):
     t.check()
 
 
-@on(KEYED + UNKEYED[1:2])
+@on(KEYED + UNKEYED[1:2], slow=CROSSED)
 def test_readers_see_all_of_a_commit_or_nothing(t):
     t.sql("create table $t_moved (id bigint, v int, note varchar)")
     counts = f"select count(note), (select count(*) from {t.name}_moved) from {t.name}"
@@ -434,7 +438,7 @@ def replayed(feed, is_keyed):
     return sorted((row for rows in copy.values() for row in rows), key=repr)
 
 
-@on(KEYED + UNKEYED)
+@on(KEYED + UNKEYED, slow=CROSSED)
 @pytest.mark.parametrize("options", ["", KEEP_CHANGES], ids=["in memory", "kept"])
 def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):
     t = make_twins(options=options)
