@@ -1,12 +1,15 @@
 """Three nodes with TLS and credentials: who may do what, and files that change while they run."""
 
 import base64
+import functools
 import json
 import os
 import socket
 import subprocess
+import tempfile
 import threading
 import time
+from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.flight as flight
@@ -114,6 +117,21 @@ def marble(*arguments, **more):
     )  # fmt: skip
 
 
+def add_token(path, role, name):
+    done = marble("token", name, "--role", role, "--file", path)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+@functools.cache
+def first_tokens():
+    """A token for each role, and their access list. All clusters of a process begin with these."""
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory, "access-list")
+        tokens = {role: add_token(path, role, role) for role in ("reader", "writer", "admin", "peer")}
+        return tokens, path.read_bytes()
+
+
 class SecureCluster(Cluster):
     scheme = "grpc+tls"
 
@@ -123,7 +141,10 @@ class SecureCluster(Cluster):
         self.authority = Authority(self.directory / "authority")
         self.certificate, self.key = self.authority.issue("node")
         self.list = self.directory / "access-list"
-        self.tokens = {role: self.token(role) for role in ("reader", "writer", "admin", "peer")}
+        tokens, listed = first_tokens()
+        self.tokens = dict(tokens)
+        self.list.touch(0o600)
+        self.list.write_bytes(listed)
         peer = self.directory / "peer-token"
         peer.write_text(self.tokens["peer"] + "\n")
         self.access = self.access_of("admin")
@@ -134,9 +155,7 @@ class SecureCluster(Cluster):
         ]  # fmt: skip
 
     def token(self, role, name=None):
-        done = marble("token", name or role, "--role", role, "--file", self.list)
-        assert done.returncode == 0, done.stderr
-        return done.stdout.strip()
+        return add_token(self.list, role, name or role)
 
     def access_of(self, role):
         return Access(self.authority.root.read_bytes(), self.tokens.get(role, role))
@@ -604,6 +623,13 @@ def test_a_node_with_a_stranger_s_certificate_does_not_join(tmp_path):
         kept, cluster.flags = cluster.flags, flags
         node.start()
         cluster.flags = kept
+        others = [each for each in cluster.nodes if each is not node]
+        # Any node is unhealthy just after its start.
+        wait_until(
+            lambda: any("isn't signed by a trusted root" in each.process.output() for each in others),
+            30,
+            "the certificate is refused",
+        )
         write(cluster.leader(), "rows", events(0, 10))
         leader = cluster.leader()
         members = act(leader, "status")["groups"][0]["members"]
@@ -677,13 +703,14 @@ def test_marble_token_names_what_it_cannot_use(arguments, named):
     assert named in done.stderr
 
 
-def test_transactions_belong_to_their_users(cluster):
+def test_transactions_belong_to_their_users(tmp_path):
     def sql(client, text, **others):
         ticket = flight.Ticket(json.dumps({"sql": text, **others}).encode())
         return client.do_get(ticket, TIMEOUT).read_all().column(0)[0].as_py()
 
+    cluster = SecureCluster(tmp_path, size=1)
     node = cluster.nodes[0]
-    with connected(node, cluster.access_of("reader")) as reader, connected(node, cluster.access_of("writer")) as writer:
+    with cluster, connected(node, cluster.access_of("reader")) as reader, connected(node, cluster.access_of("writer")) as writer:
         names = [sql(reader, "begin") for _ in range(1000)]
         with pytest.raises(pa.ArrowInvalid, match="1000 transactions are open"):
             sql(reader, "begin")
@@ -692,5 +719,5 @@ def test_transactions_belong_to_their_users(cluster):
             with pytest.raises(flight.FlightUnauthorizedError, match="begun by another user"):
                 sql(reader, text, transaction=name)
         assert sql(writer, "commit", transaction=name) == 0
-        for name in names:
-            sql(reader, "rollback", transaction=name)
+        sql(reader, "rollback", transaction=names[0])
+        sql(reader, "begin")
