@@ -5,12 +5,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pyarrow as pa
 import pytest
 from commits import last_index, logged, repeating, restart
-from rig.client import act, write
+from rig.client import act, read, write
 from rig.processes import wait_until
 from row_changes import REFUSED, sql
 
 #: Tables of up to 16,384 rows are validated without preparation.
-COUNT = 60_000
+COUNT = 20_000
 COLUMNS = "tenant bigint, id bigint, code bigint"
 KEYED = f"({COLUMNS}, primary key (tenant, id))"
 PARTITIONED = f"{KEYED} partitioned by (tenant)"
@@ -79,7 +79,7 @@ def test_a_concurrent_duplicate_and_the_constraint_never_both_succeed(node, tabl
             is_written = is_accepted(put, node, table, -1, code)
         assert is_written != adding.result()
         for each in node.cluster.nodes:
-            assert sql(each, f"select count(*) from {table} where code = {code}") == [(1 + is_written,)]
+            assert len(read(each, table, where=f"code = {code}")) == 1 + is_written
         sql(node, f"delete from {table} where id = -1" if is_written else f"drop index {table}_code")
 
 

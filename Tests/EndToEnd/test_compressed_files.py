@@ -104,7 +104,7 @@ def test_files_are_compressed_by_default_and_pyarrow_reads_their_true_values(nod
     assert ipc.open_file(plain).read_all().equals(ORDERS)
     stored = ipc.open_file(encoded).read_all()
     stored.validate(full=True)
-    assert stored.to_pylist() == ORDERS.to_pylist()
+    assert stored.cast(ORDERS.schema).equals(ORDERS)
     assert stored.schema.field("count").type == pa.int8()
     assert stored.schema.field("count").metadata == {b"marble.type": b"int64"}
     assert stored.schema.field("price").type == pa.decimal32(9, 2)
@@ -121,7 +121,7 @@ def test_scans_and_lookups_return_the_tables_types_and_values(node):
 
 @pytest.mark.parametrize("table", ["encoded", "plain"])
 def test_sql_reads_every_column_from_the_file(node, table):
-    assert sql(node, f"select * from {table} order by id").to_pylist() == ORDERS.to_pylist()
+    assert sql(node, f"select * from {table} order by id").cast(ORDERS.schema).equals(ORDERS)
     for condition, rows in [("count > 0", pc.field("count") > 0), ("city = 'city 7'", pc.field("city") == "city 7")]:
         expected = ORDERS.filter(rows).group_by("mode").aggregate([("price", "sum")]).sort_by("mode")
         found = sql(node, f"select mode, sum(price) as price_sum from {table} where {condition} group by 1 order by 1")

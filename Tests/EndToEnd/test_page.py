@@ -74,10 +74,11 @@ class Page:
         self.wait(lambda: not self.texts("[aria-busy]"), "the statement's end")
 
     def run(self, statement):
-        """Types a statement and runs it; returns what the page says of it."""
+        """Enters a statement and runs it; returns what the page says of it."""
         editor = self.element("#editor")
-        editor.clear()
-        editor.send_keys(statement, Keys.CONTROL, Keys.ENTER)
+        # Each key takes several round trips to the browser, so only the last one is typed.
+        self.browser.execute_script("arguments[0].value = arguments[1]", editor, statement[:-1])
+        editor.send_keys(statement[-1], Keys.CONTROL, Keys.ENTER)
         self.wait_done()
         return self.text("#summary")
 

@@ -1,5 +1,6 @@
 """The Python, SQL and curl of the README and the manual, as they stand, against `marble demo`."""
 
+import contextlib
 import os
 import re
 import signal
@@ -27,9 +28,9 @@ def run_python(program, directory):
     )
 
 
-@pytest.fixture
-def demo(tmp_path):
-    process = Process([binary("marble"), "demo"], tmp_path / "demo.log")
+@contextlib.contextmanager
+def running_demo(directory, *flags):
+    process = Process([binary("marble"), "demo", *flags], directory / "demo.log")
     try:
         process.wait_for_line("Ctrl-C", 60)
         yield process
@@ -37,6 +38,12 @@ def demo(tmp_path):
         if process.alive:
             process.signal(signal.SIGINT)
             process.wait()
+
+
+@pytest.fixture
+def demo(tmp_path):
+    with running_demo(tmp_path) as process:
+        yield process
 
 
 @pytest.mark.parametrize(
@@ -60,10 +67,13 @@ def demo(tmp_path):
         "docs/usage/writing.md",
     ],
 )
-def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page):
+def test_the_python_of_a_page_runs_from_top_to_bottom(tmp_path, page):
     blocks = BLOCK.findall((ROOT / page).read_text())
     assert blocks, f"{page} shows no Python"
-    done = run_python("\n".join(blocks), tmp_path)
+    program = "\n".join(blocks)
+    needs_cluster = re.search(r":500[23]|partition", program, re.IGNORECASE)
+    with running_demo(tmp_path, *([] if needs_cluster else ["--nodes", 1])):
+        done = run_python(program, tmp_path)
     assert done.returncode == 0, done.stderr
 
 

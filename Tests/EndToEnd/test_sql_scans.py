@@ -105,12 +105,16 @@ def values(result):
     return list(zip(*(each.to_pylist() for each in columns), strict=True))
 
 
-def checked(node, peer, statement, *params):
-    """The scans of a query, whose result must be DuckDB's."""
+def compare(node, peer, statement, *params):
     ours, theirs = values(query(node, statement, *params)), values(peer.sql(statement, params=params).to_arrow_table())
     order = list if "order by" in statement else sorted
     assert theirs and theirs != [(0, None)]
     assert order(ours) == order(theirs)
+
+
+def checked(node, peer, statement, *params):
+    """The scans of a query, whose result must be DuckDB's."""
+    compare(node, peer, statement, *params)
     return scans(node, statement, *params)
 
 
@@ -549,7 +553,7 @@ def node_without_hooks(tmp_path_factory):
 
 def test_without_hooks_results_are_the_same(node_without_hooks, peer):
     for statement in *RANGES.values(), *(statement for statement, _ in LOOKUPS.values()):
-        checked(node_without_hooks, peer, statement)
+        compare(node_without_hooks, peer, statement)
     # Only the hooks pass join keys, so this proves that the node has none.
     assert scans(node_without_hooks, LOOKUPS["join"][0]).rows == ROWS
 

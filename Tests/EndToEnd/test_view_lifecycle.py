@@ -699,8 +699,11 @@ def test_a_change_that_was_on_time_counts_although_its_refresh_is_late(db):
 # Errors
 
 
-@pytest.mark.parametrize("mode", ["incremental", "full"])
-@pytest.mark.parametrize("repair", ["update t set note = '5' where id = 1", "delete from t where id = 1", "truncate t"])
+REPAIRS = ["update t set note = '5' where id = 1", "delete from t where id = 1", "truncate t"]
+
+
+# A full refresh doesn't read the changes, so one repair is enough.
+@pytest.mark.parametrize(("mode", "repair"), [*(("incremental", each) for each in REPAIRS), ("full", REPAIRS[0])])
 def test_a_failing_view_keeps_its_rows_until_the_bad_row_is_corrected(db, mode, repair):
     db.fill()
     db.create("v", "select k, sum(note::int) s from t group by k", f"with (refresh = '{mode}', refresh_interval = '20 ms')")
