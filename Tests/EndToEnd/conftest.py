@@ -15,6 +15,17 @@ from rig.processes import build_folder
 from rig.wan import WanCluster
 
 numbers = itertools.count(1)
+# The longest files, and then those of medium length whose names would put them last.
+LONGEST = [
+    f"test_{name}.py"
+    for name in (
+        *("partitions", "member_changes", "large_changes", "table_files", "view_results", "distributed"),
+        *("distributed_operations", "repair", "security", "streams", "view_lifecycle", "distributed_backups"),
+        *("full_disk", "page", "sql_differential", "readme", "distributed_sql", "view_operation", "sql_scans"),
+        *("workload", "stalled_disks", "sql_statements", "sql_parameter_values", "sql_isolation", "sql_permissions"),
+        *("temporary_errors", "witness", "swift_documentation", "wan"),
+    )
+]
 
 # The tests compute their expected values in UTC, also with DuckDB.
 os.environ["TZ"] = "UTC"
@@ -113,8 +124,7 @@ def table():
 
 def pytest_collection_modifyitems(items):
     """The longest files start first, so that no worker is left with one at the end."""
-    longest = ["test_distributed.py", "test_partitions.py", "test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
-    items.sort(key=lambda item: longest.index(item.path.name) if item.path.name in longest else len(longest))
+    items.sort(key=lambda item: LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST))
 
 
 def pytest_itemcollected(item):
