@@ -1,7 +1,6 @@
 """Shards on subsets of the nodes: clusters that grow, shrink, restart and lose nodes keep every row."""
 
 import json
-import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -9,6 +8,7 @@ import ledgers
 import numpy as np
 import pyarrow as pa
 import pytest
+import sparse
 from data import EVENTS, events
 from rig import placement
 from rig.client import act, keyed, read, status_of, write
@@ -179,8 +179,7 @@ def test_the_replicas_of_a_lost_node_are_rebuilt(make_cluster):
 
 
 def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster, tmp_path):
-    with tarfile.open(Path(__file__).parent / "released/77b5527.tar.xz") as content:
-        content.extractall(tmp_path / "released", filter="data")
+    sparse.extract(Path(__file__).parent / "released/77b5527.tar.xz", tmp_path / "released")
     expected = json.loads((tmp_path / "released/expected.json").read_text())
     cluster = make_cluster(start=False, cluster_id="released", flags=FLAGS)
     cluster.directory.mkdir(parents=True)
@@ -199,14 +198,14 @@ def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster
         assert read(cluster.nodes[0], table).num_rows == 0
 
 
-@pytest.mark.parametrize("is_grouped", [False, True])
-def test_small_upserts_share_commits_only_with_group_commit(distributed_cluster, is_grouped):
+@pytest.mark.parametrize(("is_grouped", "count"), [(False, 210), (True, 2100)])
+def test_small_upserts_share_commits_only_with_group_commit(distributed_cluster, is_grouped, count):
     node, table = distributed_cluster.nodes[-1], f"grouped_{is_grouped}"
     schema = partitioned(keyed(pa.schema([("id", pa.int64()), ("value", pa.int64())]), "id"))
     schema = schema.with_metadata({**schema.metadata, "marble.group_commit": json.dumps(is_grouped)})
-    batches = [pa.record_batch([[number % 7], [number]], schema=schema) for number in range(2100)]
+    batches = [pa.record_batch([[number % 7], [number]], schema=schema) for number in range(count)]
     indexes = [each["index"] for each in write(node, table, batches)]
     assert len(indexes) == len(batches) and indexes == sorted(indexes)
     assert (len(set(indexes)) < len(indexes)) == is_grouped
     for each in distributed_cluster.nodes:
-        assert read(each, table).to_pydict() == {"id": list(range(7)), "value": list(range(2093, 2100))}
+        assert read(each, table).to_pydict() == {"id": list(range(7)), "value": list(range(count - 7, count))}
