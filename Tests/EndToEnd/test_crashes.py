@@ -13,7 +13,8 @@ from rig.client import TIMEOUT, connected, create_table, read, status_of, write
 from rig.processes import wait_until
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
-ROUNDS = 4
+# The second round crashes a cluster that has recovered from a crash.
+ROUNDS = [2, pytest.param(4, marks=pytest.mark.slow)]
 
 
 @pytest.fixture(params=["keyed", "append-only"])
@@ -35,9 +36,10 @@ def finish(cluster, writers):
     assert check_rows(cluster, "rows", writers) > 0
 
 
-def test_killing_the_leader_while_writing(written):
+@pytest.mark.parametrize("rounds", ROUNDS)
+def test_killing_the_leader_while_writing(written, rounds):
     cluster, writers = written
-    for _ in range(ROUNDS):
+    for _ in range(rounds):
         wait_for_progress(writers, 100)
         leader = cluster.leader()
         leader.kill()
@@ -46,9 +48,10 @@ def test_killing_the_leader_while_writing(written):
     finish(cluster, writers)
 
 
-def test_killing_a_follower_while_writing(written):
+@pytest.mark.parametrize("rounds", ROUNDS)
+def test_killing_a_follower_while_writing(written, rounds):
     cluster, writers = written
-    for turn in range(ROUNDS):
+    for turn in range(rounds):
         wait_for_progress(writers, 100)
         follower = cluster.followers()[turn % 2]
         follower.kill()
@@ -76,9 +79,10 @@ def test_what_is_cut_off_the_log_is_told(make_cluster):
     assert read(node, "rows").num_rows == 10
 
 
-def test_killing_all_nodes_while_writing(written):
+@pytest.mark.parametrize("rounds", ROUNDS)
+def test_killing_all_nodes_while_writing(written, rounds):
     cluster, writers = written
-    for _ in range(ROUNDS):
+    for _ in range(rounds):
         wait_for_progress(writers, 100)
         for node in cluster.nodes:
             node.process.signal(signal.SIGKILL)

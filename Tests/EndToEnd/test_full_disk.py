@@ -122,7 +122,7 @@ def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free
     assert (disk_of(node) / "data/reserve").stat().st_size > 0
 
 
-@pytest.mark.parametrize("free", [drop, truncate, delete, delete_by_sql])
+@pytest.mark.parametrize("free", [drop, pytest.param(truncate, marks=pytest.mark.slow), delete, delete_by_sql])
 def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, free):
     cluster = start_on_small_disks(make_cluster, 3)
     write(cluster.leader(), "kept", rows(0))
