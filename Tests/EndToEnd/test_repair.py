@@ -9,6 +9,7 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import act, connected, create_table, read, read_system, status_of, write
+from rig.cluster import Cluster
 from rig.processes import binary, wait_until
 
 FLAGS = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100", "--snapshot-distance", "5"]
@@ -97,6 +98,19 @@ def without_a_follower(make_cluster):
     return cluster, away
 
 
+@pytest.fixture(scope="module")
+def stranded(tmp_path_factory):
+    """Nodes of which only the first runs, without a snapshot. It asks the others for 30 seconds, while other tests run."""
+    with Cluster(tmp_path_factory.mktemp("stranded"), flags=FLAGS) as cluster:
+        fill(cluster)
+        without_first_snapshots(cluster)[0].start(wait=False)
+        yield cluster.nodes
+
+
+def test_a_node_without_its_snapshot_reports_that_it_asks_the_others(stranded):
+    stranded[0].process.wait_for_line("the snapshot is missing; fetching one from another node")
+
+
 @pytest.mark.parametrize("snapshot_too", [False, True])
 def test_a_damaged_log_is_set_aside_and_its_node_regains_its_vote(make_cluster, snapshot_too):
     cluster = make_cluster(flags=FLAGS)
@@ -171,16 +185,6 @@ def test_nodes_that_start_together_give_each_other_snapshots_and_files(make_clus
     cluster.start()
     for each in cluster.nodes:
         wait_for_rows(each)
-
-
-def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(make_cluster):
-    cluster = make_cluster(flags=FLAGS)
-    fill(cluster)
-    node, *others = without_first_snapshots(cluster)
-    node.start(wait=False)
-    advice = last_words(node).partition("no other node can provide a snapshot")[2]
-    assert all(other.endpoint in advice for other in others)
-    assert "marble restore" in advice
 
 
 @pytest.mark.parametrize("pattern", ["snapshots/*[0-9]", "tables/*.arrow"])
@@ -309,3 +313,10 @@ def test_a_column_that_is_laid_out_anew_in_its_file_is_not_taken_for_damaged(mak
 
     wait_until(is_merged, 30, "one file")
     assert read(node, "rows").to_pylist() == sorted(rows.to_pylist(), key=lambda row: row["id"])
+
+
+def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(stranded):
+    node, *others = stranded
+    advice = last_words(node).partition("no other node can provide a snapshot")[2]
+    assert all(other.endpoint in advice for other in others)
+    assert "marble restore" in advice
