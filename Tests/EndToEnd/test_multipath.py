@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import socket
+from functools import partial
 from pathlib import Path
 
 import pyarrow as pa
@@ -11,7 +12,7 @@ import pytest
 from data import events
 from pyarrow import flight
 from rig import network
-from rig.client import TIMEOUT, act, connected, read, write
+from rig.client import TIMEOUT, act, connected, read, status_of, write
 from rig.network import Link
 from rig.processes import free_ports, wait_until
 from rig.wan import WanCluster
@@ -152,8 +153,9 @@ def test_all_nodes_restart_while_the_endpoints_path_is_silent(cluster, table):
         node.kill()
     cluster.network.silence(path=0)
     for node in cluster.nodes:
-        node.start()
+        node.start(wait=False)
     for node in cluster.nodes:
+        node.wait_ready()
         wait_until(node.is_serving, 30, "the node serves clients")
     for node in cluster.nodes:
         write(node, table, events(node.number, 1))
@@ -218,8 +220,8 @@ def test_outdated_and_damaged_stored_addresses_are_replaced(make_cluster):
             identity.write_text(json.dumps(json.loads(identity.read_text()) | {"peer_addresses": stored}))
         further = f"127.0.0.1:{free_ports(1)[0]}"
         second.flags = ["--peer-addresses", further]
-        second.start()
-        first.start()
+        for node in (second, first):
+            wait_until(partial(status_of, node.start(wait=False)), 60, "the node answers")
         expected = {second.endpoint: 1, further: 1}
         wait_until(lambda: samples(first, "peer_path_up") == expected, 30, "the new address is in use")
         record = {"endpoint": second.endpoint, "further": [further]}

@@ -205,7 +205,7 @@ def test_the_most_positions_survive_a_snapshot_and_a_crash(make_cluster):
     index = act(node, "write_tables", {"positions": [{"name": f"p{n}", "value": str(n)} for n in range(10_000)]})["index"]
 
     def has_left_the_log():
-        write(node, "filler", pa.table({"bytes": [bytes(1 << 20)]}))
+        write(node, "filler", [pa.record_batch({"n": [0]})] * 10)
         return status_of(node)["groups"][0]["first_index"] > index
 
     wait_until(has_left_the_log, 60, "the positions are only in a snapshot")

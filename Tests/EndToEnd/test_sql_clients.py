@@ -323,7 +323,7 @@ def test_an_import_names_the_line_that_it_cant_read(cluster, table, tmp_path):
     assert "30002" in done.stderr
 
 
-@pytest.mark.parametrize("batch_rows", [7, 200_000])
+@pytest.mark.parametrize("batch_rows", [211, 200_000])
 def test_a_feather_file_of_pandas_is_imported(cluster, table, tmp_path, batch_rows):
     words = pa.array([f"w{n % 3}" for n in range(120_000)]).dictionary_encode()
     rows = pa.table({"id": range(120_000), "word": words})
