@@ -118,7 +118,7 @@ class Cluster:
     def endpoints(self):
         return ",".join(node.endpoint for node in self.nodes if node.joined is None)
 
-    def add(self, through=None, flags=()):
+    def add(self, through=None, flags=(), wait=True):
         """Starts one more node, which joins through a running one; `flags` are for it alone."""
         through = through or self.leader()
         # As the cluster counts them: no number is given twice.
@@ -126,7 +126,7 @@ class Cluster:
         node = Node(self, self.last_number, f"127.0.0.1:{free_ports(1)[0]}", through)
         node.flags = list(flags)
         self.nodes.append(node)
-        return node.start()
+        return node.start(wait)
 
     def start(self):
         for node in self.nodes:

@@ -66,11 +66,11 @@ class WanCluster(Cluster):
         self.last_number += 1
         return WanNode(self, self.last_number, joined)
 
-    def add(self, through: Node | None = None, flags: Sequence[str] = ()) -> WanNode:
+    def add(self, through: Node | None = None, flags: Sequence[str] = (), wait: bool = True) -> WanNode:
         node = self.new_node(through or self.leader())
         node.flags = list(flags)
         self.nodes.append(node)
-        node.start()
+        node.start(wait)
         return node
 
     def term(self) -> int:

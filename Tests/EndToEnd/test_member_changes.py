@@ -345,7 +345,9 @@ def test_a_new_node_is_killed_while_it_catches_up(make_cluster):
     gone = cluster.followers()[0]
     replace(cluster, gone, cluster.add())
     fill(cluster.nodes[0], 0, 3000)
-    new = cluster.add()
+    # A node is ready only once it has caught up.
+    new = cluster.add(wait=False)
+    wait_until(lambda: status_of(new), 60, "it has joined")
     for _ in range(4):
         new.kill()
         new.start(wait=False)
@@ -372,20 +374,9 @@ def test_a_node_joins_under_a_leader_that_is_younger_than_the_snapshot(make_clus
     assert ids(new) == list(range(900))
 
 
-def test_a_node_without_its_disk_joins_again_as_a_new_member(make_cluster):
+def test_a_node_without_its_disk_joins_again_as_a_new_member_and_says_whose_place_to_take(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 50)
-    wiped = cluster.followers()[0]
-    wiped.kill()
-    wiped.wipe()
-    new = cluster.add()
-    replace(cluster, wiped, new)
-    fill(new, 50, 10)
-    assert ids(new) == list(range(60))
-
-
-def test_a_node_that_joins_again_at_its_endpoint_says_whose_place_to_take(make_cluster):
-    cluster = make_cluster(flags=FAST)
     leader, wiped = cluster.leader(), cluster.followers()[0]
     wiped.kill()
     wiped.wipe()
@@ -393,6 +384,10 @@ def test_a_node_that_joins_again_at_its_endpoint_says_whose_place_to_take(make_c
     wiped.start()
     for node in (wiped, leader):
         node.process.wait_for_line(f"marble members replace {wiped.number} 4")
+    wait_until(lambda: command(leader, "replace", wiped.number, 4).returncode == 0, 60, "it takes its former place")
+    assert members(leader) == dict.fromkeys({1, 2, 3, 4} - {wiped.number}, "voter")
+    fill(wiped, 50, 10)
+    assert ids(wiped) == list(range(60))
 
 
 def test_a_new_leader_waits_for_the_first_answer_of_a_member_that_a_change_needs(make_cluster):

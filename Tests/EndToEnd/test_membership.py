@@ -39,7 +39,7 @@ def test_snapshots_bound_the_log(make_cluster):
 
 
 def test_overwriting_the_same_rows_does_not_grow_the_directory(make_cluster):
-    cluster = make_cluster(flags=SNAPSHOTS)
+    cluster = make_cluster(size=1, flags=SNAPSHOTS)
     create_table(cluster.nodes[0], "rows", EVENTS, ["id"])
     batch = events(0, 500)
     write(cluster.nodes[0], "rows", [batch] * 1500)
@@ -144,7 +144,7 @@ def test_a_process_that_does_not_belong_is_refused_and_changes_nothing(
     try:
         foreigner.own.start(wait=False)
         # It says why nobody talks to it: the other cluster's name, or that it is no member.
-        spoken = cluster.cluster_id if cluster_id else "node"
+        spoken = cluster.cluster_id if cluster_id else "isn't a peer in the node list"
         foreigner.own.process.wait_for_line(f"{spoken}", 30)
         fill(cluster.nodes[1], 10, 200)
         group = group_of(foreigner.own)
