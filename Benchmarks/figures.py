@@ -1,6 +1,6 @@
-"""`make figures`: writes the reports in bench-results/ into docs/internals/benchmarks.md, as tables and plots.
+"""`make figures`: writes the reports in bench-results/ into docs/internals/benchmarks.md and README.md.
 
-The page has them between `<!-- figures: NAME -->` and `<!-- end of figures -->`. bench/page.py lists the names.
+The pages have them between `<!-- figures: NAME -->` and `<!-- end of figures -->`. bench/page.py lists the names.
 """
 
 import sys
@@ -12,14 +12,17 @@ sys.path[:0] = [str(ROOT / "Scripts"), str(ROOT / "clients/python/src")]
 from bench import page  # noqa: E402
 
 
-def main(reports: Path, docs: Path) -> int:
+def main(reports: Path, docs: Path, readme: Path) -> int:
     """The exit code: 1 if a report is refused. The other blocks are still written."""
-    path = docs / "internals/benchmarks.md"
+    return max(update(path, reports, docs / "images") for path in (docs / "internals/benchmarks.md", readme))
+
+
+def update(path: Path, reports: Path, images: Path) -> int:
     renewal = page.renew(path.read_text(), reports)
     for name, image in renewal.images.items():
-        (docs / "images" / name).write_text(image)
+        (images / name).write_text(image)
     path.write_text(renewal.text)
-    print(f"Generated: {', '.join(renewal.generated) or 'nothing'}")
+    print(f"Generated in {path.name}: {', '.join(renewal.generated) or 'nothing'}")
     for name, parts in renewal.missing.items():
         print(f"Unchanged: {name} (no report of {'; '.join(parts)})")
     if len(commits := page.blocks_by_commit(renewal.text)) > 1:
@@ -32,4 +35,4 @@ def main(reports: Path, docs: Path) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(ROOT / "bench-results", ROOT / "docs"))
+    sys.exit(main(ROOT / "bench-results", ROOT / "docs", ROOT / "README.md"))

@@ -7,6 +7,7 @@ sides take turns at going first. The data is under bench-results/, on the workin
 import argparse
 import os
 import platform
+import signal
 import sys
 import time
 from collections.abc import Callable
@@ -16,7 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients/python/src"))
 
-from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, provenance, python_client, results, round_goals, scale, shapes, soak, sources, space, sql, store, tables, transactions, views, wan  # noqa: E402
+from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, provenance, python_client, results, round_goals, scale, shapes, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -26,7 +27,7 @@ RESULTS = ROOT / "bench-results"
 
 @dataclass(frozen=True)
 class Entry:
-    """One benchmark. `run` takes the parsed arguments and returns the JSON report. It prints the tables that bench/page.py lacks."""
+    """One benchmark. `run` takes the parsed arguments and returns the JSON report."""
 
     name: str
     summary: str
@@ -37,6 +38,8 @@ class Entry:
     default: bool = False
     #: Takes the report, and returns a message if the run must fail.
     failure: Callable | None = None
+    #: Takes the report after it is stored, and prints the details that the tables of bench/page.py omit.
+    details: Callable | None = None
 
 
 def measure(benchmark, rounds):
@@ -67,7 +70,6 @@ def compare(name, rounds):
     for row in benchmark.rows:
         ours, peer = (summarise(runs[row.name][which]) for which in ("ours", "peer"))
         ratio, ratios = ratio_of(row, ours, peer)
-        print(table(row, (benchmark.ours.name, benchmark.peer.name), ours, peer), flush=True)
         if ours["errors"] or not all(each["completed"] for each in ours["runs"]):
             report["failures"].append(f"{row.name}: {ours['errors']:,} errors, or a round without a result")
         report["rows"].append(
@@ -82,16 +84,22 @@ def compare(name, rounds):
                 benchmark.peer.name: peer,
             }
         )
-    for probe, results in probes.items():
-        print(probe.table(results), flush=True)
     report["probes"] = [{"probe": type(probe).__name__, **vars(probe), "runs": runs} for probe, runs in probes.items()]
     report["seconds"] = time.monotonic() - began
     return report
 
 
+def print_comparison(report):
+    benchmark = BENCHMARKS[report["benchmark"]]
+    for row, measured in zip(benchmark.rows, report["rows"], strict=True):
+        print(table(row, report["sides"], *(measured[side] for side in report["sides"])))
+    for probe, measured in zip(benchmark.probes, report["probes"]):
+        print(probe.table(measured["runs"]))
+
+
 def comparison(name):
     """The entry of a benchmark that bench/rows.py defines."""
-    return Entry(name, BENCHMARKS[name].title, lambda given: compare(name, given.rounds), default=True)
+    return Entry(name, BENCHMARKS[name].title, lambda given: compare(name, given.rounds), default=True, details=print_comparison)
 
 
 def few_rounds(given):
@@ -103,13 +111,13 @@ def failed(what, separator):
 
 
 def wrong_results(report):
-    wrong = [name for cluster in report["clusters"] for name in cluster["wrong"]]
+    wrong = [name for part in report["parts"].values() for name in part["failures"]]
     return wrong and f"Results differ from DuckDB's: {'; '.join(wrong)}"
 
 
 def exceeded_thresholds(report):
     advice = "If this is intended, run `make bench NAME=cost ARGS=--update-thresholds`."
-    return report["failures"] and "\n".join([*report["failures"], advice])
+    return report["exceeded"] and "\n".join([*report["exceeded"], advice])
 
 
 # The default run has this order.
@@ -118,28 +126,29 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("memory", "Memory of a Flight server", lambda given: {"rounds": few_rounds(given), "runs": memory.run(few_rounds(given))}, default=True),
     Entry("store", "The storage engine, beside RocksDB", lambda given: {"rounds": few_rounds(given), "runs": store.run(few_rounds(given))}, default=True),
     Entry("tables", "Writes, reads and recovery of a table", lambda given: {"rounds": few_rounds(given), "runs": tables.run(few_rounds(given))}, default=True),
-    Entry("partitions", "Partitioned tables, beside ordinary tables", lambda given: partitions.run(given.rounds), default=True),
+    Entry("partitions", "Partitioned tables, beside ordinary tables", lambda given: {"rounds": given.rounds, "runs": partitions.run(given.rounds)}, default=True),
     Entry("sql", "SQL, beside DuckDB on a Parquet file", lambda given: {"rounds": few_rounds(given), "runs": sql.run(few_rounds(given))}, default=True),
     Entry("import", "CSV import, beside DuckDB", lambda given: {"rounds": few_rounds(given), "runs": files.run(few_rounds(given))}, default=True),
     Entry("keys", "Generated keys, beside keys from the client", lambda given: {"rounds": given.rounds, "runs": keys.run(given.rounds)}, default=True),
     Entry("transactions", "Transactions, beside PostgreSQL", lambda given: {"rounds": few_rounds(given), "rows": transactions.run(few_rounds(given))}, default=True),
     Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rounds": given.rounds, "rows": python_client.run(given.rounds)}, default=True),
-    Entry("failover", "Failover, beside etcd", lambda given: {"rounds": few_rounds(given), "pauses": pauses.run(), "runs": failover.run(few_rounds(given))}, default=True),
-    Entry("soak", "A stream with retention", lambda given: soak.run(soak.Load()), default=True),
-    Entry("idle", "Many idle tables", lambda given: {"runs": idle.run()}, default=True),
+    Entry("failover", "Failover, beside etcd", lambda given: {"rounds": few_rounds(given), "runs": failover.run(few_rounds(given))}, default=True),
+    Entry("soak", "A stream with retention", lambda given: soak.run(soak.Load(), few_rounds(given)), default=True),
+    Entry("idle", "Many idle tables", lambda given: {"rounds": few_rounds(given), "runs": idle.run(few_rounds(given))}, default=True),
     Entry("dimensions", "Large statements and table definitions", lambda given: {"rounds": few_rounds(given), "rows": dimensions.run(few_rounds(given))}, default=True),
     *(comparison(name) for name in BENCHMARKS if name != "flight"),
-    Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: scale.run()),
+    Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: {"rounds": few_rounds(given), "runs": scale.run(few_rounds(given))}),
+    Entry("pauses", "Pauses of writes after failures (requires network namespaces)", lambda given: {"rounds": few_rounds(given), "runs": pauses.run(few_rounds(given))}),
     Entry("nodes", "Throughput by cluster size (requires root)", nodes.run, nodes.add_options),
     Entry("wan", "Slow links and several paths (requires network namespaces)", wan.run, wan.add_options),
-    Entry("cost", "Cost of a committed entry, checked against its thresholds", cost.run, cost.add_options, failure=exceeded_thresholds),
+    Entry("cost", "Cost of a committed entry, checked against its thresholds", cost.run, cost.add_options, failure=exceeded_thresholds, details=cost.print_differences),
     Entry("space", "Compressed files, beside DuckDB and ClickHouse", space.run, space.add_options),
     Entry("index", "Secondary indexes on 100 million rows", index.run, index.add_options),
-    Entry("shapes", "Everyday statements, beside DuckDB", shapes.run, shapes.add_options, failure=wrong_results),
+    Entry("shapes", "Everyday statements, beside DuckDB", shapes.run, shapes.add_options, failure=wrong_results, details=shapes.print_statements),
     Entry("rounds", "Cost of a consensus round, beside three bare processes", round_goals.run, round_goals.add_options),
     Entry("changes", "Statements larger than memory, and ADD UNIQUE (tens of GB of disk)", changes.run, changes.add_options, failure=failed("cases", "; ")),
     Entry("views", "Materialized views, with Nexmark beside Flink", views.run, views.add_options, failure=failed("scenarios", ", ")),
-    Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", ")),
+    Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", "), details=source_tables.print_costs),
 ]}
 
 
@@ -150,6 +159,7 @@ def machine():
 def listing():
     lines = ["benchmarks (* marks the default run):"]
     lines += [f"  {'*' if entry.default else ' '} {entry.name:<13}{entry.summary}" for entry in ENTRIES.values()]
+    lines.append(f"    {'all':<13}Everything that `make figures` needs, except for the reports that this build already has")
     return "\n".join([*lines, "", "For a benchmark's own options, name it: make bench NAME=cost ARGS=--help"])
 
 
@@ -169,6 +179,12 @@ def main():
     arguments = parser.parse_args()
     if arguments.rounds < 1:
         parser.error("--rounds must be at least 1")
+    RESULTS.mkdir(exist_ok=True)
+    if "all" in arguments.names:
+        if len(sys.argv) > 2:
+            parser.error("`all` accepts no other benchmarks or options")
+        failures = suite.run(suite.STEPS, RESULTS, provenance.build_id())
+        sys.exit("\n  ".join(["These runs failed:", *failures]) if failures else 0)
     unknown = set(arguments.names) - set(ENTRIES)
     if unknown:
         parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join(ENTRIES)}")
@@ -178,11 +194,14 @@ def main():
         origin = provenance.record(parser, arguments)
         report = {"benchmark": name, "machine": machine(), **entry.run(arguments)}
         results.write(RESULTS, report, origin)
-        if name in page.TABLES:
-            print(page.TABLES[name](results.parts_of(report)), flush=True)
+        if entry.details:
+            entry.details(report)
+        print(page.TABLES[name](results.parts_of(report)), flush=True)
         if entry.failure and (message := entry.failure(report)):
             sys.exit(message)
 
 
 if __name__ == "__main__":
+    # Stops the servers, as Ctrl-C does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     main()

@@ -4,10 +4,16 @@ import operator
 import statistics
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from functools import reduce
+from typing import Any, Literal
 
 MISSED = "**missed**"
 COMPARISONS: dict[str, Callable[[float, float], bool]] = {"≥": operator.ge, "≤": operator.le, "<": operator.lt}
+
+
+def column(runs: Iterable[dict[str, Any]], *keys: str) -> list[Any]:
+    """The value at a path of keys in each round."""
+    return [reduce(operator.getitem, keys, each) for each in runs]
 
 
 def spread(values: Iterable[float], unit: str = "", places: int | None = None) -> str:
@@ -51,6 +57,24 @@ class Goal:
 
     def cell(self, values: Sequence[float]) -> str:
         return verdict(str(self), self.is_reached(values))
+
+
+def measure_row(title: str, values: Sequence[float], goal: Goal | None = None, places: int | None = None) -> list[str]:
+    return [title, spread(values, places=places), goal.cell(values) if goal else ""]
+
+
+def ratio_row(title: str, values: Sequence[float], baselines: Sequence[float], goal: Goal | None = None) -> list[str]:
+    """Both sides, their ratio, and the goal for that ratio."""
+    shares = ratios(values, baselines)
+    return [title, spread(values), spread(baselines), factor(shares), goal.cell(shares) if goal else ""]
+
+
+def scaled(values: Iterable[float], multiplier: float) -> list[float]:
+    return [each * multiplier for each in values]
+
+
+def capitalized(title: str) -> str:
+    return title[0].upper() + title[1:]
 
 
 def markdown(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -21,8 +21,9 @@ from rig.shards import partitioned, wait_balanced
 
 from . import callgrind, cost_thresholds
 from .callgrind import Profile
-from .cost_thresholds import Counts
+from .cells import column, markdown, spread
 from .lock_step import PutStream, flight_data
+from .results import Parts
 
 DATA = ROOT / "bench-results" / "data"
 PROFILES = ROOT / "bench-results" / "callgrind"
@@ -100,7 +101,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the counts, and returns the report. Its `failures` are the counts above their thresholds."""
+    """Returns one part for each load, and under `exceeded` the counts above their thresholds."""
     loads = [load for load in LOADS if load.name in ([options.profile] if options.profile else options.loads)]
     if options.profile:
         shutil.rmtree(PROFILES, ignore_errors=True)
@@ -124,13 +125,26 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
         }
         for load in loads
     }
-    thresholds = cost_thresholds.read(cost_thresholds.PATH)
-    _print_counts(counts, thresholds)
+    thresholds = previous = cost_thresholds.read(cost_thresholds.PATH)
     if options.update_thresholds:
         cost_thresholds.update(cost_thresholds.PATH, checked)
         thresholds = cost_thresholds.read(cost_thresholds.PATH)
         print(f"Updated {cost_thresholds.PATH}.")
-    return {"counts": counts, "intervals": intervals, "failures": cost_thresholds.failures(checked, thresholds)}
+    return {
+        "parts": {name: {"rounds": len(each), "intervals": each} for name, each in intervals.items()},
+        "counts": counts,
+        "thresholds": previous,
+        "exceeded": cost_thresholds.failures(checked, thresholds),
+    }
+
+
+def table(parts: Parts) -> str:
+    rows = []
+    for name, part in parts.items():
+        for role in ("leader", "follower"):
+            instructions, *others = (column(part["intervals"], role, metric) for metric in METRICS)
+            rows.append([f"`{name}`, {role}", spread(instructions), *(spread(each, places=2) for each in others)])
+    return markdown(["Per entry", "Instructions", "Allocations", "System calls"], rows)
 
 
 @contextmanager
@@ -267,7 +281,8 @@ def _medians(intervals: Sequence[dict[str, dict[str, float]]]) -> dict[str, dict
     }
 
 
-def _print_counts(counts: Counts, thresholds: Counts) -> None:
+def print_differences(report: dict[str, Any]) -> None:
+    counts, thresholds = report["counts"], report["thresholds"]
     print("Per entry; in parentheses the difference from the threshold.\n")
     print("| load | node | instructions | allocations | system calls |\n|---|---|---|---|---|")
     for load, roles in counts.items():

@@ -1,6 +1,8 @@
 """CPU time of a node and its SQL process when one dimension of a statement or of a table definition grows tenfold."""
 
 import ctypes
+import itertools
+import statistics
 import sys
 import tempfile
 import time
@@ -12,7 +14,9 @@ from adbc_driver_flightsql import dbapi
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
-from bench.dimension_loads import DIMENSIONS, Load, Step
+from .cells import Goal, capitalized, column, markdown, ratio_row, ratios
+from .dimension_loads import DIMENSIONS, Load, Step
+from .results import Parts
 
 sys.path.insert(0, str(ROOT / "clients/python/src"))
 
@@ -20,7 +24,7 @@ import marbledb  # noqa: E402
 
 FACTOR = 10
 #: Linear growth, with a margin for noise.
-GOAL = 15
+GOAL = Goal("≤", 15, "×")
 
 
 def cpu_seconds(node: int) -> float:
@@ -65,16 +69,29 @@ def measure(load: Load, size: int) -> dict[str, float]:
 
 
 def run(rounds: int, names: Iterable[str] = DIMENSIONS) -> list[dict[str, Any]]:
-    """Prints a table, and returns its rows. Each cost is the lowest of the rounds."""
-    print(f"| dimension | size | statement | CPU, ms | at {FACTOR}× the size | growth; goal ≤ {GOAL}× |")
-    print("|---|---|---|---|---|---|")
+    """Returns the costs of each statement in each round."""
     rows = []
     for name in names:
+        print(f"  {name}", file=sys.stderr)
         load, size = DIMENSIONS[name]
         usual, large = ([measure(load, each) for _ in range(rounds)] for each in (size, FACTOR * size))
         for step in usual[0]:
-            low, high = (min(costs[step] for costs in runs) for runs in (usual, large))
-            verdict = "" if high <= GOAL * low else ", NOT reached"
-            print(f"| {name} | {size:,} | {step} | {low:.1f} | {high:.1f} | {high / low:.1f}×{verdict} |", flush=True)
-            rows.append({"dimension": name, "size": size, "statement": step, "usual_ms": low, "large_ms": high})
+            costs = {"usual_ms": column(usual, step), "large_ms": column(large, step)}
+            rows.append({"dimension": name, "size": size, "statement": step, **costs})
     return rows
+
+
+def growth(statement: dict[str, Any]) -> list[float]:
+    return ratios(statement["large_ms"], statement["usual_ms"])
+
+
+def table(parts: Parts) -> str:
+    """For each dimension the statement that grows most, and all others that miss the goal."""
+    rows = []
+    for name, group in itertools.groupby(parts["dimensions"]["rows"], lambda each: each["dimension"]):
+        worst, *others = sorted(group, key=lambda each: -statistics.median(growth(each)))
+        for each in (worst, *(each for each in others if not GOAL.is_reached(growth(each)))):
+            title = f"{capitalized(name)} ({each['size']:,}): {each['statement']}"
+            rows.append(ratio_row(title, each["large_ms"], each["usual_ms"], GOAL))
+    sizes = [f"CPU at {FACTOR}× the size, ms", "At the usual size, ms"]
+    return markdown(["Dimension (usual size): statement", *sizes, "Ratio", "Goal"], rows)

@@ -22,6 +22,9 @@ from rig.cluster import Cluster
 from rig.etcd import EtcdCluster
 from rig.processes import ROOT, wait_until
 
+from .cells import Goal, factor, markdown, ratios, spread
+from .results import Parts
+
 ELECTION_TIMEOUT_MS = 1000
 HEARTBEAT_MS = 100
 KILLS = 5
@@ -96,7 +99,7 @@ def etcd(directory: Path) -> Iterator[float]:
 
 
 def run(rounds: int) -> dict[str, list[float]]:
-    """Prints the medians as a Markdown table, and returns all times."""
+    """Returns all times."""
     folder = ROOT / "bench-results"
     folder.mkdir(exist_ok=True)
     times: dict[str, list[float]] = {"MarbleDB": [], "etcd": []}
@@ -104,10 +107,13 @@ def run(rounds: int) -> dict[str, list[float]]:
         for name, side in (("MarbleDB", marble), ("etcd", etcd)):
             with tempfile.TemporaryDirectory(dir=folder) as directory:
                 times[name] += side(Path(directory) / "data")
-    print("| leader killed, seconds until the next write | median | (min–max) |")
-    print("|---|---|---|")
-    for name, values in times.items():
-        print(f"| {name} | {statistics.median(values):.2f} | {min(values):.2f}–{max(values):.2f} |")
-    ratio = statistics.median(times["MarbleDB"]) / statistics.median(times["etcd"])
-    print(f"\nratio: {ratio:.2f}×; goal ≤ 1×\n")
     return times
+
+
+def table(parts: Parts) -> str:
+    """The times are those of all failovers, and a ratio compares the medians of one round."""
+    times = parts["failover"]["runs"]
+    medians = ([statistics.median(each[at : at + KILLS]) for at in range(0, len(each), KILLS)] for each in times.values())
+    shares = ratios(*medians)
+    row = [f"{len(times['etcd'])} failovers", *map(spread, times.values()), factor(shares), Goal("≤", 1, "×").cell(shares)]
+    return markdown(["Time until the next write", "MarbleDB, s", "etcd, s", "Ratio", "Goal"], [row])

@@ -1,7 +1,6 @@
 """`marble import` of a CSV file into one node, against DuckDB reading the same file once."""
 
 import os
-import statistics
 import subprocess
 import tempfile
 import time
@@ -12,10 +11,13 @@ from rig.client import read_system
 from rig.cluster import Cluster
 from rig.processes import ROOT, binary
 
+from .cells import Goal, capitalized, column, factor, markdown, ratios, spread
+from .results import Parts
+
 #: About 1 GB.
 ROWS = int(os.environ.get("MARBLE_BENCH_IMPORT_ROWS", "10000000"))
 #: The import may take this many times as long as DuckDB's read.
-GOAL = 1.5
+GOAL = Goal("≤", 1.5, "×")
 MODES = {"check only (--preview)": ["--preview"], "table without a key": [], "table with a key": ["--key", "id"]}
 
 
@@ -68,7 +70,7 @@ def peak_kilobytes(pid: int) -> int:
 
 
 def run(rounds: int) -> list[dict[str, float]]:
-    """Prints the medians as a Markdown table, and returns all runs."""
+    """Returns the values of each round."""
     folder = ROOT / "bench-results"
     folder.mkdir(exist_ok=True)
     runs = []
@@ -81,11 +83,16 @@ def run(rounds: int) -> list[dict[str, float]]:
             for mode, options in MODES.items():
                 found[f"{mode}, s"], found[f"{mode}, MB"] = import_once(path, options)
             runs.append(found)
-    median = {key: statistics.median(each[key] for each in runs) for key in runs[0]}
-    peer = median["DuckDB, s"]
-    print(f"| {size / 1e6:,.0f} MB of CSV | seconds | ratio (goal: at most {GOAL}) | peak memory, MB |")
-    print(f"|---|---|---|---|\n| DuckDB reads it once | {peer:.2f} | | |")
-    for mode in MODES:
-        seconds = median[f"{mode}, s"]
-        print(f"| {mode} | {seconds:.2f} | {seconds / peer:.2f}× | {median[f'{mode}, MB']:,.0f} |")
     return runs
+
+
+def table(parts: Parts) -> str:
+    runs = parts["import"]["runs"]
+    peer = column(runs, "DuckDB, s")
+    rows = [["DuckDB only parses the file", spread(peer), "", "", ""]]
+    for mode, options in MODES.items():
+        seconds = column(runs, f"{mode}, s")
+        shares = ratios(seconds, peer)
+        goal = "" if "--preview" in options else GOAL.cell(shares)
+        rows.append([capitalized(mode), spread(seconds), factor(shares), goal, spread(column(runs, f"{mode}, MB"))])
+    return markdown([f"{runs[0]['bytes'] / 1e6:,.0f} MB of CSV", "Time, s", "Ratio", "Goal", "Peak memory, MB"], rows)

@@ -20,8 +20,10 @@ from rig.cluster import Cluster, Node
 from rig.processes import ROOT, wait_until
 
 from . import sql, tables
+from .cells import Goal, markdown, ratio_row
+from .results import Parts
 
-GOAL = 5
+GOAL = Goal("≤", 5, "×")
 BATCH_ROWS = 65_536
 LOOKUPS = 2000
 #: Odd, so that every key has another code. The codes are scattered, so that statistics exclude no batch.
@@ -88,7 +90,7 @@ def lookup_ms(client: flight.FlightClient, way: Lookup, column: str, keys: list[
 
 def measure(cluster: Cluster, client: flight.FlightClient, row_count: int, rounds: int) -> dict[str, Any]:
     node = cluster.nodes[0]
-    found: dict[str, Any] = {"rows": row_count}
+    found: dict[str, Any] = {"rounds": rounds, "rows": row_count}
     began = time.perf_counter()
     load(client, row_count)
     tables.rest(cluster)
@@ -113,20 +115,19 @@ def measure(cluster: Cluster, client: flight.FlightClient, row_count: int, round
     return found
 
 
-def show(found: dict[str, Any]) -> None:
-    print("| Lookup | By key, ms | By index, ms | Ratio | Goal |\n|---|---|---|---|---|")
-    for name in WAYS:
-        key, index = (statistics.median(found[name][column]) for column in ("id", "code"))
-        verdict = "reached" if index <= GOAL * key else "NOT reached"
-        print(f"| {name} | {key:.3f} | {index:.3f} | {index / key:.2f}× | ≤ {GOAL}×: {verdict} |")
-    print(f"\nRows: {found['rows']:,}; without the index, a lookup takes {found['scan_ms']:,.0f} ms.")
-    size = f"{found['index_bytes'] / 1e6:,.0f} MB beside {found['table_bytes'] / 1e6:,.0f} MB of table files"
-    print(f"The index is built in {found['build_seconds']:.1f} s, and takes {size}.")
-    print(f"With the index, adding a UNIQUE constraint takes {found['unique_seconds']:.1f} s.")
+def table(parts: Parts) -> str:
+    found = parts["index"]
+    rows = [ratio_row(name, found[name]["code"], found[name]["id"], GOAL) for name in WAYS]
+    return (
+        markdown([f"Lookup among {found['rows']:,} rows", "By index, ms", "By key, ms", "Ratio", "Goal"], rows)
+        + f"\n\nThe table is loaded and indexed once. Without the index, a lookup takes {found['scan_ms']:,.0f} ms. "
+        f"The index is built in {found['build_seconds']:.1f} s,\nand takes {found['index_bytes'] / 1e6:,.0f} MB "
+        f"beside {found['table_bytes'] / 1e6:,.0f} MB of table files. "
+        f"With the index, `ADD UNIQUE` takes {found['unique_seconds']:.1f} s."
+    )
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the medians as a Markdown table, and returns all runs."""
     results = ROOT / "bench-results"
     results.mkdir(exist_ok=True)
     with (
@@ -134,6 +135,4 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
         Cluster(Path(folder, "cluster"), size=1) as cluster,
         flight.connect(cluster.nodes[0].location) as client,
     ):
-        found = measure(cluster, client, options.rows, options.rounds)
-    show(found)
-    return found
+        return measure(cluster, client, options.rows, options.rounds)

@@ -1,7 +1,6 @@
 """A `do_put` whose keys the cluster generates, against one that brings the same keys."""
 
 import json
-import statistics
 import tempfile
 import time
 
@@ -11,10 +10,14 @@ from pyarrow import flight
 from rig import placement
 from rig.client import TIMEOUT, connected, write
 from rig.cluster import Cluster
+from rig.processes import ROOT
+
+from .cells import Goal, capitalized, column, markdown, ratio_row
+from .results import Parts
 
 ROW_COUNT = 5_000_000
 BATCH_ROW_COUNT = 20_000
-GOAL = 0.9
+GOAL = Goal("≥", 0.9, "×")
 #: The number of nodes, and the table's clause.
 LAYOUTS = {"ordinary": (3, ""), "distributed": (4, "partitioned by (id)")}
 
@@ -44,14 +47,21 @@ def run(rounds: int) -> dict[str, list[dict[str, float]]]:
     ids = np.arange(1, ROW_COUNT + 1)
     rows = pa.table({"id": ids, "sensor": ids % 1000, "value": random.random(ROW_COUNT), "note": notes})
     report: dict[str, list[dict[str, float]]] = {}
-    print(f"| Table | Given keys, rows/s | Generated keys, rows/s | Ratio (goal ≥ {GOAL}×) |\n|---|---|---|---|")
     for name, (size, clause) in LAYOUTS.items():
-        with tempfile.TemporaryDirectory() as folder, Cluster(folder, flags=placement.FLAGS) as cluster:
+        with (
+            tempfile.TemporaryDirectory(dir=ROOT / "bench-results") as folder,
+            Cluster(folder, flags=placement.FLAGS) as cluster,
+        ):
             if clause:
                 placement.distribute(cluster, size)
             orders = [("given", "generated")[:: (-1) ** number] for number in range(rounds)]
-            runs = report[name] = [{side: measure(cluster, clause, rows, side == "generated") for side in order} for order in orders]
-        given, generated = (statistics.median(each[side] for each in runs) for side in ("given", "generated"))
-        ratios = [each["generated"] / each["given"] for each in runs]
-        print(f"| {name} | {given:,.0f} | {generated:,.0f} | {statistics.median(ratios):.2f}× ({min(ratios):.2f}–{max(ratios):.2f}) |", flush=True)
+            report[name] = [{side: measure(cluster, clause, rows, side == "generated") for side in order} for order in orders]
     return report
+
+
+def table(parts: Parts) -> str:
+    rows = [
+        ratio_row(capitalized(name), column(runs, "generated"), column(runs, "given"), GOAL)
+        for name, runs in parts["keys"]["runs"].items()
+    ]
+    return markdown(["Table", "Generated keys, rows/s", "Supplied keys, rows/s", "Ratio", "Goal"], rows)

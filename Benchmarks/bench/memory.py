@@ -2,11 +2,11 @@
 
 import resource
 import socket
-import statistics
 import time
 
 import pyarrow.flight as flight
 
+from .cells import column, markdown, scaled, spread
 from .sides import CppFlight, MarbleFlight
 
 IDLE_CONNECTIONS = 1_000
@@ -74,26 +74,21 @@ def measure(side_type):
 
 
 def run(rounds):
-    """The medians of both sides as a Markdown table, and all runs."""
+    """The runs of both sides."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 8192)), hard))
-    runs = {side.name: [measure(side) for _ in range(rounds)] for side in (MarbleFlight, CppFlight)}
-    mebibyte = 1 << 20
-    print(
-        f"| server | at the start, MiB | {IDLE_CONNECTIONS:,} idle connections, KiB each "
-        f"| {SLOW_READERS} slow readers, MiB each after 1 s | after {WATCHED_SECONDS} s |"
-    )
-    print("|---|---|---|---|---|")
-    for name, results in runs.items():
+    return {side.name: [measure(side) for _ in range(rounds)] for side in (MarbleFlight, CppFlight)}
 
-        def median(key, results=results):
-            return statistics.median(each[key] for each in results)
 
-        print(
-            f"| {name} | {median('begin_bytes') / mebibyte:.0f} "
-            f"| {median('idle_connections_bytes') / IDLE_CONNECTIONS / 1024:.1f} "
-            f"| {median('slow_readers_first_bytes') / SLOW_READERS / mebibyte:.2f} "
-            f"| {median('slow_readers_last_bytes') / SLOW_READERS / mebibyte:.2f} |"
+def table(parts):
+    sides = parts["memory"]["runs"]
+    rows = [
+        [title, *(spread(scaled(column(runs, key), 1 / unit)) for runs in sides.values())]
+        for title, key, unit in (
+            ("At startup, MiB", "begin_bytes", 2**20),
+            ("Per idle connection, KiB", "idle_connections_bytes", IDLE_CONNECTIONS * 2**10),
+            ("Per stalled reader after 1 s, MiB", "slow_readers_first_bytes", SLOW_READERS * 2**20),
+            (f"Per stalled reader after {WATCHED_SECONDS} s, MiB", "slow_readers_last_bytes", SLOW_READERS * 2**20),
         )
-    print()
-    return runs
+    ]
+    return markdown(["Server's memory", *sides], rows)

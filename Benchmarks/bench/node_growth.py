@@ -15,8 +15,10 @@ from rig.client import create_table
 from rig.cluster import Node
 from rig.shards import partitioned
 
+from .cells import Goal, column, markdown, measure_row, verdict
 from .node_clients import BATCH_ROWS, Stream
 from .node_cluster import VOTERS, LimitedCluster, applied_indexes, limited_cluster
+from .results import Part
 
 TABLE = "growing"
 #: Throughput is computed over every window of this many samples, which are about a second apart.
@@ -25,7 +27,7 @@ WINDOW_SAMPLES = 5
 WARM_UP_ROWS = 1_500_000
 #: Long enough to include a flush.
 BEFORE_SAMPLES = 20
-THROUGHPUT_GOAL = 0.7
+THROUGHPUT_GOAL_PERCENT = Goal("≥", 70)
 #: The load stops after this time, even if the cluster isn't balanced.
 GROWTH_S_MAX = 150
 
@@ -145,27 +147,26 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
     }
 
 
-def report(result: dict[str, Any]) -> None:
-    def row(name: str, value: str, goal: str = "", is_reached: bool = False) -> None:
-        verdict = f"{goal}: {'reached' if is_reached else 'missed'}" if goal else ""
-        print(f"| {name} | {value} | {verdict} |")
+def table(part: Part) -> str:
+    runs = part["runs"]
 
-    before, windows = result["rows_per_s_before"], result["rows_per_s_by_window"]
-    lowest = min(windows) / before
-    print(f"| growth from {VOTERS} to {result['nodes']} nodes | value | goal |")
-    print("|---|---|---|")
-    row("failed writes", str(result["failed_writes"]), "0", not result["failed_writes"] and not result["errors"])
-    row("rows/s before", f"{before:,.0f}")
-    steady = min(result["rows_per_s_before_by_window"])
-    row(f"rows/s in the slowest window of {WINDOW_SAMPLES} s before", f"{steady:,.0f} ({steady / before:.0%})")
-    name = f"rows/s in the slowest window of {WINDOW_SAMPLES} s"
-    row(name, f"{min(windows):,.0f} ({lowest:.0%})", f"≥ {THROUGHPUT_GOAL:.0%}", lowest >= THROUGHPUT_GOAL)
-    applied = min(result["applied_rows_per_s_by_window"])
-    row("the same for rows that all nodes have applied", f"{applied:,.0f} ({applied / before:.0%})")
-    row("rows/s in the last window", f"{windows[-1]:,.0f} ({windows[-1] / before:.0%})")
-    row("seconds until balanced", f"{'' if result['balanced'] else 'more than '}{result['seconds']:.0f}")
-    row("shards", str(result["shard_count"]))
+    def slowest(key: str, first: int = 0) -> list[float]:
+        return [100 * min(each[key][first:]) / each["rows_per_s_before"] for each in runs]
+
+    failed = sum(column(runs, "failed_writes"))
+    unbalanced = column(runs, "balanced").count(False)
+    window = f"Slowest {WINDOW_SAMPLES} s"
+    rows = [
+        measure_row("Initial rate, rows/s", column(runs, "rows_per_s_before")),
+        measure_row(f"{window} before the growth, % of that rate", slowest("rows_per_s_before_by_window")),
+        measure_row(f"{window} during the growth, %", slowest("rows_per_s_by_window"), THROUGHPUT_GOAL_PERCENT),
+        measure_row("The same for rows that all nodes have applied, %", slowest("applied_rows_per_s_by_window")),
+        measure_row(f"Last {WINDOW_SAMPLES} s, %", slowest("rows_per_s_by_window", first=-1)),
+        measure_row("Duration of the growth, s", column(runs, "seconds")),
+        [f"Rounds without balance after {GROWTH_S_MAX} s", str(unbalanced), verdict("0", not unbalanced)],
+        ["Failed writes in all rounds", f"{failed:,}", verdict("0", not failed and not any(column(runs, "errors")))],
+    ]
     for kind in ("replicas", "leaders"):
-        least, most = min(result[kind]), max(result[kind])
-        row(f"{kind} per node", f"{least}–{most}", "differ by ≤ 1", most - least <= 1)
-    print()
+        differences = [max(each) - min(each) for each in column(runs, kind)]
+        rows.append(measure_row(f"Largest difference between the nodes' {kind}", differences, Goal("≤", 1), places=0))
+    return markdown([f"From {VOTERS} to {runs[0]['nodes']} nodes", "Result", "Goal"], rows)

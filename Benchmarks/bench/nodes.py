@@ -260,6 +260,7 @@ def table(parts: Parts) -> str:
     texts = []
     for name, part in parts.items():
         if name == GROWTH:
+            texts.append(node_growth.table(part))
             continue
         rows = []
         for size, runs in runs_by_size(part).items():
@@ -295,7 +296,7 @@ def measure_rounds(names: Sequence[str], options: argparse.Namespace) -> Parts:
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Returns one part for each scenario, and prints the table of the growth."""
+    """Returns one part for each scenario."""
     try:
         writable_parent()
     except QuotasUnavailable as error:
@@ -311,8 +312,7 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     parts = measure_rounds(names, options) if names else {}
     if GROWTH in options.scenarios:
         count = round(GROWTH_BATCHES_PER_CORE_S * options.cores * largest * node_growth.GROWTH_S_MAX)
-        growth = node_growth.measure(largest, options.cores, row_batches(count), BATCHES_IN_FLIGHT)
-        node_growth.report(growth)
-        print()
-        parts[GROWTH] = {"rounds": None, **growth}
+        batches = row_batches(count)
+        runs = [node_growth.measure(largest, options.cores, batches, BATCHES_IN_FLIGHT) for _ in range(options.rounds)]
+        parts[GROWTH] = {"rounds": options.rounds, "runs": runs}
     return {"parts": parts}

@@ -1,11 +1,40 @@
-"""The generated blocks of docs/internals/benchmarks.md: which parts of which report each block shows."""
+"""The generated blocks of docs/internals/benchmarks.md and README.md: which parts of which report each block shows."""
 
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import changes, comparisons, nodes, plots, results, round_goals, store, transactions, view_tables
+from . import (
+    changes,
+    comparisons,
+    cost,
+    dimensions,
+    failover,
+    files,
+    idle,
+    index,
+    keys,
+    memory,
+    nodes,
+    partitions,
+    pauses,
+    plots,
+    python_client,
+    results,
+    round_goals,
+    scale,
+    shapes,
+    soak,
+    source_tables,
+    space_tables,
+    sql,
+    store,
+    tables,
+    transactions,
+    view_tables,
+    wan_tables,
+)
 from .results import Part, Parts
 from .rows import BENCHMARKS
 
@@ -17,11 +46,30 @@ COMMIT = re.compile(r"^\*.* commit `(\w+)`", re.MULTILINE)
 TABLES: dict[str, Callable[[Parts], str]] = {
     **dict.fromkeys(BENCHMARKS, comparisons.table),
     "changes": changes.table,
+    "cost": cost.table,
+    "dimensions": dimensions.table,
+    "failover": failover.table,
+    "idle": idle.table,
+    "import": files.table,
+    "index": index.table,
+    "keys": keys.table,
+    "memory": memory.table,
     "nodes": nodes.table,
+    "partitions": partitions.table,
+    "pauses": pauses.table,
+    "python": python_client.table,
     "rounds": round_goals.table,
+    "scale": scale.table,
+    "shapes": shapes.table,
+    "soak": soak.table,
+    "sources": source_tables.table,
+    "space": space_tables.table,
+    "sql": sql.table,
     "store": store.table,
+    "tables": tables.table,
     "transactions": transactions.table,
     "views": view_tables.table,
+    "wan": wan_tables.table,
 }
 
 
@@ -41,6 +89,9 @@ class Block:
     plot: Plot | None = None
     #: Whether any of the parts suffice. A table needs all, because it would otherwise lose rows with missed goals.
     accepts_subset: bool = False
+    #: Replaces the benchmark's entry in `TABLES`.
+    render: Callable[[Parts], str] | None = None
+    shows_provenance: bool = True
 
 
 def changes_block(gib: float, rows: int) -> Block:
@@ -48,8 +99,23 @@ def changes_block(gib: float, rows: int) -> Block:
     return Block("changes", (*statements, changes.unique_case(rows)))
 
 
+#: The benchmarks whose report is a single part, and fills a single block.
+UNDIVIDED = (
+    *BENCHMARKS,
+    *("memory", "store", "tables", "partitions", "import", "keys", "transactions", "python", "index", "scale"),
+    *("failover", "pauses", "idle", "dimensions", "soak"),
+)
 BLOCKS = {
-    **{name: Block(name, (name,)) for name in (*BENCHMARKS, "store", "transactions")},
+    **{name: Block(name, (name,)) for name in UNDIVIDED},
+    "headline": Block("commit", ("commit",), render=comparisons.headline, shows_provenance=False),
+    "cost": Block("cost", tuple(load.name for load in cost.LOADS)),
+    "sql": Block("sql", ("sql",), render=sql.statement_table),
+    "sql catalog": Block("sql", ("sql",), render=sql.catalog_table),
+    "shapes": Block("shapes", tuple(shapes.CLUSTERS.values())),
+    "sources": Block("sources", ("snapshot", "catch-up", "latency", "kafka")),
+    "space": Block("space", tuple(space_tables.TABLES)),
+    "wan": Block("wan", tuple(wan_tables.ROWS)),
+    "nodes growth": Block("nodes", (nodes.GROWTH,)),
     **{f"views {name}": Block("views", (name,)) for name in view_tables.TABLES},
     **{f"nodes {name}": Block("nodes", (name,)) for name in ("batches", "inserts", "entries", "grouped-entries")},
     "nodes lookups": Block("nodes", ("routed-lookups", "lookups")),
@@ -134,9 +200,11 @@ def renew(text: str, folder: Path) -> Renewal:
             renewal.images[block.plot.file] = block.plot.draw(parts)
             content = f"![{block.plot.description}](../images/{block.plot.file})"
         else:
-            content = TABLES[block.benchmark](parts)
+            content = (block.render or TABLES[block.benchmark])(parts)
+        if block.shows_provenance:
+            content += f"\n\n{provenance_lines(block.benchmark, parts)}"
         renewal.generated.append(name)
-        return f"{match[1]}\n{content}\n\n{provenance_lines(block.benchmark, parts)}\n\n{match[3]}"
+        return f"{match[1]}\n{content}\n\n{match[3]}"
 
     renewal.text = MARKED.sub(replace, text)
     return renewal

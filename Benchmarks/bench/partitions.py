@@ -12,7 +12,6 @@ import tempfile
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -25,49 +24,33 @@ from rig.processes import ROOT, Process
 from rig.shards import partitioned, wait_balanced
 
 from . import tables
+from .cells import Goal, column, markdown, ratio_row, spread
+from .results import Parts
 
 ROWS = 4_000_000
 COMMITS, PIPELINED_BATCHES, LOOKUPS, SCANS = 2_000, 50_000, 2_000, 20
 IDLE_S = 5.0
-IDLE_CPU_PERCENT_GOAL = 2.0
+IDLE_CPU_PERCENT_GOAL = Goal("<", 2)
 SCHEMAS = {"ordinary": tables.SCHEMA, "partitioned": partitioned(tables.SCHEMA)}
 
 #: The value of each measure for one kind of table in one round.
 Values = dict[str, float]
 
-
-@dataclass(frozen=True)
-class Measure:
-    """One row of the report. The goals bound the ratio of the partitioned table's value to the ordinary table's."""
-
-    key: str
-    name: str
-    at_least: float | None = None
-    at_most: float | None = None
-
-    def reached(self, ratio: float) -> bool | None:
-        if self.at_least is not None:
-            return ratio >= self.at_least
-        return None if self.at_most is None else ratio <= self.at_most
-
-    @property
-    def goal(self) -> str:
-        return f"≥ {self.at_least}×" if self.at_least is not None else f"≤ {self.at_most}×"
-
-
-MEASURES = [
-    Measure("ascending_rows_per_s", "bulk load, ascending keys, rows/s", at_least=0.8),
-    Measure("random_rows_per_s", "bulk load, random keys, rows/s", at_least=0.8),
-    Measure("commit_p50_us", "one-row commit, p50 µs", at_most=2.2),
-    Measure("unordered_rows_per_s", "unordered scan, rows/s", at_least=0.9),
-    Measure("ordered_rows_per_s", "scan in key order, rows/s", at_least=0.5),
-    Measure("lookup_p50_us", "key lookup, p50 µs", at_most=1.3),
-    Measure("pipelined_batches_per_s", "pipelined one-row batches, batches/s"),
-    Measure("pipelined_cpu_us", "pipelined one-row batches, CPU µs per batch on all nodes"),
-    Measure("pipelined_leader_cpu_us", "pipelined one-row batches, CPU µs per batch on the root's leader"),
-    Measure("ordering_leader_cpu_us", "empty batches sent to a follower, CPU µs per batch on the root's leader"),
-    Measure("ordering_follower_cpu_us", "empty batches sent to a follower, CPU µs per batch on the other follower"),
-]
+#: The title of each measure, and the goal for the ratio of the partitioned table's value to the ordinary table's.
+MEASURES = {
+    "ascending_rows_per_s": ("Bulk load, ascending keys, rows/s", Goal("≥", 0.8, "×")),
+    "random_rows_per_s": ("Bulk load, random keys, rows/s", Goal("≥", 0.8, "×")),
+    "commit_p50_us": ("One-row commit, p50 µs", Goal("≤", 2.2, "×")),
+    "unordered_rows_per_s": ("Unordered scan, rows/s", Goal("≥", 0.9, "×")),
+    "ordered_rows_per_s": ("Scan in key order, rows/s", Goal("≥", 0.5, "×")),
+    "lookup_p50_us": ("Key lookup, p50 µs", Goal("≤", 1.3, "×")),
+    "pipelined_batches_per_s": ("Pipelined one-row batches per second", None),
+    "pipelined_cpu_us": ("CPU per pipelined batch on all nodes, µs", None),
+    "pipelined_leader_cpu_us": ("CPU per pipelined batch on the root's leader, µs", None),
+    "ordering_leader_cpu_us": ("CPU to order an empty batch on the root's leader, µs", None),
+    "ordering_follower_cpu_us": ("CPU to order an empty batch on a follower, µs", None),
+    "idle_threads": ("Threads of an idle node", None),
+}
 
 
 def processes(cluster: Cluster) -> list[Process]:
@@ -240,28 +223,17 @@ def measure(number: int) -> dict[str, Values]:
     return values
 
 
-def run(rounds: int) -> dict[str, Any]:
-    """Prints the medians as Markdown tables, and returns the ratios and all runs."""
-    runs = [measure(number) for number in range(rounds)]
+def run(rounds: int) -> list[dict[str, Values]]:
+    return [measure(number) for number in range(rounds)]
 
-    def medians(key: str) -> list[float]:
-        return [statistics.median(each[kind][key] for each in runs) for kind in SCHEMAS]
 
-    rows = []
-    print("| workload | ordinary | partitioned | ratio | (min–max) | goal |")
-    print("|---|---|---|---|---|---|")
-    for row in MEASURES:
-        ratios = [each["partitioned"][row.key] / each["ordinary"][row.key] for each in runs]
-        ratio = statistics.median(ratios)
-        reached = row.reached(ratio)
-        cells = " | ".join(f"{value:,.0f}" for value in medians(row.key))
-        verdict = "" if reached is None else f"{row.goal}: {'reached' if reached else 'missed'}"
-        print(f"| {row.name} | {cells} | {ratio:.2f}× | {min(ratios):.2f}–{max(ratios):.2f} | {verdict} |")
-        rows.append({"name": row.name, "ratio": ratio, "ratios": ratios, "reached": reached})
-    without, with_shards = medians("idle_cpu_percent")
-    verdict = f"< {IDLE_CPU_PERCENT_GOAL:.0f}: {'reached' if with_shards < IDLE_CPU_PERCENT_GOAL else 'missed'}"
-    print("\n| busiest idle node | without shards | with shards | goal |")
-    print("|---|---|---|---|")
-    print(f"| CPU, % of a core | {without:.1f} | {with_shards:.1f} | {verdict} |")
-    print(f"| threads | {' | '.join(f'{count:.0f}' for count in medians('idle_threads'))} | |\n")
-    return {"rows": rows, "runs": runs}
+def table(parts: Parts) -> str:
+    def sides(key: str) -> tuple[list[float], list[float]]:
+        runs = parts["partitions"]["runs"]
+        return column(runs, "partitioned", key), column(runs, "ordinary", key)
+
+    rows = [ratio_row(title, *sides(key), goal) for key, (title, goal) in MEASURES.items()]
+    shares = sides("idle_cpu_percent")
+    cells = (spread(each, places=1) for each in shares)
+    rows.append(["Busiest idle node, % of a core", *cells, "", IDLE_CPU_PERCENT_GOAL.cell(shares[0])])
+    return markdown(["Workload", "Partitioned", "Ordinary", "Ratio", "Goal"], rows)

@@ -7,6 +7,7 @@ table every 50 ms; a partitioned write has rows for every shard. A pause is the 
 import contextlib
 import os
 import random
+import sys
 import tempfile
 import threading
 import time
@@ -26,7 +27,9 @@ from rig.processes import ROOT, wait_until
 from rig.shards import partitioned, wait_balanced
 from rig.wan import WanCluster
 
+from .cells import Goal, capitalized, column, markdown, spread, verdict
 from .failover import ELECTION_TIMEOUT_MS, HEARTBEAT_MS
+from .results import Parts
 
 TIMEOUT_S = ELECTION_TIMEOUT_MS / 1000
 INTERVAL_S = 0.05
@@ -150,25 +153,38 @@ def measure(scene: Scene, failure: Failure) -> dict[str, float | None]:
             writer.join()
 
 
-def run() -> dict[str, dict[str, float | None]]:
-    """Prints the pauses as a Markdown table, and returns them."""
-    if reason := network.unavailable_reason():
-        print(f"The pauses of writes are not measured: {reason}\n")
-        return {}
-    folder = ROOT / "bench-results"
-    folder.mkdir(exist_ok=True)
+def measure_round() -> dict[str, dict[str, float | None]]:
     flags = ["--election-timeout-ms", str(ELECTION_TIMEOUT_MS), "--heartbeat-interval-ms", str(HEARTBEAT_MS)]
-    print(f"| longest pause of writes, in election timeouts | {' | '.join(TABLES)} | goal ≤ {GOAL} |\n|---|---|---|---|")
     results = {}
     for failure in FAILURES:
-        with tempfile.TemporaryDirectory(dir=folder) as directory:
+        with tempfile.TemporaryDirectory(dir=ROOT / "bench-results") as directory:
             cluster = WanCluster(Path(directory), network.Link(), flags=flags)
             try:
-                results[failure.name] = pauses = measure(Scene(cluster, failure.disk), failure)
+                results[failure.name] = measure(Scene(cluster, failure.disk), failure)
             finally:
                 cluster.stop()
-        cells = ["not resumed" if each is None else f"{each:.1f}" for each in pauses.values()]
-        is_met = all(each is not None and each <= GOAL for each in pauses.values())
-        print(f"| {failure.name} | {' | '.join(cells)} | {'met' if is_met else 'missed'} |", flush=True)
-    print()
+        print(f"  {failure.name}: {results[failure.name]}", file=sys.stderr)
     return results
+
+
+def run(rounds: int) -> list[dict[str, dict[str, float | None]]]:
+    """Returns the pauses of each round, by failure and table."""
+    if reason := network.unavailable_reason():
+        sys.exit(f"pauses: {reason}")
+    return [measure_round() for _ in range(rounds)]
+
+
+def table(parts: Parts) -> str:
+    """Writes that do not resume miss the goal, even in a single round."""
+    runs, goal = parts["pauses"]["runs"], Goal("≤", GOAL)
+
+    def cell(pauses: list[Any]) -> str:
+        stopped = pauses.count(None)
+        return f"Not resumed in {stopped} of {len(pauses)} rounds" if stopped else spread(pauses, places=1)
+
+    rows = []
+    for failure in runs[0]:
+        sides = [column(runs, failure, each) for each in TABLES]
+        is_reached = all(None not in each and goal.is_reached(each) for each in sides)
+        rows.append([capitalized(failure), *map(cell, sides), verdict(str(goal), is_reached)])
+    return markdown(["Longest pause, election timeouts", "Ordinary table", "Partitioned table", "Goal"], rows)

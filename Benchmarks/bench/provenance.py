@@ -2,6 +2,7 @@
 
 import argparse
 import datetime
+import hashlib
 import mmap
 import os
 import platform
@@ -15,13 +16,22 @@ from typing import Any
 from rig.processes import ROOT, binary
 
 #: These options select what runs, or how often, and do not change what is measured.
-SELECTORS = {"names", "rounds", "scenarios", "loads"}
+SELECTORS = {"names", "rounds", "scenarios", "loads", "parts", "clusters"}
+PROGRAMS = ("marble", "marble-bench")
 
 
 def is_release_build(program: Path) -> bool:
     """Only the shipped build omits the exclusivity checks, which call this function of Swift's runtime."""
     with program.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         return content.find(b"swift_beginAccess") < 0
+
+
+def build_id() -> str:
+    """A hash of the programs. Unlike the commit, it survives changes to the manual or the harness."""
+    digest = hashlib.sha256()
+    for name in PROGRAMS:
+        digest.update(Path(binary(name)).read_bytes())
+    return digest.hexdigest()[:16]
 
 
 def changed_options(parser: argparse.ArgumentParser, given: argparse.Namespace) -> str:
@@ -56,7 +66,8 @@ def record(parser: argparse.ArgumentParser, given: argparse.Namespace) -> dict[s
         "commit": git("rev-parse", "--short=8", "HEAD") or "unknown",
         "is_modified": bool(git("status", "--porcelain", "--untracked-files=no", "--", ":!docs", ":!*.md")),
         "version": subprocess.check_output([binary("marble"), "--version"], text=True).strip(),
-        "is_release_build": all(is_release_build(Path(binary(name))) for name in ("marble", "marble-bench")),
+        "is_release_build": all(is_release_build(Path(binary(name))) for name in PROGRAMS),
+        "build": build_id(),
         "cpu": cpu_model(),
         "cores": os.cpu_count(),
         "date": datetime.date.today().isoformat(),

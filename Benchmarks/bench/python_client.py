@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import statistics
 import sys
 import tempfile
 import time
@@ -16,6 +15,9 @@ from pyarrow import flight
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
+from .cells import Goal, capitalized, factor, markdown, ratios, scaled, spread
+from .results import Parts
+
 sys.path.insert(0, str(ROOT / "clients/python/src"))
 
 import marbledb  # noqa: E402
@@ -23,7 +25,7 @@ import marbledb  # noqa: E402
 ROWS = 4_000_000
 BATCH_ROWS = 65_536
 SMALL_CALLS = 500
-GOAL = 0.9
+GOAL = Goal("≥", 0.9, "×")
 
 Load = Callable[[], object]
 
@@ -66,11 +68,10 @@ def loads(db: marbledb.Connection, client: flight.FlightClient, row_count: int) 
 
 
 def run(rounds: int, row_count: int = ROWS) -> list[dict[str, Any]]:
-    """Prints a table, and returns its rows. The sides take turns at going first, after one round of warm-up."""
+    """Returns the times of each load. The sides take turns at going first, after one round of warm-up."""
     results = ROOT / "bench-results"
     results.mkdir(exist_ok=True)
     report = []
-    print("| load | marbledb, ms | pyarrow, ms | speed (min–max) | goal |\n|---|---|---|---|---|")
     with (
         tempfile.TemporaryDirectory(dir=results) as folder,
         Cluster(Path(folder), flags=["--log-level", "error"]) as cluster,
@@ -89,13 +90,14 @@ def run(rounds: int, row_count: int = ROWS) -> list[dict[str, Any]]:
                             db.sql(f"drop table {table['name']}")
                     cluster.wait_applied()
             ours, plain = (each[1:] for each in seconds)
-            ratios = [theirs / own for own, theirs in zip(ours, plain, strict=True)]
-            ratio = statistics.median(ratios)
-            print(
-                f"| {name} | {statistics.median(ours) * 1e3:,.0f} | {statistics.median(plain) * 1e3:,.0f}"
-                f" | {ratio:.2f}× ({min(ratios):.2f}–{max(ratios):.2f})"
-                f" | ≥ {GOAL}×: {'reached' if ratio >= GOAL else 'NOT reached'} |",
-                flush=True,
-            )
-            report.append({"name": name, "marbledb_seconds": ours, "pyarrow_seconds": plain, "ratio": ratio})
+            report.append({"name": name, "marbledb_seconds": ours, "pyarrow_seconds": plain})
     return report
+
+
+def table(parts: Parts) -> str:
+    rows = []
+    for load in parts["python"]["rows"]:
+        ours, plain = (scaled(load[key], 1e3) for key in ("marbledb_seconds", "pyarrow_seconds"))
+        speeds = ratios(plain, ours)
+        rows.append([capitalized(load["name"]), spread(ours), spread(plain), factor(speeds), GOAL.cell(speeds)])
+    return markdown(["Load", "`marbledb`, ms", "pyarrow, ms", "Relative speed", "Goal"], rows)

@@ -20,11 +20,23 @@ from pyarrow import flight
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
+from .cells import column, markdown, spread
+from .results import Parts
 from .tables import BATCH_ROWS, batches, read, restart, write
 
 COUNTS = (1_000_000, 10_000_000, 100_000_000)
 WIDE_ROWS = 10_000_000
 WIDE_COLUMNS = 20
+TITLES = {
+    "rows written a second": "Written, rows/s",
+    "longest pause, ms": "Longest stall, ms",
+    "memory that isn't files, MiB": "Anonymous memory, MiB",
+    "bytes on the disk, a row": "Disk bytes per row",
+    "all rows by key, million a second": "Ordered scan, million rows/s",
+    "one row by its key, ms": "Key lookup, ms",
+    "one row from the middle, ms": "One row by offset, ms",
+    "start after a kill, s": "Crash recovery, s",
+}
 
 
 def median_ms(times: int, action: Callable[[], Any]) -> float:
@@ -124,16 +136,16 @@ def compare() -> dict[str, float]:
         return {name: median_ms(9, side) for name, side in sides.items()}
 
 
-def run() -> dict[str, Any]:
-    """Prints Markdown tables, and returns the figures."""
-    figures = {count: measure(count) for count in COUNTS}
-    print("| | " + " | ".join(f"{count:,} rows" for count in COUNTS) + " |")
-    print("|---" * (len(COUNTS) + 1) + "|")
-    for name in figures[COUNTS[0]]:
-        values = (figures[count][name] for count in COUNTS)
-        print(f"| {name} | " + " | ".join(f"{value:,.4g}" for value in values) + " |")
-    compared = compare()
-    print("\n| two of twenty columns, 1 % of 10 million rows | ms |\n|---|---|")
-    for name, value in compared.items():
-        print(f"| {name} | {value:,.0f} |")
-    return {"scale": figures, "condition": compared}
+def run(rounds: int) -> list[dict[str, dict[str, float]]]:
+    """Returns the values of each round, by the number of rows."""
+    return [{**{str(count): measure(count) for count in COUNTS}, "condition": compare()} for _ in range(rounds)]
+
+
+def table(parts: Parts) -> str:
+    runs = parts["scale"]["runs"]
+    sizes = [[title, *(spread(column(runs, str(count), key)) for count in COUNTS)] for key, title in TITLES.items()]
+    filters = [[side, spread(column(runs, "condition", side))] for side in runs[0]["condition"]]
+    return "\n\n".join([
+        markdown(["Measure", *(f"{count // 10**6} million rows" for count in COUNTS)], sizes),
+        markdown([f"Two of {WIDE_COLUMNS} columns, 1% of {WIDE_ROWS // 10**6} million rows", "Time, ms"], filters),
+    ])

@@ -23,9 +23,12 @@ from rig.cluster import Cluster
 from rig.processes import ROOT, wait_until
 
 from . import sql, tables
+from .cells import Goal, column, factor, markdown, measure_row, ratios, scaled
+from .results import Parts
 
-CPU_GOAL = 2
-TRAFFIC_GOAL_BYTES = 5_000_000
+CPU_GOAL = Goal("≤", 2, "×")
+TRAFFIC_GOAL_MB = Goal("<", 5)
+CLUSTERS = {1: "one node", 5: "five nodes"}
 CUSTOMERS = 20_000
 #: A prime, which scatters consecutive orders among the customers.
 CUSTOMER_STEP = 7919
@@ -285,9 +288,7 @@ class Comparison:
     def measure(self, meter: Meter, shape: Shape, rounds: int) -> dict[str, Any]:
         samples, agreements = zip(*(self.sample(meter, shape, run) for run in range(rounds + 1)), strict=True)
         runs = [asdict(each) for each in samples[1:]]
-        medians = {name: statistics.median(each[name] for each in runs) for name in runs[0]}
-        ratio = statistics.median(each["cpu_ms"] / each["duckdb_cpu_ms"] for each in runs)
-        return {"name": shape.name, **medians, "cpu_ratio": ratio, "agrees": all(agreements), "runs": runs}
+        return {"name": shape.name, "agrees": all(agreements), "runs": runs}
 
     def have_same_orders(self) -> bool:
         digest = "select count(*), sum(hash(number, customer, status, total) % 1000003) from orders"
@@ -315,32 +316,50 @@ def measure(folder: Path, size: int, options: argparse.Namespace) -> dict[str, A
                     print(f"  {size} node(s): {shape.name}", file=sys.stderr)
             wrong = [each["name"] for each in rows if not each["agrees"]]
             wrong += [] if comparison.have_same_orders() else ["the table after the changes"]
-    mean = statistics.geometric_mean(each["cpu_ratio"] for each in rows)
-    return {"nodes": size, "statements": rows, "cpu_ratio": mean, "wrong": wrong}
+    omissions = ["some statements"] if options.matching else []
+    return {"rounds": options.rounds, "nodes": size, "statements": rows, "failures": wrong, "omissions": omissions}
 
 
-def show(found: dict[str, Any]) -> None:
-    def verdict(is_reached: bool) -> str:
-        return "reached" if is_reached else "NOT reached"
+def cpu_ratios(statement: dict[str, Any]) -> list[float]:
+    return ratios(column(statement["runs"], "cpu_ms"), column(statement["runs"], "duckdb_cpu_ms"))
 
-    print(f"### {'One node' if found['nodes'] == 1 else 'Five nodes'}\n")
-    print("| Statement | ms | CPU, ms | DuckDB, ms | DuckDB's CPU, ms | CPU ratio | Between nodes, MB | Result |")
-    print("|---" * 8 + "|")
-    for each in found["statements"]:
-        times = " | ".join(f"{each[name]:.1f}" for name in ("wall_ms", "cpu_ms", "duckdb_wall_ms", "duckdb_cpu_ms"))
-        others = f"{each['cpu_ratio']:.1f}× | {each['traffic_bytes'] / 1e6:.2f} | {'same' if each['agrees'] else 'WRONG'}"
-        print(f"| {each['name']} | {times} | {others} |")
-    print(f"\nGeometric mean of the CPU ratios: {found['cpu_ratio']:.2f}×.", end=" ")
-    if found["nodes"] == 1:
-        print(f"Goal of at most {CPU_GOAL}×: {verdict(found['cpu_ratio'] <= CPU_GOAL)}.\n", flush=True)
-    else:
-        traffic = [each["traffic_bytes"] for each in found["statements"]]
-        goal = f"Goal of under {TRAFFIC_GOAL_BYTES / 1e6:.0f} MB per statement"
-        print(f"Between nodes: {sum(traffic) / 1e6:,.1f} MB. {goal}: {verdict(max(traffic) < TRAFFIC_GOAL_BYTES)}.\n")
+
+def traffic_mb(statement: dict[str, Any]) -> list[float]:
+    return scaled(column(statement["runs"], "traffic_bytes"), 1e-6)
+
+
+def table(parts: Parts) -> str:
+    rows = []
+    for name, part in parts.items():
+        statements, is_single = part["statements"], part["nodes"] == 1
+        means = [statistics.geometric_mean(each) for each in zip(*map(cpu_ratios, statements), strict=True)]
+        title = f"CPU time on {name} relative to DuckDB, geometric mean of {len(statements)} statements"
+        rows.append([title, factor(means), CPU_GOAL.cell(means) if is_single else ""])
+        worst = max(statements, key=lambda each: statistics.median(cpu_ratios(each)))
+        rows.append([f"Highest ratio on {name}: {worst['name']}", factor(cpu_ratios(worst)), ""])
+        if not is_single:
+            most = max(map(traffic_mb, statements), key=statistics.median)
+            rows.append(measure_row(f"Most traffic of a statement between {name}, MB", most, TRAFFIC_GOAL_MB))
+    return markdown(["Measure", "Result", "Goal"], rows)
+
+
+def print_statements(report: dict[str, Any]) -> None:
+    times = {"wall_ms": "ms", "cpu_ms": "CPU, ms", "duckdb_wall_ms": "DuckDB, ms", "duckdb_cpu_ms": "DuckDB's CPU, ms"}
+    for name, part in report["parts"].items():
+        rows = [
+            [
+                each["name"],
+                *(f"{statistics.median(column(each['runs'], key)):.1f}" for key in times),
+                factor(cpu_ratios(each)),
+                f"{statistics.median(traffic_mb(each)):.2f}",
+            ]
+            for each in part["statements"]
+        ]
+        print(markdown([f"Statement on {name}", *times.values(), "CPU ratio", "Between nodes, MB"], rows), end="\n\n")
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the medians as Markdown tables, and returns all runs."""
+    """Returns one part for each cluster. Its `failures` are the statements whose results differ from DuckDB's."""
     if options.orders < 100_000:
         sys.exit("--orders must be at least 100000, so that every statement finds its rows")
     if not any(options.matching in each.name for each in shapes(options.orders, datetime.datetime.now(datetime.UTC))):
@@ -348,9 +367,8 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     warnings.filterwarnings("ignore", "Arrow output on a DB-API result")
     results = ROOT / "bench-results"
     results.mkdir(exist_ok=True)
-    clusters = []
+    parts = {}
     for size in options.clusters:
         with tempfile.TemporaryDirectory(dir=results) as folder:
-            clusters.append(measure(Path(folder), size, options))
-        show(clusters[-1])
-    return {"orders": options.orders, "clusters": clusters}
+            parts[CLUSTERS[size]] = measure(Path(folder), size, options)
+    return {"orders": options.orders, "parts": parts}

@@ -18,25 +18,28 @@ from rig.client import act, connected
 from rig.cluster import Cluster, Node
 from rig.processes import ROOT
 
+from .cells import Goal, factor, markdown, spread
+from .results import Parts
+
 PERIOD_COUNT = 10
 BATCHES_PER_SECOND = 100
 # The first periods fill the table, the log and the change history.
 WARM_PERIOD_COUNT = 4
 # How much the mean of the last three periods may exceed that of the three before them.
-GROWTH_MAX = 1.2
+GROWTH_GOAL = Goal("≤", 1.2, "×")
 VALUE_COLUMN_COUNT = 10
 TABLES: dict[str, dict[str, str]] = {
     "without a key": {},
     "with a key, partitioned": {"marble.primary_key": "id", "marble.partition_by": "id"},
 }
-# Each column of the report: its heading, and the unit in which it is printed.
-COLUMNS: dict[str, tuple[str, float]] = {
-    "rows": ("rows", 1),
-    "disk_bytes": ("disk, MB", 1e6),
-    "table_file_bytes": ("of which tables, MB", 1e6),
-    "files": ("files", 1),
-    "resident_bytes": ("memory, MB", 1e6),
-    "p99_seconds": ("p99, ms", 1e-3),
+# Each measure: its title, and the unit in which it is printed.
+MEASURES: dict[str, tuple[str, float]] = {
+    "rows": ("Rows", 1),
+    "disk_bytes": ("Disk, MB", 1e6),
+    "table_file_bytes": ("Table files, MB", 1e6),
+    "files": ("Files", 1),
+    "resident_bytes": ("Memory, MB", 1e6),
+    "p99_seconds": ("p99 of a batch, ms", 1e-3),
 }
 
 
@@ -109,35 +112,29 @@ def stream(node: Node, metadata: dict[str, str], load: Load) -> list[dict[str, f
     return periods
 
 
-def growth(periods: list[dict[str, float]]) -> dict[str, float]:
-    """For each column, the mean of the later half of the steady periods divided by that of the earlier half."""
+def run(load: Load, rounds: int) -> dict[str, Any]:
+    """`tables` has the periods of each round, by table."""
+    runs: dict[str, list[list[dict[str, float]]]] = {title: [] for title in TABLES}
+    for _ in range(rounds):
+        for title, metadata in TABLES.items():
+            with tempfile.TemporaryDirectory(dir=ROOT / "bench-results") as directory, Cluster(directory) as cluster:
+                runs[title].append(stream(cluster.leader(), metadata, load))
+    rate = load.batch_rows * BATCHES_PER_SECOND
+    return {"rounds": rounds, "period_seconds": load.period_seconds, "rows_per_s": rate, "tables": runs}
+
+
+def table(parts: Parts) -> str:
+    """Compares the means of the later and the earlier half of the steady periods."""
     middle = (WARM_PERIOD_COUNT + PERIOD_COUNT) // 2
-    ratios: dict[str, float] = {}
-    for name in COLUMNS:
-        earlier, later = (sum(each[name] for each in half) for half in (periods[WARM_PERIOD_COUNT:middle], periods[middle:]))
-        ratios[name] = later / earlier if earlier else float("inf") if later else 1.0
-    return ratios
-
-
-def report(title: str, periods: list[dict[str, float]], ratios: dict[str, float]) -> str:
-    lines = [f"**A table {title}** (on the leader)", ""]
-    lines.append("| period | " + " | ".join(heading for heading, _ in COLUMNS.values()) + " |")
-    lines.append("|" + "---|" * (len(COLUMNS) + 1))
-    for number, period in enumerate(periods, start=1):
-        lines.append(f"| {number} | " + " | ".join(f"{period[name] / unit:,.1f}" for name, (_, unit) in COLUMNS.items()) + " |")
-    lines.append("| 8–10 ÷ 5–7 | " + " | ".join(f"{ratios[name]:.2f}×" for name in COLUMNS) + " |")
-    growing = [COLUMNS[name][0] for name, ratio in ratios.items() if ratio > GROWTH_MAX]
-    verdict = f"NOT reached ({'; '.join(growing)})" if growing else "reached"
-    return "\n".join([*lines, "", f"goal ≤ {GROWTH_MAX}×: {verdict}", ""])
-
-
-def run(load: Load) -> dict[str, Any]:
-    results: dict[str, Any] = {}
-    (ROOT / "bench-results").mkdir(exist_ok=True)
-    for title, metadata in TABLES.items():
-        with tempfile.TemporaryDirectory(dir=ROOT / "bench-results") as directory, Cluster(directory) as cluster:
-            periods = stream(cluster.leader(), metadata, load)
-        ratios = growth(periods)
-        print(report(title, periods, ratios), flush=True)
-        results[title] = {"periods": periods, "growth": ratios}
-    return {"period_seconds": load.period_seconds, "rows_per_s": load.batch_rows * BATCHES_PER_SECOND, "tables": results}
+    texts = []
+    for title, runs in parts["soak"]["tables"].items():
+        rows = []
+        for key, (name, unit) in MEASURES.items():
+            earlier, later = (
+                [statistics.fmean(each[key] for each in periods[half]) / unit for periods in runs]
+                for half in (slice(WARM_PERIOD_COUNT, middle), slice(middle, None))
+            )
+            growth = [b / a if a else float("inf") if b else 1.0 for a, b in zip(earlier, later, strict=True)]
+            rows.append([name, spread(later), factor(growth), GROWTH_GOAL.cell(growth)])
+        texts.append(markdown([f"Table {title}", "Periods 8–10", "Relative to periods 5–7", "Goal"], rows))
+    return "\n\n".join(texts)

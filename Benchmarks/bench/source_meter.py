@@ -1,7 +1,6 @@
 """Times one side of the sources benchmark, and attributes the CPU time to its parties."""
 
 import os
-import statistics
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -10,10 +9,9 @@ from pathlib import Path
 from rig.processes import CLOCK_TICKS
 
 from .shapes import process_tree
-from .view_case import Failure, print_header, print_row
+from .view_case import Failure
 
 POLL_SECONDS = 0.01
-PARTIES = {"client": "Client", "target": "Target", "upstream": "Upstream", "harness": "Harness"}
 
 #: `seconds`, the CPU seconds of each party, and further values of one run.
 Sample = dict[str, float]
@@ -63,13 +61,3 @@ def run_round(number: int, sides: Mapping[str, Callable[[], Sample]]) -> dict[st
         os.sync()
         samples[side] = sides[side]()
     return {side: samples[side] for side in sides}
-
-
-def print_medians(rounds: list[dict[str, Sample]], columns: Mapping[str, tuple[str, str]]) -> None:
-    """`columns` has the heading and the format of each value that precedes the CPU times."""
-    cpu = {party: (f"{heading} CPU s", ".2f") for party, heading in PARTIES.items()}
-    columns = {**columns, **cpu, "peak_mib": ("Client peak MiB", ".0f")}
-    print_header("Side", *(heading for heading, _ in columns.values()))
-    for side, first in rounds[0].items():
-        medians = {name: statistics.median(each[side][name] for each in rounds) for name in first}
-        print_row(side, *(format(medians[name], form) if name in first else "" for name, (_, form) in columns.items()))

@@ -3,7 +3,6 @@
 import argparse
 import random
 import re
-import statistics
 import subprocess
 import tempfile
 import time
@@ -27,7 +26,6 @@ from .source_followers import (
     POSTGRES_SETTINGS,
     Follower,
     MarbleFollower,
-    Subscriber,
     discard_backlog,
     exported,
     pgbench_followers,
@@ -36,13 +34,10 @@ from .source_followers import (
     run_program,
     usage_of,
 )
-from .source_meter import Sample, measured, poll, print_medians, run_round
-from .view_case import ERRORS, RESULTS, Case, Failure, new_case, run_scenarios, verdict
+from .source_meter import Sample, measured, poll, run_round
+from .source_tables import GOAL_RATE
+from .view_case import ERRORS, RESULTS, Case, Failure, new_case, run_scenarios
 
-SNAPSHOT_GOAL, CATCH_UP_GOAL, KAFKA_GOAL = 0.7, 2, 0.7
-P50_GOAL_MS, GOAL_RATE = 100, 1000
-#: pgbench's schedule is random, so its rate varies around the requested one.
-RATE_TOLERANCE = 0.95
 MARKS_PER_SECOND = 25
 PGBENCH_CLIENTS = 4
 OURS = MarbleFollower.name
@@ -81,17 +76,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--rate", type=positive, default=GOAL_RATE, help="latency: transactions per second")
     group.add_argument("--seconds", type=positive, default=15, help="latency: the measured time of each side")
     group.add_argument("--messages", type=positive, default=2_000_000, help="kafka: the topic's messages")
-
-
-def compare(rounds: list[dict[str, Sample]], count: int, unit: str, peer: str, goal: float) -> dict[str, Any]:
-    for samples in rounds:
-        for sample in samples.values():
-            sample["rate"] = count / sample["seconds"]
-    print_medians(rounds, {"seconds": ("Seconds", ".2f"), "rate": (f"{unit}/s", ",.0f")})
-    ratios = [each[OURS]["rate"] / each[peer]["rate"] for each in rounds]
-    ratio = statistics.median(ratios)
-    print(f"\n{ratio:.2f}× {peer} ({min(ratios):.2f}–{max(ratios):.2f}); goal ≥ {goal}×: {verdict(ratio >= goal)}")
-    return {"count": count, "ratio": ratio, "reached": ratio >= goal, "rounds": rounds}
 
 
 def ingest_table(
@@ -149,7 +133,7 @@ def measure_snapshot(options: argparse.Namespace) -> dict[str, Any]:
         database.sql("vacuum freeze analyze orders", "create publication bench for table orders", "checkpoint")
         rows = exported(database, "orders", ORDERS).combine_chunks()
         rounds = [run_round(number, {OURS: ingest, "COPY": copy, "do_put": put}) for number in range(options.rounds)]
-    return compare(rounds, options.rows, "Rows", "COPY", SNAPSHOT_GOAL)
+    return {"count": options.rows, "runs": rounds}
 
 
 def pgbench(database: Database, *arguments: str) -> list[str]:
@@ -198,7 +182,7 @@ def measure_catch_up(options: argparse.Namespace) -> dict[str, Any]:
             mark = set_mark(upstream.database)
             sides = {each.name: partial(catch_up, each, upstream, mark, seconds) for each in followers}
             rounds.append(run_round(number, {**sides, "bare reader": partial(read_bare, upstream, seconds)}))
-    return compare(rounds, per_client * PGBENCH_CLIENTS, "Transactions", Subscriber.name, CATCH_UP_GOAL)
+    return {"count": per_client * PGBENCH_CLIENTS, "runs": rounds}
 
 
 def commit_marks(database: Database, count: int, seconds: float) -> list[float]:
@@ -243,13 +227,11 @@ def follow(follower: Follower, upstream: Postgres, options: argparse.Namespace) 
 
 
 def measure_latency(options: argparse.Namespace) -> dict[str, Any]:
-    with pgbench_followers(options.scale, options.limit_seconds) as (upstream, followers):
-        samples = run_round(0, {each.name: partial(follow, each, upstream, options) for each in followers})
-    columns = {"rate": ("Transactions/s", ",.0f"), "p50_ms": ("p50 ms", ".1f"), "p99_ms": ("p99 ms", ".1f")}
-    print_medians([samples], columns)
-    is_reached = samples[OURS]["p50_ms"] <= P50_GOAL_MS and samples[OURS]["rate"] >= GOAL_RATE * RATE_TOLERANCE
-    print(f"\nGoal p50 ≤ {P50_GOAL_MS} ms at {GOAL_RATE:,} transactions/s: {verdict(is_reached)}")
-    return {"reached": is_reached, "rounds": [samples]}
+    rounds = []
+    for number in range(options.rounds):
+        with pgbench_followers(options.scale, options.limit_seconds) as (upstream, followers):
+            rounds.append(run_round(number, {each.name: partial(follow, each, upstream, options) for each in followers}))
+    return {"runs": rounds}
 
 
 def event_line(number: int) -> bytes:
@@ -291,8 +273,7 @@ def measure_kafka(options: argparse.Namespace) -> dict[str, Any]:
         broker = "librdkafka's mock, in the harness" if kafka.mock else "MARBLE_KAFKA_BROKERS"
         print(f"{byte_count / 1e6:,.0f} MB; partitions: {partitions}; broker: {broker}\n")
         rounds = [run_round(number, {OURS: ingest, "marble import": import_file}) for number in range(options.rounds)]
-    report = compare(rounds, options.messages, "Rows", "marble import", KAFKA_GOAL)
-    return {**report, "broker": broker, "partitions": partitions}
+    return {"count": options.messages, "runs": rounds, "broker": broker, "partitions": partitions}
 
 
 SCENARIOS = {
@@ -304,5 +285,5 @@ SCENARIOS = {
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints a Markdown table for each scenario, and returns all values. A failed scenario does not stop the others."""
+    """Returns one part for each scenario. A failed scenario does not stop the others."""
     return run_scenarios(SCENARIOS, options, (*ERRORS, RuntimeError, psycopg.Error, subprocess.SubprocessError))

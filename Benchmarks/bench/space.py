@@ -209,31 +209,6 @@ def measure_peers(data: dict[str, pa.Table], queries: dict[str, str], directory:
     return found
 
 
-def show_comparison(title: str, auto: float, none: float, peer: float) -> None:
-    print(f"| {title} | {auto:,.0f} | {none:,.0f} | {peer:,.0f} | {auto / peer:.2f}× | {none / peer:.2f}× |", flush=True)
-
-
-def show(sizes: dict[str, dict[str, int]], runs: dict[str, list[dict[str, float]]], queries: list[str]) -> None:
-    def median(side: str, *names: str) -> float:
-        return statistics.median(sum(run[name] for name in names) for run in runs[side])
-
-    print("| Size, MB | auto | none | DuckDB | ClickHouse | auto / ClickHouse |\n|---|---|---|---|---|---|")
-    for name, size in sizes.items():
-        cells = [median("auto", name), median("none", name), size["duckdb"], size["clickhouse"]]
-        print(f"| {name} | {' | '.join(f'{cell / 1e6:,.1f}' for cell in cells)} | {cells[0] / cells[3]:.2f}× |")
-    print("\n| Time, ms | auto | none | DuckDB or C++ Flight | auto / peer | none / peer |\n|---|---|---|---|---|---|")
-    for title, names in {**{name: [name] for name in [*queries, "do_get"]}, "all queries": queries}.items():
-        show_comparison(title, *(median(side, *names) for side in (*COMPRESSIONS, "peer")))
-    print("\n| Query, ms | auto | none | DuckDB | auto / DuckDB | none / DuckDB |\n|---|---|---|---|---|---|")
-    for title, names in {"Q1": ["Q1"], "Q6": ["Q6"], "all queries": queries}.items():
-        for kind, keys in {"elapsed": names, "CPU": [f"{name} CPU" for name in names]}.items():
-            show_comparison(f"{title}, {kind}", *(median(side, *keys) for side in (*COMPRESSIONS, "peer")))
-    print("\n| Time, ms | auto | none | Speed of auto |\n|---|---|---|---|")
-    for name in ("bulk load", "key lookup", "upsert"):
-        auto, none = (median(side, name) for side in COMPRESSIONS)
-        print(f"| {name} | {auto:,.2f} | {none:,.2f} | {none / auto:.2f}× |")
-
-
 @contextmanager
 def node_at_rest(rows: pa.Table, options: dict[str, str]) -> Iterator[tuple[Any, flight.FlightClient]]:
     """A new node and its client. The table `rows` has the key `id`, and only the compactions that the node chooses."""
@@ -248,7 +223,7 @@ def node_at_rest(rows: pa.Table, options: dict[str, str]) -> Iterator[tuple[Any,
         yield cluster.nodes[0], client
 
 
-def run_shuffled(options: argparse.Namespace) -> dict[str, list[float]]:
+def run_shuffled(options: argparse.Namespace) -> dict[str, Any]:
     """Milliseconds for do_get of a table that was written in random key order."""
     rows = sql.trades().take(np.random.default_rng(1).permutation(int(sql.ROWS * min(options.scale, 1))))
     orders = {"unordered": "none", "in key order": "key"}
@@ -260,15 +235,11 @@ def run_shuffled(options: argparse.Namespace) -> dict[str, list[float]]:
                     for title, order in orders.items():
                         elapsed = sql.timed(partial(fetch, client, {"table": "rows", "order": order}))
                         runs.setdefault(f"{side}, {title}", []).append(elapsed)
-                runs.setdefault("peer", []).append(sql.timed(partial(fetch, peer, {})))
-    print(f"\n| do_get of {len(rows):,} shuffled rows, ms | auto | none | C++ Flight | auto / peer | none / peer |")
-    print("|---" * 6 + "|")
-    for title in orders:
-        show_comparison(title, *(statistics.median(runs[key]) for key in (f"auto, {title}", f"none, {title}", "peer")))
-    return runs
+            runs.setdefault("peer", []).append(sql.timed(partial(fetch, peer, {})))
+    return {"rows": len(rows), "runs": runs}
 
 
-def run_updates(options: argparse.Namespace) -> dict[str, list[float]]:
+def run_updates(options: argparse.Namespace) -> dict[str, Any]:
     """The node's CPU milliseconds for updates of random rows, whose previous values keep_changes must read."""
     stored, updated = (int(count * min(options.scale, 1)) for count in (STORED_ROWS, UPDATED_ROWS))
     chance, ids = np.random.default_rng(1), np.arange(stored)
@@ -285,10 +256,7 @@ def run_updates(options: argparse.Namespace) -> dict[str, list[float]]:
                 before = clock()
                 put(client, "rows", updates, {})
                 runs[side].append(1000 * (clock() - before))
-    plain, kept = (statistics.median(runs[side]) for side in sides)
-    print("\n| CPU, ms | Without keep_changes | With keep_changes | Ratio |\n|---|---|---|---|")
-    print(f"| {updated:,} scattered updates | {plain:,.1f} | {kept:,.1f} | {kept / plain:.2f}× |")
-    return runs
+    return {"rows": updated, "runs": runs}
 
 
 def run_tpch(options: argparse.Namespace) -> dict[str, Any]:
@@ -311,18 +279,11 @@ def run_tpch(options: argparse.Namespace) -> dict[str, Any]:
                 measured = measure_peers if side == "peer" else partial(measure, side)
                 runs[side].append(measured(data, queries, Path(folder, side)))
             print(f"  round {number + 1}: {side}: {time.monotonic() - began:.0f} s", file=sys.stderr)
-    show(sizes, runs, list(queries))
-    return {"sizes": sizes, "runs": runs}
+    return {"sizes": sizes, "queries": list(queries), "runs": runs}
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the medians as Markdown tables, and returns all runs."""
+    """Returns the selected parts."""
     RESULTS.mkdir(exist_ok=True)
-    report: dict[str, Any] = {"scale": options.scale}
-    if "tpch" in options.parts:
-        report |= run_tpch(options)
-    if "shuffled" in options.parts:
-        report["shuffled"] = run_shuffled(options)
-    if "updates" in options.parts:
-        report["updates"] = run_updates(options)
-    return report
+    measures = {"tpch": run_tpch, "shuffled": run_shuffled, "updates": run_updates}
+    return {"parts": {name: {"rounds": min(options.rounds, 3), **measures[name](options)} for name in options.parts}}

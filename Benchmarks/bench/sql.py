@@ -24,6 +24,9 @@ from pyarrow import flight
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
+from .cells import Goal, capitalized, column, markdown, measure_row, ratio_row, scaled
+from .results import Parts
+
 ROWS = 10_000_000
 BATCH_ROWS = 50_000
 SYMBOLS = 500
@@ -242,19 +245,7 @@ def generate(scale: float = 1) -> Path:
     return data
 
 
-def tpch(cluster: Cluster, client: flight.FlightClient, cursor: Any) -> dict[str, dict[str, float]]:
-    """TPC-H's queries at scale 1; the peer has the same tables in its own format."""
-    data = generate()
-    peer = duckdb.connect()
-    for name, key in KEYS.items():
-        peer.execute(f"create table {name} as from '{data}/{name}.parquet'")
-        write(client, name, peer.execute(f"from {name}").to_arrow_table(), key)
-    settle(cluster)
-    queries = peer.execute(f"select query_nr, query from '{data}/tpch_queries.parquet'").fetchall()
-    return {f"Q{number}": compare(query, cursor, peer) for number, query in queries}
-
-
-def measure(with_tpch: bool) -> dict[str, Any]:
+def measure() -> dict[str, Any]:
     rows = trades()
     folder = ROOT / "bench-results"
     folder.mkdir(exist_ok=True)
@@ -286,32 +277,50 @@ def measure(with_tpch: bool) -> dict[str, Any]:
                 "single": single_rows(location),
                 "put_bytes_per_s": put,
                 "ingest_bytes_per_s": ingest,
-                "tpch": tpch(cluster, client, cursor) if with_tpch else {},
             }
 
 
 def run(rounds: int) -> list[dict[str, Any]]:
-    """Prints the medians as Markdown tables, and returns all runs."""
-    runs = [{**measure(with_tpch=number == 0), "catalog": catalog()} for number in range(rounds)]
-    print("| 10 million rows, ms | MarbleDB | DuckDB over Parquet | ratio |")
-    print("|---|---|---|---|")
-    for part in ("analytics", "tpch"):
-        for name in runs[0][part]:
-            ours, peer = (
-                statistics.median(run[part][name][side] for run in runs if run[part])
-                for side in ("ours", "peer")
-            )
-            print(f"| {name} | {ours:,.0f} | {peer:,.0f} | {ours / peer:.1f}× |")
-    print("\n| single rows | median |\n|---|---|")
-    for name in runs[0]["single"]:
-        value = statistics.median(run["single"][name] for run in runs)
-        print(f"| {name} | {value:,.2f} |" if value < 100 else f"| {name} | {value:,.0f} |")
-    print(f"\n| {CATALOG_TABLES:,} tables | ms |\n|---|---|")
-    for query in CATALOG_QUERIES:
-        print(f"| `{query}` | {statistics.median(run['catalog'][query] for run in runs):,.1f} |")
-    put, ingest = (
-        statistics.median(run[key] for run in runs) / 1e6
-        for key in ("put_bytes_per_s", "ingest_bytes_per_s")
+    return [{**measure(), "catalog": catalog()} for _ in range(rounds)]
+
+
+def statement_table(parts: Parts) -> str:
+    runs = parts["sql"]["runs"]
+    queries = []
+    for name in QUERIES:
+        ours, peer = (column(runs, "analytics", name, side) for side in ("ours", "peer"))
+        queries.append(ratio_row(capitalized(name), ours, peer, None if name == "count" else Goal("≤", 1.5, "×")))
+    action, ticket, prepared, puts, inserts = (
+        column(runs, "single", name)
+        for name in (
+            "an empty action",
+            "select … where id = ?, as a ticket",
+            "the same, prepared, with ADBC",
+            "do_put of one row, 64 clients, rows a second",
+            "insert of one row, 64 clients, rows a second",
+        )
     )
-    print(f"\nADBC's ingestion: {ingest:,.0f} MB/s, do_put: {put:,.0f} MB/s\n")
-    return runs
+    ingested, put = (scaled(column(runs, key), 1e-6) for key in ("ingest_bytes_per_s", "put_bytes_per_s"))
+    calls = [
+        ratio_row("Select by key as a ticket, against an empty action, p50 ms", ticket, action, Goal("≤", 3, "×")),
+        ratio_row("The same, prepared, in ADBC's three calls", prepared, action),
+        ratio_row("Single-row `INSERT` by 64 clients, against `do_put`, rows/s", inserts, puts, Goal("≥", 0.7, "×")),
+        ratio_row("ADBC bulk ingestion, against `do_put`, MB/s", ingested, put, Goal("≥", 0.8, "×")),
+    ]
+    return "\n\n".join([
+        markdown(["Query", "MarbleDB, ms", "DuckDB, ms", "Ratio", "Goal"], queries),
+        markdown(["Operation", "SQL", "Baseline", "Ratio", "Goal"], calls),
+    ])
+
+
+def catalog_table(parts: Parts) -> str:
+    goals = {"show tables": Goal("≤", 200)}
+    rows = [
+        measure_row(f"`{query}`", column(parts["sql"]["runs"], "catalog", query), goals.get(query))
+        for query in CATALOG_QUERIES
+    ]
+    return markdown([f"{CATALOG_TABLES:,} tables", "Time, ms", "Goal"], rows)
+
+
+def table(parts: Parts) -> str:
+    return f"{statement_table(parts)}\n\n{catalog_table(parts)}"

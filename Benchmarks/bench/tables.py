@@ -24,6 +24,9 @@ from rig.client import read_system
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
+from .cells import Goal, capitalized, column, markdown, measure_row, ratio_row, scaled, spread
+from .results import Parts
+
 ROWS = 10_000_000
 BATCH_ROWS = 50_000
 SCHEMA = pa.schema(
@@ -178,42 +181,29 @@ def measure() -> dict[str, Any]:
 
 
 def run(rounds: int) -> list[dict[str, Any]]:
-    """Prints the medians as Markdown tables, and returns all runs."""
-    runs = [measure() for _ in range(rounds)]
+    return [measure() for _ in range(rounds)]
 
-    def median(*keys: str) -> float:
-        def value(run: Any) -> float:
-            for key in keys:
-                run = run[key]
-            return run
 
-        return statistics.median(value(run) for run in runs)
-
-    print("| written | rows a second | longest pause, ms |")
-    print("|---|---|---|")
-    for name, key in (
-        ("10 million new rows", "written"),
-        ("1 million of them again", "overwritten"),
-    ):
-        print(
-            f"| {name} | {median(key, 'rows_per_s'):,.0f} | {median(key, 'longest_pause_ms'):.0f} |"
-        )
-    print(
-        f"\nAt a million rows a second the longest wait for a result was "
-        f"{median('paced', 'longest_wait_ms'):.0f} ms."
-    )
-    print("\n| read, ms | as written | after 10 % were overwritten |")
-    print("|---|---|---|")
-    for name in READS:
-        print(
-            f"| {name} | {1000 * median('read', name):,.0f} | {1000 * median('read_after', name):,.0f} |"
-        )
-    print(
-        f"| the same rows from memory, with C++ Flight | {1000 * median('peer_seconds'):,.0f} | |"
-    )
-    print(
-        f"\nFiles were written and merged {median('rest_seconds'):.1f} s after the new rows, "
-        f"{median('rest_after_seconds'):.1f} s after those that were written again."
-    )
-    print(f"\nAll nodes killed, until the first answer: {median('restart_seconds'):.1f} s\n")
-    return runs
+def table(parts: Parts) -> str:
+    runs = parts["tables"]["runs"]
+    writes = []
+    for title, key, rest_key in ("Inserts", "written", "rest_seconds"), ("Overwrites", "overwritten", "rest_after_seconds"):
+        writes += [
+            measure_row(f"{title}, rows/s", column(runs, key, "rows_per_s")),
+            measure_row(f"{title}: longest stall, ms", column(runs, key, "longest_pause_ms")),
+            measure_row(f"{title}: remaining flushes and compactions, s", column(runs, rest_key), places=1),
+        ]
+    writes += [
+        measure_row("Slowest batch at 1 million rows/s, ms", column(runs, "paced", "longest_wait_ms"), Goal("≤", 50)),
+        measure_row("Restart of all nodes after a kill, s", column(runs, "restart_seconds"), Goal("≤", 2)),
+    ]
+    reads = []
+    for name, scan in READS.items():
+        after, before = (scaled(column(runs, key, name), 1e3) for key in ("read_after", "read"))
+        is_single_row = "limit" in scan or "params" in scan
+        reads.append(ratio_row(capitalized(name), after, before, None if is_single_row else Goal("≤", 1.5, "×")))
+    return "\n\n".join([
+        markdown(["Measure", "Result", "Goal"], writes),
+        markdown(["Read", "After the overwrites, ms", "Before, ms", "Ratio", "Goal"], reads),
+        f"C++ Flight sends all rows from memory in {spread(scaled(column(runs, 'peer_seconds'), 1e3))} ms.",
+    ])

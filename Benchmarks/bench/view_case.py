@@ -37,10 +37,6 @@ def describe(error: Exception) -> str:
     return " ".join(str(error).split(". Detail:")[0].split(". gRPC client debug")[0].split())
 
 
-def verdict(is_reached: bool) -> str:
-    return "reached" if is_reached else "NOT reached"
-
-
 def print_row(*cells: object) -> None:
     print("| " + " | ".join(map(str, cells)) + " |", flush=True)
 
@@ -146,21 +142,19 @@ def run_scenarios(
     options: argparse.Namespace,
     errors: tuple[type[Exception], ...] = ERRORS,
 ) -> dict[str, Any]:
-    """Runs the selected scenarios under their titles. One of `errors` fails only its scenario."""
+    """Returns one part for each selected scenario. One of `errors` fails only its scenario."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     RESULTS.mkdir(exist_ok=True)
-    report: dict[str, Any] = {"options": vars(options), "failures": []}
+    parts: dict[str, dict[str, Any]] = {}
     for name in options.scenarios:
         title, measure = scenarios[name]
         print(f"### {title}\n", flush=True)
         began = time.perf_counter()
         try:
-            report[name] = measure(options)
+            parts[name] = {"rounds": options.rounds, **measure(options)}
         except errors as error:
-            report[name] = {"failures": [describe(error)]}
+            parts[name] = {"rounds": options.rounds, "failures": [describe(error)]}
             print(f"\nFAILED: {describe(error)}")
-        report[name]["seconds"] = time.perf_counter() - began
-        if report[name].get("failures"):
-            report["failures"].append(name)
+        parts[name]["seconds"] = time.perf_counter() - began
         print(flush=True)
-    return report
+    return {"parts": parts, "failures": [name for name, part in parts.items() if part.get("failures")]}

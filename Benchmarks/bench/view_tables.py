@@ -2,9 +2,8 @@
 
 import statistics
 from collections.abc import Iterator, Sequence
-from typing import Any
 
-from .cells import Goal, factor, markdown, ratios, spread, verdict
+from .cells import Goal, column, factor, markdown, ratios, spread, verdict
 from .nexmark_queries import QUERIES
 from .results import Part, Parts
 
@@ -16,10 +15,6 @@ INGESTION_GOAL = Goal("≥", 0.7, "×")
 NEXMARK_GOAL = Goal("≥", 3, "×")
 INCREMENTAL_GOAL = Goal("≥", 16)
 IDLE_GOAL_PERCENT = Goal("<", 1, "%")
-
-
-def column(runs: Sequence[dict[str, Any]], key: str) -> list[Any]:
-    return [each[key] for each in runs]
 
 
 def scaling(part: Part) -> Iterator[str]:

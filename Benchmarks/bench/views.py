@@ -287,6 +287,4 @@ SCENARIOS = {
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
     """Returns one part for each scenario. A failed scenario does not stop the others."""
-    report = run_scenarios(SCENARIOS, options)
-    parts = {name: {"rounds": options.rounds, **report[name]} for name in options.scenarios}
-    return {"parts": parts, "failures": report["failures"]}
+    return run_scenarios(SCENARIOS, options)

@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import itertools
-import os
 import signal
 import statistics
 import sys
@@ -12,7 +11,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -34,33 +32,10 @@ CATCH_UP_BATCHES = 16
 
 #: What one system achieved in one scenario, by the name of the measurement.
 Results = dict[str, float]
-
-
-@dataclass(frozen=True)
-class Goal:
-    """A bound on one of MarbleDB's results."""
-
-    bound: float
-    is_minimum: bool = False
-
-    def is_reached(self, value: float) -> bool:
-        return value >= self.bound if self.is_minimum else value <= self.bound
-
-    def __str__(self) -> str:
-        return f"{'≥' if self.is_minimum else '≤'} {self.bound:g}"
-
-
-@dataclass(frozen=True)
-class Table:
-    """One scenario's results."""
-
-    title: str
-    goals: dict[str, Goal]
-    results: dict[str, Results]
-
+#: The results of one round of a scenario, by system.
+Round = dict[str, Results]
 
 ELECTIONS, FAILED_CALLS = "elections", "failed calls"
-UNDISTURBED = {ELECTIONS: Goal(0), FAILED_CALLS: Goal(0)}
 
 
 def for_seconds(seconds: float, interval_s: float = 0) -> Iterator[bool]:
@@ -128,7 +103,7 @@ class Scenarios:
         ):
             yield side
 
-    def latency(self) -> Table:
+    def latency(self) -> Round:
         link = Link(ROUND_TRIP_MS)
         round_trip = plain_tcp(link, self._tcp, "round-trip")
         results = {}
@@ -146,34 +121,28 @@ class Scenarios:
                     name: statistics.median(timed(operation) for _ in range(LATENCY_SAMPLES)) / round_trip
                     for name, operation in operations.items()
                 }
-        goals = {name: Goal(2.15 if "through" in name else 1.15) for name in operations}
-        return Table(f"Idle: median latency in round trips of plain TCP ({1e3 * round_trip:.1f} ms)", goals, results)
+        return results
 
-    def compressible(self) -> Table:
-        goals = {"ratio to plain TCP": Goal(2, is_minimum=True), "longest read, ms": Goal(400)}
-        return self._bulk("100 Mbit/s, typical rows", SLOW, self._tcp, trades(), goals)
+    def compressible(self) -> Round:
+        return self._bulk(SLOW, self._tcp, trades())
 
-    def gigabit(self) -> Table:
-        tcp = TCPSettings(self._tcp.congestion_control, LARGE_BUFFER_BYTES)
-        goals = {"ratio to plain TCP": Goal(0.8, is_minimum=True)}
-        return self._bulk("1 Gbit/s, incompressible rows, 64 MiB socket buffers", FAST, tcp, noise(), goals)
+    def gigabit(self) -> Round:
+        return self._bulk(FAST, TCPSettings(self._tcp.congestion_control, LARGE_BUFFER_BYTES), noise())
 
-    def gigabit_nearby(self) -> Table:
+    def gigabit_nearby(self) -> Round:
         """What the machine's CPU and disk allow, for comparison with `gigabit`."""
-        title = "1 Gbit/s without delay, incompressible rows, 64 MiB socket buffers"
-        return self._bulk(title, Link(0, 1_000), TCPSettings(self._tcp.congestion_control, LARGE_BUFFER_BYTES), noise(), {})
+        return self._bulk(Link(0, 1_000), TCPSettings(self._tcp.congestion_control, LARGE_BUFFER_BYTES), noise())
 
-    def gigabit_untuned(self) -> Table:
-        goals = {"ratio to plain TCP": Goal(0.8, is_minimum=True)}
-        return self._bulk("1 Gbit/s, incompressible rows, the machine's socket buffers", FAST, self._tcp, noise(), goals)
+    def gigabit_untuned(self) -> Round:
+        return self._bulk(FAST, self._tcp, noise())
 
-    def _bulk(self, title: str, link: Link, tcp: TCPSettings, batch: pa.RecordBatch, goals: dict[str, Goal]) -> Table:
+    def _bulk(self, link: Link, tcp: TCPSettings, batch: pa.RecordBatch) -> Round:
         reference = plain_tcp(link, tcp, "stream")
         results = {}
         for kind in self._sides:
             with self._cluster(kind, link, tcp=tcp) as side:
                 results[side.name] = self._load(side, batch, reference)
-        return Table(f"{title} (plain TCP: {reference / 1e6:.1f} MB/s)", goals | UNDISTURBED, results)
+        return results
 
     def _load(self, side: Side, batch: pa.RecordBatch, reference: float) -> Results:
         """Writes batches to the leader, while a client reads on the leader and another on a follower."""
@@ -207,12 +176,12 @@ class Scenarios:
             "CPU of the leader, cores": cores[leader],
             "CPU of both followers, cores": sum(cores[:3]) - cores[leader],
             "CPU of the emulated network, cores": cores[3],
-            f"idle CPU, of {os.cpu_count()} cores": cores[4],
+            "idle CPU, cores": cores[4],
             ELECTIONS: side.term() - term,
             FAILED_CALLS: count_errors(side, errors),
         }
 
-    def silent_path(self) -> Table:
+    def silent_path(self) -> Round:
         results = {}
         for kind in self._sides:
             with self._cluster(kind, SLOW, paths=2) as side, ThreadPoolExecutor(1) as pool:
@@ -234,10 +203,9 @@ class Scenarios:
                     ELECTIONS: side.term() - term,
                     FAILED_CALLS: count_errors(side, writes.errors),
                 }
-        goals = {"longest pause, ms": Goal(100 + 2 * ROUND_TRIP_MS)} | UNDISTURBED
-        return Table(f"Two paths, each silent in turn for {SILENCE_S} s: pauses between commits", goals, results)
+        return results
 
-    def catch_up(self) -> Table:
+    def catch_up(self) -> Round:
         batch = noise()
         results = {}
         for kind in self._sides:
@@ -248,8 +216,7 @@ class Scenarios:
                 "ratio": two / one,
                 ELECTIONS: one_elections + two_elections,
             }
-        title = f"Catch-up of a restarted follower: {CATCH_UP_BATCHES * batch.nbytes / MIB:.0f} MiB, 100 Mbit/s per path"
-        return Table(title, {"ratio": Goal(1.7, is_minimum=True), ELECTIONS: Goal(0)}, results)
+        return results
 
     def _catch_up(self, kind: type[Side], paths: int, batch: pa.RecordBatch) -> tuple[float, int]:
         """The bytes per second from the follower's start until it has applied everything, and the elections."""
@@ -268,7 +235,7 @@ class Scenarios:
             return writes.byte_count / (time.perf_counter() - began), side.term() - term
 
 
-SCENARIOS: dict[str, Callable[[Scenarios], Table]] = {
+SCENARIOS: dict[str, Callable[[Scenarios], Round]] = {
     "latency": Scenarios.latency,
     "compressible": Scenarios.compressible,
     "gigabit": Scenarios.gigabit,
@@ -286,30 +253,23 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--systems", nargs="+", choices=SIDES, default=list(SIDES), help="measure only these")
     group.add_argument("--seconds", type=float, default=8, help="how long batches are written")
     group.add_argument("--congestion-control", help="TCP's algorithm, such as cubic or bbr; default: the machine's")
-
-
-def report(table: Table) -> dict[str, Any]:
-    """Prints a Markdown table, and returns its content with the verdicts."""
-    ours = table.results.get(Marble.name, {})
-    reached = {name: goal.is_reached(ours[name]) for name, goal in table.goals.items() if name in ours}
-    print(f"**{table.title}**\n\n| | {' | '.join(table.results)} | goal |\n{'|---' * (len(table.results) + 2)}|")
-    for name in next(iter(table.results.values())):
-        values = [each[name] for each in table.results.values()]
-        cells = [f"{value:,.0f}" if isinstance(value, int) or value >= 100 else f"{value:.2f}" for value in values]
-        verdict = f"{table.goals[name]}: {'reached' if reached[name] else 'missed'}" if name in reached else ""
-        print(f"| {name} | {' | '.join(cells)} | {verdict} |")
-    print(flush=True)
-    return asdict(table) | {"reached": reached}
+    parser.set_defaults(rounds=3)
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Prints the results as Markdown tables, and returns all measurements."""
+    """Returns one part for each scenario."""
     if reason := unavailable_reason():
         sys.exit(f"wan: {reason}")
     # Stops the nodes, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     algorithm = options.congestion_control or Path("/proc/sys/net/ipv4/tcp_congestion_control").read_text().strip()
-    print(f"Round trip: {ROUND_TRIP_MS} ms. TCP congestion control: {algorithm}.\n", flush=True)
     scenarios = Scenarios(options)
-    tables = {name: report(SCENARIOS[name](scenarios)) for name in options.scenarios}
-    return {"congestion_control": algorithm, "scenarios": tables}
+    omissions = [name for name in SIDES if name not in options.systems]
+    parts = {}
+    for name in options.scenarios:
+        runs = []
+        for number in range(options.rounds):
+            runs.append(SCENARIOS[name](scenarios))
+            print(f"  round {number + 1}: {name}: {runs[-1]}", file=sys.stderr)
+        parts[name] = {"rounds": options.rounds, "omissions": omissions, "congestion_control": algorithm, "runs": runs}
+    return {"parts": parts}

@@ -1,10 +1,12 @@
 """`make figures` and the reports that it reads. All measurements here are synthetic."""
 
 import argparse
+import itertools
 import json
 import sys
 from contextlib import nullcontext
 from dataclasses import replace
+from unittest.mock import MagicMock
 
 import pytest
 from rig.processes import ROOT
@@ -13,7 +15,20 @@ sys.path.insert(0, str(ROOT / "Benchmarks"))
 
 import figures  # noqa: E402
 import run as runner  # noqa: E402
-from bench import changes, nexmark, nodes, page, provenance, results, round_rates, round_streams, views  # noqa: E402
+from bench import (  # noqa: E402
+    changes,
+    nexmark,
+    nodes,
+    page,
+    provenance,
+    results,
+    round_rates,
+    round_streams,
+    rows,
+    suite,
+    views,
+    wan,
+)
 from bench.node_cluster import Usage  # noqa: E402
 
 ORIGIN = {
@@ -37,8 +52,11 @@ def marked(*names):
 def bench(monkeypatch, tmp_path):
     """Runs the runner in `tmp_path`. Keywords replace parts of the provenance."""
     monkeypatch.setattr(runner, "RESULTS", tmp_path)
-    for module in ("view_case", "round_goals", "changes"):
+    for module in ("view_case", "round_goals", "changes", "space"):
         monkeypatch.setattr(f"bench.{module}.RESULTS", tmp_path)
+    (tmp_path / "bench-results").mkdir()
+    for module in ("failover", "files", "index", "keys", "pauses", "shapes", "soak"):
+        monkeypatch.setattr(f"bench.{module}.ROOT", tmp_path)
     monkeypatch.setattr("signal.signal", lambda *_: None)
 
     def run(command, **origin):
@@ -73,7 +91,7 @@ def cluster_rates(monkeypatch):
 
 
 def test_the_page_has_every_block_once():
-    text = (ROOT / "docs/internals/benchmarks.md").read_text()
+    text = (ROOT / "docs/internals/benchmarks.md").read_text() + (ROOT / "README.md").read_text()
     assert sorted(name for _, name, _ in page.MARKED.findall(text)) == sorted(page.BLOCKS)
 
 
@@ -133,13 +151,16 @@ def test_the_command_writes_the_acceptable_blocks_and_names_the_others(bench, cl
     path = tmp_path / "internals/benchmarks.md"
     path.parent.mkdir()
     path.write_text(marked("nodes batches", "nodes inserts", "nodes entries", "store"))
-    assert figures.main(tmp_path, tmp_path) == 0
+    readme = tmp_path / "README.md"
+    readme.write_text(marked("headline"))
+    assert figures.main(tmp_path, tmp_path, readme) == 0
     bench("nodes --scenarios entries --rounds 1")
     capsys.readouterr()
-    assert figures.main(tmp_path, tmp_path) == 1
+    assert figures.main(tmp_path, tmp_path, readme) == 1
     assert path.read_text().count(OLD_FIGURES) == 2
     out, err = capsys.readouterr()
-    assert "Unchanged: store" in out and "different commits:\n  aaaa: nodes batches\n  bbbb: nodes inserts" in out
+    assert "Unchanged: store" in out and "Unchanged: headline" in out
+    assert "different commits:\n  aaaa: nodes batches\n  bbbb: nodes inserts" in out
     assert err == "Refused: nodes entries (entries has 1 of at least 3 rounds)\n"
 
 
@@ -242,10 +263,241 @@ def test_large_changes_need_no_rounds_and_each_size_has_its_own_table(bench, mon
 
 def test_transactions_have_goals_for_commits_and_aborts(tmp_path):
     ours, peer = ([{"commits_per_s": rate, "abort_share": 0.03}] * 3 for rate in (100, 200))
-    rows = [{"name": "1 client", "MarbleDB": ours, "PostgreSQL": peer}]
-    results.write(tmp_path, {"benchmark": "transactions", "rounds": 3, "rows": rows}, ORIGIN)
+    loads = [{"name": "1 client", "MarbleDB": ours, "PostgreSQL": peer}]
+    results.write(tmp_path, {"benchmark": "transactions", "rounds": 3, "rows": loads}, ORIGIN)
     text = page.renew(marked("transactions"), tmp_path).text
     assert "| 0.50× (0.50–0.50) | ≥ 0.5× |" in text and "| 3.0% (3.0–3.0) | ≤ 2%, **missed** |" in text
+
+
+def test_the_headline_compares_pipelined_commits_with_the_best_of_etcd(tmp_path):
+    ours, peer = ({"runs": [{"entries_per_s": rate}] * 3} for rate in (39_646, 4_500))
+    measured = [{"name": rows.PIPELINED_AGAINST_BEST, "ours": ours, "peer": peer}]
+    results.write(tmp_path, {"benchmark": "commit", "rounds": 3, "sides": ["ours", "peer"], "rows": measured}, ORIGIN)
+    text = " ".join(page.renew(marked("headline"), tmp_path).text.split())
+    assert "39,600 pipelined writes of 1 KiB per second, 8.8 times" in text and ORIGIN["commit"] not in text
+
+
+def uniform(keys, value=2.0):
+    return dict.fromkeys(keys, value)
+
+
+def constant(value):
+    return lambda *_, **__: value
+
+
+def stubs_by_benchmark():
+    """For each benchmark, replacements for the functions that need servers, and a part of the resulting table."""
+    write = uniform(["rows_per_s", "longest_pause_ms", "longest_wait_ms"])
+    reads = runner.tables.READS
+    kinds = ["begin", "idle_connections", "slow_readers_first", "slow_readers_last"]
+    counts = {role: uniform(runner.cost.METRICS, 1e9) for role in ("leader", "follower")}
+    singles = ["an empty action", "select … where id = ?, as a ticket", "the same, prepared, with ADBC"]
+    singles += [f"{each} of one row, 64 clients, rows a second" for each in ("do_put", "insert")]
+    link = uniform([key for each in page.wan_tables.ROWS.values() for _, key, _ in each]) | {"elections": 1}
+    sample = uniform(["wall_ms", "traffic_bytes", "duckdb_wall_ms", "duckdb_cpu_ms"]) | {"cpu_ms": 6}
+    statements = [{"name": "one order", "runs": [sample] * 3}]
+    times = uniform(["lineitem", "flights", "Q1", "Q6", "Q1 CPU", "Q6 CPU", "do_get", "bulk load", "key lookup", "upsert"])
+    followers = ["marble ingest", "PostgreSQL subscriber", "COPY", "do_put", "bare reader", "marble import"]
+    followed = {"count": 8, "runs": [uniform(followers, uniform(["seconds", "rate", "p50_ms", "p99_ms"]))] * 3}
+    return {
+        "memory": ({"memory.measure": constant(uniform([f"{each}_bytes" for each in kinds], 2**20))}, "MiB | 1.00 (1.00"),
+        "cost": (
+            {
+                "cost._counted_cluster": constant(nullcontext()),
+                "cost._measure": constant(range(5)),
+                "cost._per_entry": constant(counts),
+            },
+            "| `large`, follower | 1,000,000,000 (",
+        ),
+        "failover": (
+            {"failover.marble": constant([2] * 5), "failover.etcd": constant([1] * 5)},
+            "| 2.00× (2.00–2.00) | ≤ 1×, **missed** |",
+        ),
+        "pauses": (
+            {
+                "pauses.WanCluster": MagicMock(),
+                "pauses.Scene": MagicMock(),
+                "pauses.network.unavailable_reason": constant(None),
+                "pauses.measure": constant({"ordinary": 1, "partitioned": None}),
+            },
+            "| Leader killed | 1.0 (1.0–1.0) | Not resumed in 3 of 3 rounds | ≤ 5, **missed** |",
+        ),
+        "idle": (
+            {"idle.measure": lambda count: {"idle_cores": 1, "repair_seconds": count}},
+            "| 100.00× (100.00–100.00) | ≤ 3×, **missed** |",
+        ),
+        "tables": (
+            {
+                "tables.measure": constant(
+                    uniform(["paced", "written", "overwritten"], write)
+                    | uniform(["peer_seconds", "rest_seconds", "rest_after_seconds", "restart_seconds"])
+                    | {"read": uniform(reads, 1), "read_after": uniform(reads, 2)}
+                )
+            },
+            "| All rows, by key | 2,000 (2,000–2,000) | 1,000 (1,000–1,000) | 2.00× (2.00–2.00) | ≤ 1.5×, **missed** |",
+        ),
+        "partitions": (
+            {
+                "partitions.measure": constant(
+                    uniform(["ordinary", "partitioned"], uniform([*runner.partitions.MEASURES, "idle_cpu_percent"]))
+                )
+            },
+            "| < 2, **missed** |",
+        ),
+        "sql": (
+            {
+                "sql.catalog": constant(uniform(runner.sql.CATALOG_QUERIES, 201)),
+                "sql.measure": constant(
+                    {"analytics": uniform(runner.sql.QUERIES, {"ours": 2, "peer": 1}), "single": uniform(singles)}
+                    | uniform(["put_bytes_per_s", "ingest_bytes_per_s"])
+                ),
+            },
+            "| `show tables` | 201 (201–201) | ≤ 200, **missed** |",
+        ),
+        "import": (
+            {"files.generate": lambda path: path.touch(), "files.read_once": constant(1), "files.import_once": constant((2, 9))},
+            "| Table with a key | 2.00 (2.00–2.00) | 2.00× (2.00–2.00) | ≤ 1.5×, **missed** | 9.00",
+        ),
+        "keys": (
+            {
+                "keys.ROW_COUNT": 1,
+                "keys.Cluster": MagicMock(),
+                "keys.placement": MagicMock(),
+                "keys.measure": lambda *given: 1 if given[-1] else 2,
+            },
+            "| 0.50× (0.50–0.50) | ≥ 0.9×, **missed** |",
+        ),
+        "python": (
+            {"python_client.run": constant([{"name": "read", "marbledb_seconds": [2] * 3, "pyarrow_seconds": [1] * 3}])},
+            "| 0.50× (0.50–0.50) | ≥ 0.9×, **missed** |",
+        ),
+        "scale": (
+            {"scale.measure": constant(uniform(runner.scale.TITLES)), "scale.compare": constant({"DuckDB": 5})},
+            "| DuckDB | 5.00 (5.00–5.00) |",
+        ),
+        "index": (
+            {
+                **{f"index.{each}": MagicMock() for each in ("Cluster", "flight", "load", "tables", "sql", "fetch")},
+                "index.metric": constant(0),
+                "index.lookup_ms": lambda client, way, column, keys: 6 if column == "code" else 1,
+            },
+            "| 6.00× (6.00–6.00) | ≤ 5×, **missed** |",
+        ),
+        "soak": (
+            {
+                "soak.Cluster": MagicMock(),
+                "soak.stream": constant([uniform(runner.soak.MEASURES, number) for number in range(1, 11)]),
+            },
+            "| Files | 9.00 (9.00–9.00) | 1.50× (1.50–1.50) | ≤ 1.2×, **missed** |",
+        ),
+        "dimensions": (
+            {"dimensions.measure": lambda load, size: {"linear": size, "square": size**2, "cube": size**3}},
+            "| 100.00× (100.00–100.00) | ≤ 15×, **missed** |",
+        ),
+        "wan": (
+            {
+                "wan.unavailable_reason": constant(None),
+                "wan.SCENARIOS": uniform(wan.SCENARIOS, constant({"MarbleDB": link, "etcd": link})),
+            },
+            "| Elections in all scenarios and rounds | 21 | 21 | 0, **missed** |",
+        ),
+        "shapes": (
+            {"shapes.measure": lambda _, size, __: {"rounds": 3, "nodes": size, "statements": statements, "failures": []}},
+            "| 3.00× (3.00–3.00) | ≤ 2×, **missed** |",
+        ),
+        "space": (
+            {
+                "space.run_tpch": constant(
+                    {
+                        "sizes": {"lineitem": {"duckdb": 1, "clickhouse": 4}},
+                        "queries": ["Q1", "Q6"],
+                        "runs": uniform(["auto", "none", "peer"], [times] * 3),
+                    }
+                ),
+                **{f"space.{each}": MagicMock() for each in ("flight_peer", "put")},
+                "space.node_at_rest": constant(nullcontext((None, None))),
+                "space.cpu_clock": constant(itertools.count().__next__),
+                "space.STORED_ROWS": 100_000,
+                "sql.ROWS": 10,
+                "sql.timed": constant(1),
+            },
+            "| 2.00× (2.00–2.00) | ≤ 1×, **missed** |",
+        ),
+        "sources": (
+            {"sources.SCENARIOS": uniform(runner.sources.SCENARIOS, ("Title", constant(followed)))},
+            "| 1.00× (1.00–1.00) | ≥ 2×, **missed** |",
+        ),
+    }
+
+
+@pytest.mark.parametrize("name", stubs_by_benchmark())
+def test_a_report_fills_the_blocks_of_its_benchmark(bench, monkeypatch, tmp_path, name):
+    stubs, expected = stubs_by_benchmark()[name]
+    for target, stub in stubs.items():
+        monkeypatch.setattr(f"bench.{target}", stub)
+    with pytest.raises(SystemExit, match="exceed the threshold") if name == "cost" else nullcontext():
+        bench(f"{name} --rounds 3")
+    blocks = [each for each, block in page.BLOCKS.items() if block.benchmark == name]
+    renewal = page.renew(marked(*blocks), tmp_path)
+    assert renewal.generated == blocks and expected in renewal.text
+
+
+def test_the_growth_is_judged_by_its_slowest_window(bench, cluster_rates, monkeypatch, tmp_path):
+    windows = uniform([f"{each}_by_window" for each in ("rows_per_s_before", "rows_per_s", "applied_rows_per_s")], [6, 18])
+    state = {"nodes": 10, "seconds": 9, "balanced": True, "failed_writes": 0, "errors": [], "replicas": [3], "leaders": [1]}
+    monkeypatch.setattr(nodes, "row_batches", constant([]))
+    monkeypatch.setattr(nodes.node_growth, "measure", constant(windows | state | {"rows_per_s_before": 10}))
+    bench("nodes --scenarios growth")
+    text = page.renew(marked("nodes growth"), tmp_path).text
+    assert "| 60.0 (60.0–60.0) | ≥ 70, **missed** |" in text and "| Last 5 s, % | 180 (180–180) |" in text
+
+
+def test_a_report_is_stored_although_its_tables_fail(bench, monkeypatch, tmp_path):
+    measure_commits(monkeypatch)
+    monkeypatch.setattr(runner, "table", lambda *_: 1 / 0)
+    with pytest.raises(ZeroDivisionError):
+        bench("latency --rounds 3")
+    assert list(results.read(tmp_path, "latency")) == ["latency"]
+
+
+def test_the_suite_measures_every_block_with_valid_arguments(bench, monkeypatch, tmp_path):
+    for step in suite.STEPS:
+        report = {"parts": {name: {"rounds": step.rounds} for name in step.parts}}
+        entry = replace(runner.ENTRIES[step.benchmark], run=constant(report), failure=None, details=None)
+        monkeypatch.setitem(runner.ENTRIES, step.benchmark, entry)
+        monkeypatch.setitem(page.TABLES, step.benchmark, constant(""))
+        bench(" ".join(step.arguments), build="new")
+    assert all(suite.is_done(step, tmp_path, "new") for step in suite.STEPS)
+    assert all(results.read(tmp_path, block.benchmark).keys() >= set(block.parts) for block in page.BLOCKS.values())
+
+
+def test_the_suite_continues_after_a_failure_and_resumes(bench, cluster_rates, monkeypatch, tmp_path):
+    steps = [suite.scenario("nodes", name) for name in ("batches", "inserts", "entries", "lookups", "routed-lookups")]
+    bench("nodes --scenarios inserts", build="old")
+    bench("nodes --scenarios entries --seconds 1", build="new")
+    bench("nodes --scenarios lookups --rounds 1", build="new")
+    bench("nodes --scenarios routed-lookups", build="new")
+    started = []
+
+    def execute(step):
+        started.append(step)
+        return "exit code 1" if len(started) == 1 else bench(" ".join(step.arguments), build="new")
+
+    monkeypatch.setattr(suite, "execute", execute)
+    failure = "nodes --scenarios batches --rounds 3: exit code 1; no report that the page accepts"
+    assert suite.run(steps, tmp_path, "new") == [failure]
+    assert suite.run(steps, tmp_path, "new") == []
+    assert started == [*steps[:4], steps[0]]
+
+
+@pytest.mark.parametrize(
+    ("script", "limit_s", "failure"),
+    [("", 60, None), ("exit(3)", 60, "exit code 3"), ("import signal; signal.pause()", 0, "stopped after 0 minutes")],
+)
+def test_a_step_fails_by_its_exit_code_or_its_time_limit(monkeypatch, tmp_path, script, limit_s, failure):
+    monkeypatch.setattr(suite, "RUNNER", tmp_path / "run.py")
+    suite.RUNNER.write_text(script)
+    assert suite.execute(suite.Step("store", (), limit_s=limit_s)) == failure
 
 
 def test_the_plots_are_small_and_reproducible(bench, cluster_rates, monkeypatch, tmp_path):
