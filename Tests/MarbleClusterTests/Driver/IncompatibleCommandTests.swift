@@ -14,8 +14,11 @@ struct IncompatibleCommandTests {
         fixture.propose(byteCount: 11)
         let written = fixture.ports.writes.flatMap(\.entries)
         #expect(written.map(\.kindCode) == [0, 1, 3])
+        // The leader sends the commands only after a follower has accepted its first entry.
+        fixture.persist()
+        fixture.accept(through: 1, from: 2)
         let sent = fixture.ports.sent.flatMap(\.entries).filter { $0.kind == .command }
-        #expect(Set(sent.map(\.kindCode)).isSubset(of: [1, 3]))
+        #expect(Set(sent.map(\.kindCode)) == [1, 3])
         #expect(sent.allSatisfy { $0.isIncompatible == ($0.payload.readableBytes > 10) })
     }
 

@@ -38,7 +38,7 @@ struct RaftServerFailureTests {
         let refused = cluster.servers[..<2].compactMap {
             $0?.metrics.counter("peer_refusals")?.value
         }
-        #expect(refused.allSatisfy { $0 > 0 })
+        #expect(refused.count == 2 && refused.allSatisfy { $0 > 0 })
         try await cluster.write("after")
         let after = try await leader.status
         #expect(after.term == before.term)
