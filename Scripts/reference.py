@@ -5,9 +5,11 @@ program's help, the others are in what `marble manual` prints.
 """
 
 import json
+import posixpath
 import re
 import subprocess
 import sys
+import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,6 +17,14 @@ from manual import Command, flags, shown
 
 DOCS = Path(__file__).parent.parent / "docs"
 TABLE = re.compile(r"(<!-- table: (.+?) -->\n).*?(<!-- end of table -->)", re.DOTALL)
+
+# Shared arguments are listed once: the section's title, a command that has them, and how they begin.
+SHARED = {
+    "Connection options": ("status", ("--endpoint", "--tls", "--token-file")),
+    "Backup location": ("verify", ("DIRECTORY", "--endpoint-url", "--key-file")),
+    "Access list entries": ("token", ("--role", "--on", "--file")),
+}
+SETTINGS = "[Settings](configuration.md)"
 
 Row = tuple[str, str]
 
@@ -51,43 +61,61 @@ def usage(command: Command, name: str) -> Row:
     return f"`{name}`", command["abstract"].removesuffix(".")
 
 
-def command_rows(command: Command, name: str, settings: set[str]) -> Iterator[Row]:
-    """What a command is for, the commands below it, and all that these take."""
-    yield usage(command, name)
+def rows_of(command: Command) -> list[Row]:
+    """The command's arguments, except those whose help only repeats their name."""
+    rows = [row_of(each) for each in own_arguments(command)]
+    return [(cell, text) for cell, text in rows if text.removesuffix(" name") != f"The {cell.strip('`').lower()}"]
+
+
+def command_rows(command: Command, name: str, links: dict[Row, str]) -> Iterator[Row]:
+    """A command with its arguments, then each subcommand with those that the others lack.
+
+    `links` has the rows that are listed elsewhere, each with the link that replaces it.
+    """
+
+    def listed(rows: list[Row]) -> list[Row]:
+        shared = ", ".join(dict.fromkeys(links[row] for row in rows if row in links))
+        return [row for row in rows if row not in links] + ([("Also", shared)] if shared else [])
+
     below = shown(command.get("subcommands", []))
+    first, *others = [rows_of(each) for each in below or [command]]
+    common = [row for row in first if all(row in rows for rows in others)]
+    yield usage(command, name)
+    yield from listed(common)
     for each in below:
-        yield usage(each, f"{name} {each['commandName']}")
-    takers: dict[Row, list[str]] = {}
-    titles = {}
-    for each in below or [command]:
-        for argument in own_arguments(each):
-            if settings & set(flags_of(argument)):
-                titles["[Settings](../reference/configuration.md)"] = "`--endpoint`, …"
-            elif title := argument.get("sectionTitle"):
-                link = f"[{title}](#{title.lower().replace(' ', '-')})"
-                titles.setdefault(link, f"`{flags(argument)[0]}`, …")
-            else:
-                takers.setdefault(row_of(argument), []).append(each["commandName"])
-    for (cell, text), names in takers.items():
-        which = ", ".join(f"`{name}`" for name in names)
-        yield cell, text if len(names) == len(below or [command]) else f"{which}: {text}"
-    for title, cell in titles.items():
-        yield cell, title
+        cell, text = usage(each, f"{name} {each['commandName']}")
+        yield f"**{cell}**", text
+        yield from listed([row for row in rows_of(each) if row not in common])
 
 
 def command_tables(root: Command, settings: set[str]) -> dict[str, str]:
-    commands = shown(root["subcommands"])
-    names = {f"{root['commandName']} {each['commandName']}": each for each in commands}
-    tables = {"commands": written([("command", "what it does"), *(usage(each, name) for name, each in names.items())])}
-    for name, command in names.items():
-        has_settings = command["commandName"] == "serve"
-        tables[name] = written(list(command_rows(command, name, settings if has_settings else set())))
-        for argument in own_arguments(command):
-            title = argument.get("sectionTitle")
-            if title and not (has_settings and settings & set(flags_of(argument))):
-                rows = [row_of(each) for each in own_arguments(command) if each.get("sectionTitle") == title]
-                tables[title] = written([("flag", "meaning"), *rows])
+    program = root["commandName"]
+    commands = {each["commandName"]: each for each in shown(root["subcommands"])}
+    index = ", ".join(f"[`{name}`](#{program}-{name})" for name in commands)
+    tables = {"commands": textwrap.fill(index, 120, break_on_hyphens=False)}
+    links = {row_of(each): SETTINGS for each in own_arguments(commands["serve"]) if settings & set(flags_of(each))}
+    for title, (name, prefixes) in SHARED.items():
+        rows = [row for row in rows_of(commands[name]) if row[0].lstrip("`").startswith(prefixes)]
+        tables[title] = written([("argument", "meaning"), *rows])
+        links |= dict.fromkeys(rows, f"[{title}](#{title.lower().replace(' ', '-')})")
+    for name, command in commands.items():
+        tables[f"{program} {name}"] = written(list(command_rows(command, f"{program} {name}", links)))
     return tables
+
+
+def marked(settings: str) -> str:
+    """A table of settings with a mark beside the key, instead of a sentence, for those that can change at run time."""
+    return re.sub(r"(?m)^(\| `\w+`)(.*)\. Can change while the node runs \|$", r"\1 (dynamic)\2 |", settings)
+
+
+def moved(table: str, page: str) -> str:
+    """A table whose links are relative to `page`, for a page in another folder of docs/."""
+
+    def target(link: re.Match[str]) -> str:
+        path = posixpath.normpath(posixpath.join(posixpath.dirname(page), link[1])) if link[1] else page
+        return f"](../{path}"
+
+    return re.sub(r"\]\(([^)#]*)", target, table)
 
 
 def tables_of(program: str) -> dict[str, str]:
@@ -96,6 +124,9 @@ def tables_of(program: str) -> dict[str, str]:
     keys = re.findall(r"^\| `(\w+)`", "\n".join(tables[each] for each in tables if "settings" in each), re.MULTILINE)
     names = [key.replace("_", "-") for key in keys]
     settings = {f"--{each}" for each in names} | {f"--no-{each}" for each in names} | {"--nodes"}
+    tables |= {name: marked(table) for name, table in tables.items() if "settings" in name}
+    # TicketKey.swift writes its links as seen from this page.
+    tables["keys of tickets"] = moved(tables["keys of tickets"], "usage/reading.md")
     help_text = subprocess.check_output([program, "--experimental-dump-help"])
     return tables | command_tables(json.loads(help_text)["command"], settings)
 
