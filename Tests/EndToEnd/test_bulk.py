@@ -6,10 +6,13 @@ import pyarrow as pa
 import pyarrow.flight as flight
 import pytest
 from data import EVENTS, by_id, events, sizes
-from rig.client import TIMEOUT, connected, create_table, read, write
+from rig.client import TIMEOUT, create_table, read, write
+from rig.processes import wait_until
 
 MILLION = 1_000_000
 MEBIBYTE = 1 << 20
+#: gRPC would otherwise enlarge its window and buffer the unread results, and the node would hold none.
+SMALL_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 1 << 16)]
 
 
 @pytest.fixture(scope="module")
@@ -65,16 +68,18 @@ def test_readers_that_stop_reading_do_not_make_the_node_hold_their_rows(cluster,
     assert read(node, table).num_rows == 64
 
 
-def test_a_writer_that_reads_no_results_is_slowed_down_not_lost(cluster, table, million):
-    descriptor = flight.FlightDescriptor.for_path(table)
-    with connected(cluster.nodes[1]) as client:
-        writer, reader = client.do_put(descriptor, EVENTS, TIMEOUT)
-        for i in range(20_000):
-            writer.write_batch(million.slice(i, 1))
+def test_a_writer_that_reads_no_results_gets_them_later(cluster, table, million):
+    node, count = cluster.followers()[0], 20_000
+    create_table(node, table, EVENTS)
+    with flight.connect(node.location, generic_options=SMALL_WINDOW) as client:
+        writer, reader = client.do_put(flight.FlightDescriptor.for_path(table), EVENTS, TIMEOUT)
+        writer.write_table(pa.table(million.slice(0, count)), max_chunksize=1)
+        wait_until(lambda: read(node, table, offset=count - 1).num_rows, 60, "unread results hold up no batch")
         writer.done_writing()
-        results = 0
-        while reader.read() is not None:
-            results += 1
+        results = [json.loads(reader.read().to_pybytes()) for _ in range(count)]
+        assert reader.read() is None
         writer.close()
-    assert results == 20_000
-    assert read(cluster.nodes[0], table).num_rows == 20_000
+    indexes = [each["index"] for each in results]
+    assert [each["rows"] for each in results] == [1] * count
+    assert indexes == sorted(indexes)
+    assert read(node, table).equals(pa.table(million.slice(0, count)))
