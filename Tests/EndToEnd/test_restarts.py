@@ -1,6 +1,7 @@
 """Planned restarts: a node that stops or starts is no reason for a client to wait."""
 
 import contextlib
+import re
 import signal
 import threading
 import time
@@ -13,6 +14,7 @@ from pyarrow import flight
 from rig.client import connected, create_table, read
 
 CLIENTS = 3
+ROLE = re.compile(r"\] (leading|following)$", re.MULTILINE)
 
 
 def test_a_rolling_restart_keeps_no_client_waiting(make_cluster):
@@ -21,21 +23,28 @@ def test_a_rolling_restart_keeps_no_client_waiting(make_cluster):
     clients = [kind(cluster, number) for number in range(CLIENTS) for kind in (Writing, Reading)]
     for client in clients:
         client.start()
+    handovers = 0
     for node in cluster.nodes:
         wait_for_calls(clients, 20)
+        was_leader = node is cluster.leader()
         began = time.monotonic()
         assert node.terminate() == 0
         stopped = time.monotonic()
+        if was_leader:
+            # Without a handover, the node leads until it exits, and the clients wait for an election.
+            assert ROLE.findall(node.process.output())[-1] == "following"
+            handovers += 1
         node.start()
         print(f"node {node.number}: stop {stopped - began:.2f} s,", end=" ")
         print(f"start {time.monotonic() - stopped:.2f} s")
     for client in clients:
         client.finish()
+    assert handovers
     for kind in (Writing, Reading):
         waits = sorted(wait for client in clients if type(client) is kind for wait in client.waits)
         longest = [f"{seconds:.2f} s on node {node}" for seconds, node in waits[-3:]]
         print(f"{kind.__name__}: {len(waits)} calls, the longest {', '.join(reversed(longest))}")
-        # The goal is 1 s on a quiet machine; without a hand-over it would take an election more.
+        # The goal is 1 s on a quiet machine. This limit only detects a call that hangs.
         assert waits[-1][0] < 10
     written = [client for client in clients if isinstance(client, Writing)]
     expected = {row for client in written for row in client.rows}
