@@ -83,3 +83,19 @@ def test_a_writer_that_reads_no_results_gets_them_later(cluster, table, million)
     assert [each["rows"] for each in results] == [1] * count
     assert indexes == sorted(indexes)
     assert read(node, table).equals(pa.table(million.slice(0, count)))
+
+
+@pytest.mark.slow
+def test_a_writer_that_reads_no_results_fails_at_the_limit(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    # A result takes about 45 bytes, and the limit is 32 MiB.
+    rows = pa.table({"id": range(MILLION)})
+    count = 0
+    with flight.connect(node.location, generic_options=SMALL_WINDOW) as client:
+        writer, reader = client.do_put(flight.FlightDescriptor.for_path("rows"), rows.schema, TIMEOUT)
+        with pytest.raises(pa.ArrowInvalid, match="PutResults are unread"), writer:
+            writer.write_table(rows, max_chunksize=1)
+            writer.done_writing()
+            while reader.read() is not None:
+                count += 1
+    assert 0 < count == read(node, "rows").num_rows < MILLION

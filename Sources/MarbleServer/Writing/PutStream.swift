@@ -150,6 +150,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private func end(_ error: FlightError?) {
         (state, held) = (.ended, [])
         stream.finish(error)
+        // The status follows the unread results, so a client that is blocked in a write would never receive it. Discard its input.
+        stream.resumeReading()
     }
 }
 
