@@ -27,7 +27,7 @@ say "lintian: ok"
 if [ ! -e "$base" ]; then
     say "fetching Debian"
     mmdebstrap --quiet --format=tar --variant=minbase \
-        --include=systemd-sysv,liblz4-1,libstdc++6,libzstd1,zlib1g \
+        --include=systemd-sysv,procps,liblz4-1,libstdc++6,libzstd1,zlib1g \
         "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$base.new"
     mv "$base.new" "$base"
 fi
@@ -137,7 +137,7 @@ rows read
 check "an upgrade keeps the settings" "tail -n 1 /etc/marble/node.json | grep -x ''"
 
 run "dpkg --remove marble" >>"$work/dpkg.log" 2>&1
-check "without the package nothing runs" "! pgrep --exact marble && test -e /etc/marble/node.json"
+check "without the package nothing runs" "pgrep --exact systemd && ! pgrep --exact marble && test -e /etc/marble/node.json"
 run "dpkg --purge marble" >>"$work/dpkg.log" 2>&1
 check "a purge leaves the data" "test -e /var/lib/marble/identity.json && ! test -e /etc/marble/node.json"
 

@@ -58,7 +58,7 @@ if command -v dh >/dev/null; then
     rm "$source/usr/share/doc/marble"/*
     install -D -m 644 deploy/node.json "$source/etc/marble/node.json"
     sed "s/^/ /; s/^ \$/ ./" "$share/doc/marble/LICENSE.duckdb" >>"$source/debian/copyright"
-    person="${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(hostname -f)}>"
+    person="${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(hostname -f 2>/dev/null || uname -n)}>"
     sed -i "s/^Maintainer:.*/Maintainer: $person/" "$source/debian/control"
     # Between two releases the commit's time tells apt which package is newer.
     cat >"$source/debian/changelog" <<END
@@ -68,7 +68,8 @@ marble ($version+$(git log -1 --date=format:%Y%m%d%H%M --format=%cd)) unstable; 
 
  -- $person  $(git log -1 --format=%cD)
 END
-    (cd "$source" && dpkg-buildpackage --build=binary --no-sign) >"$packages/debian.log" 2>&1 || {
+    # Nothing is compiled here, so build-essential is not required.
+    (cd "$source" && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps) >"$packages/debian.log" 2>&1 || {
         tail -n 30 "$packages/debian.log" >&2
         exit 1
     }

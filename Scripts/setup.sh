@@ -170,6 +170,7 @@ package_tools() {
     need debhelper command -v dh
     need lintian command -v lintian
     need mmdebstrap command -v mmdebstrap
+    need procps command -v pgrep
     install_missing
 }
 
