@@ -3,7 +3,9 @@
 .DEFAULT_GOAL := help
 # Swift's dynamic exclusivity checks take a fifth of the instructions of a commit. The tests' build keeps them.
 RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
-.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
+# The same, unless MARBLE_BIN names the programs to test.
+RELEASE_TO_TEST := $(if $(MARBLE_BIN),@:,$(RELEASE))
+.PHONY: help demo build build-all test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -15,6 +17,10 @@ demo: ## run three local nodes, without TLS and authentication
 build: ## build the full program, .build/release/marble
 	@Scripts/setup.sh build
 	$(RELEASE) --product marble
+
+build-all: ## also build the simulator, the load generator and the examples
+	@Scripts/setup.sh build
+	$(RELEASE)
 
 test: ## run the linters, unit tests, simulator and end-to-end tests
 	@Scripts/test.sh
@@ -50,7 +56,7 @@ test-install: ## install the built packages in a fresh Debian (requires root)
 test-package: ## run the end-to-end tests against the built archive
 	@Scripts/setup.sh test
 	@Scripts/setup.sh engines
-	$(RELEASE)
+	$(RELEASE_TO_TEST)
 	@Scripts/package-test.sh $(ARGS)
 
 release-check: ## run every check that a release requires, in a fresh clone
@@ -80,7 +86,7 @@ sanitize: ## run the unit tests under the thread and address sanitizers
 
 upgrade: ## test rolling upgrades from the earlier releases
 	@Scripts/setup.sh test
-	$(RELEASE) --product marble
+	$(RELEASE_TO_TEST) --product marble
 	@Scripts/upgrade.sh $(ARGS)
 
 fuzz: ## run the fuzz targets
@@ -89,8 +95,8 @@ fuzz: ## run the fuzz targets
 
 chaos: ## inject faults into real nodes (requires root)
 	@Scripts/setup.sh chaos
-	$(RELEASE) --product marble
-	$(RELEASE) --product marble-bench
+	$(RELEASE_TO_TEST) --product marble
+	$(RELEASE_TO_TEST) --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) --paths $(or $(PATHS),2) $(if $(SEED),--seed $(SEED))
 
 bench: ## run benchmarks; ARGS=--help lists them

@@ -10,6 +10,7 @@ import fcntl
 import hashlib
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -51,21 +52,25 @@ class Step:
     reports: str | None = None
 
 
-def pytest_step(target: str, needs: str | None = None) -> Step:
-    """The step of a target that passes ARGS to pytest. make expands CURDIR to the clone."""
+#: Makes a target test the programs that the step `package` has built. make expands CURDIR to the clone.
+RELEASE_BUILD = "MARBLE_BIN=$(CURDIR)/.build/release"
+
+
+def pytest_step(target: str) -> Step:
+    """The step of a target that tests the release build, and passes ARGS to pytest."""
     report = f".build/{target}.xml"
-    return Step(target, (target, f"ARGS=--junitxml='$(CURDIR)/{report}'"), needs, report)
+    return Step(target, (target, RELEASE_BUILD, f"ARGS=--junitxml='$(CURDIR)/{report}'"), "package", report)
 
 
 STEPS = (
-    Step("package", ("package-build",)),
+    Step("package", ("build-all", "package-build")),
     Step("test-install", ("test-install",), needs="package"),
-    pytest_step("test-package", needs="package"),
+    pytest_step("test-package"),
     Step("test-all", ("test-all",), reports=".build/test-results/*.xml"),
     pytest_step("upgrade"),
     pytest_step("test-rdma"),
     # Long enough for every kind of fault.
-    Step("chaos", ("chaos", "DURATION=300")),
+    Step("chaos", ("chaos", RELEASE_BUILD, "DURATION=300"), needs="package"),
     Step("mutants", ("mutants",)),
     Step("model", ("model",)),
     Step("cost", ("bench", "NAME=cost")),
@@ -214,6 +219,8 @@ class Check:
         self.environment = clean_environment()
         # The shared build cache belongs to the developer's checkouts.
         self.environment["MARBLE_BUILD_CACHE"] = "off"
+        # The earlier releases never change, so all checks and the developer's `make upgrade` share their programs.
+        self.environment["MARBLE_EARLIER_BUILDS"] = str(ROOT / ".build" / "earlier")
         name = commit[:12]
         if duckdb is not None:
             self.environment["DUCKDB"] = str(duckdb)
@@ -331,7 +338,7 @@ def parse_arguments() -> argparse.Namespace:
     names = [step.name for step in STEPS]
     parser = argparse.ArgumentParser(
         description=__doc__,
-        epilog="\n".join(["steps:", *(f"  {step.name:<14}make {' '.join(step.arguments)}" for step in STEPS)]),
+        epilog="\n".join(["steps:", *(f"  {step.name:<14}make {shlex.join(step.arguments)}" for step in STEPS)]),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--commit", default="HEAD", help="the commit to check (default: HEAD)")

@@ -17,7 +17,8 @@ from rig.processes import ROOT, wait_until
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the release check requires Linux")
 
 NAMES = [step.name for step in release_check.STEPS]
-TARGETS = [step.arguments[0] for step in release_check.STEPS]
+TARGETS = [each for step in release_check.STEPS for each in step.arguments if "=" not in each]
+TESTS_OF_THE_BUILD = ["test-package", "upgrade", "test-rdma", "chaos"]
 MAKEFILE = (ROOT / "Makefile").read_text()
 
 # Tests change a target's behavior without a commit, through the script $CONTROL/TARGET.
@@ -160,20 +161,39 @@ def test_a_failed_package_blocks_its_tests_and_discards_their_results(repository
     repository.script("package-build", "exit 1")
     assert not repository.check("STEPS=package", "ARGS=--again")
     assert not repository.check()
-    assert repository.not_passed() == {"package": "failed", "test-install": "blocked", "test-package": "blocked"}
-    assert repository.calls == ["package-build"]
+    assert repository.not_passed() == {"package": "failed"} | dict.fromkeys(["test-install", *TESTS_OF_THE_BUILD], "blocked")
+    assert repository.calls == ["build-all", "package-build"]
+
+
+def test_the_steps_test_the_release_build_of_the_clone_and_share_the_earlier_releases(repository):
+    for target in TESTS_OF_THE_BUILD:
+        repository.script(target, 'echo "$MARBLE_BIN"; echo "$MARBLE_EARLIER_BUILDS"')
+    assert repository.check(), repository.output
+    expected = [str(repository.find("clone") / ".build/release"), str(repository.root / ".build/earlier")]
+    for target in TESTS_OF_THE_BUILD:
+        assert repository.find(f"logs/{target}.log").read_text().splitlines()[1:] == expected
+
+
+@pytest.mark.parametrize("target", ["test-package", "upgrade", "chaos"])
+def test_a_target_of_the_real_makefile_builds_unless_it_is_given_programs(target):
+    def commands(*variables):
+        command = ["make", "--dry-run", target, *variables]
+        return subprocess.check_output(command, cwd=ROOT, env=release_check.clean_environment(), text=True)
+
+    assert "swift build" in commands()
+    assert "swift build" not in commands("MARBLE_BIN=programs")
 
 
 def test_results_do_not_outlive_their_clone(repository):
     repository.check("STEPS=package")
     shutil.rmtree(repository.find("clone"))
     repository.check("STEPS=package")
-    assert repository.calls == ["package-build"]
+    assert repository.calls == ["build-all", "package-build"]
 
 
 def test_skipped_tests_are_counted_and_their_reasons_are_logged(repository):
     repository.script("upgrade", f"cases='<testcase/>{SKIPPED * 3}'")
-    repository.check("STEPS=upgrade")
+    repository.check("STEPS=package upgrade")
     assert repository.rows["upgrade"][:4] == ["passed", "1", "0", "3"]
     assert "3 skipped: needs curl" in repository.find("logs/upgrade.log").read_text()
 
@@ -280,10 +300,31 @@ def test_the_upgrade_test_fails_without_releases(tmp_path):
     assert run_script(tmp_path, "upgrade.sh", RELEASES=" ").returncode == 1
 
 
+def test_an_earlier_release_is_built_once_for_all_checkouts_and_again_if_it_does_not_start(tmp_path):
+    builds, calls = tmp_path / "builds", tmp_path / "calls"
+    write_program(tmp_path / "tools/git", "tar -c -T /dev/null")
+    write_program(tmp_path / "tools/swift", f"echo build >>'{calls}'")
+    write_program(builds / "build/release/marble", "")
+
+    def build_count(checkout):
+        write_program(tmp_path / checkout / ".venv/bin/python", 'echo "$MARBLE_EARLIER"')
+        variables = {"PATH": f"{tmp_path}/tools:{os.environ['PATH']}", "MARBLE_EARLIER_BUILDS": str(builds)}
+        done = run_script(tmp_path / checkout, "upgrade.sh", RELEASES="abc", **variables)
+        assert done.stdout == f"{builds}/abc/marble\n", done.stderr
+        return len(calls.read_text().split())
+
+    assert [build_count("first"), build_count("second")] == [1, 1]
+    write_program(builds / "abc/marble", "exit 127")
+    assert build_count("third") == 2
+
+
 def test_the_upgrade_test_names_every_file_that_uses_the_earlier_releases():
     files = [each for each in (ROOT / "Tests/EndToEnd").glob("test_*.py") if not each.samefile(__file__)]
     users = {each.name for each in files if re.search(r"\bEARLIER\b", each.read_text())}
-    assert set(re.findall(r"test_\w+\.py", (ROOT / "Scripts/upgrade.sh").read_text())) == users
+    script = (ROOT / "Scripts/upgrade.sh").read_text()
+    assert set(re.findall(r"test_\w+\.py", script)) == users
+    for path, test in re.findall(r"(\S+)::(\w+)", script):
+        assert f"def {test}(" in (ROOT / path).read_text()
 
 
 def run_package_test(root, libraries):
