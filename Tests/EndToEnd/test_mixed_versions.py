@@ -40,6 +40,7 @@ each_release = pytest.mark.parametrize("earlier", EARLIER, ids=name)
 BEFORE_0_3 = [each for each in EARLIER if name(each) not in ("77b5527", "0177f23")]
 release_before = pytest.mark.parametrize("earlier", BEFORE_0_3[-1:], ids=name)
 without_placement = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "77b5527"], ids=name)
+release_0_3 = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
 # Version 0.2.0 brought changes by SQL, changes of the members, and backups.
 BEFORE_0_2 = [each for each in BEFORE_0_3 if name(each) != "4c91bd0"]
 last_before_0_2 = pytest.mark.parametrize("earlier", BEFORE_0_2[-1:], ids=name)
@@ -87,14 +88,17 @@ def start_clients(cluster):
     return clients
 
 
+def restart_with(node, program):
+    assert node.terminate() == 0
+    node.program = program
+    wait_until(node.start().is_serving, 60, f"{node.endpoint} serves")
+
+
 def replace_programs(cluster, program, clients):
     """Has all nodes run a program, one after the other, while clients go on."""
     for node in cluster.nodes:
         wait_for_calls(clients, 20)
-        assert node.terminate() == 0
-        node.program = program
-        node.start()
-        wait_until(node.is_serving, 60, f"{node.endpoint} serves")
+        restart_with(node, program)
     wait_for_calls(clients, 20)
 
 
@@ -236,6 +240,12 @@ def hand_over(leader, node):
     wait_until(accepted, 10, "the node may vote")
 
 
+def make_leader(cluster, node):
+    if (leader := cluster.leader()) is not node:
+        hand_over(leader, node)
+    wait_until(lambda: cluster.leader() is node, 30, "it leads")
+
+
 @each_release
 def test_both_versions_lead_and_follow(make_cluster, earlier):
     cluster = old_cluster(make_cluster, earlier)
@@ -245,10 +255,7 @@ def test_both_versions_lead_and_follow(make_cluster, earlier):
     new.start()
     first = 0
     for node in (new, cluster.nodes[1], new):
-        leader = cluster.leader()
-        if leader is not node:
-            hand_over(leader, node)
-        wait_until(lambda node=node: cluster.leader() is node, 30, "it leads")
+        make_leader(cluster, node)
         for each in cluster.nodes:
             write(each, "rows", events(first, 50))
             first += 50
@@ -272,20 +279,12 @@ def test_partitioned_tables_need_all_nodes_upgraded(make_cluster, earlier):
     write(cluster.nodes[0], "ordinary", events(0, 10))
     batch = events(0, 1000).cast(partitioned(keyed(EVENTS, "id")))
 
-    def upgrade(node):
-        assert node.terminate() == 0
-        node.program = None
-        node.start()
-        wait_until(node.is_serving, 60, f"{node.endpoint} serves")
-
     first, second, last = cluster.nodes
-    upgrade(first)
-    upgrade(second)
+    restart_with(first, None)
+    restart_with(second, None)
     # A leader of the earlier release would ignore the metadata and create an ordinary table.
     for leader in (last, first):
-        if cluster.leader() is not leader:
-            hand_over(cluster.leader(), leader)
-        wait_until(lambda leader=leader: cluster.leader() is leader, 30, "it leads")
+        make_leader(cluster, leader)
         for node in (first, second):
             assert reason_of(node, put("rows", batch)) == "upgrade_required"
             with pytest.raises(ValueError, match="(?i)upgrade"):
@@ -293,7 +292,7 @@ def test_partitioned_tables_need_all_nodes_upgraded(make_cluster, earlier):
             assert [each["name"] for each in act(node, "tables")["tables"]] == ["ordinary"]
             assert shards_of(node) == []
 
-    upgrade(last)
+    restart_with(last, None)
 
     def is_accepted():
         try:
@@ -326,10 +325,7 @@ def test_five_nodes_with_all_shards_are_distributed_by_a_rolling_upgrade(make_cl
     with ledgers.writing(cluster) as ledger:
         for node in cluster.nodes:
             ledger.wait_for_progress()
-            assert node.terminate() == 0
-            node.program = None
-            node.start()
-            wait_until(node.is_serving, 60, f"{node.endpoint} serves")
+            restart_with(node, None)
         balance = wait_settled(cluster)
         ledger.wait_for_progress()
     assert {len(each["replicas"]) for each in balance["shards"]} == {3}
@@ -337,7 +333,7 @@ def test_five_nodes_with_all_shards_are_distributed_by_a_rolling_upgrade(make_cl
         ledgers.assert_rows(read(node, ledgers.TABLE), ledger.rows, node)
 
 
-@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
+@release_0_3
 def test_a_node_that_is_taken_back_replays_records_that_carry_their_rows(make_cluster, earlier):
     cluster = make_cluster()
     create_table(cluster.leader(), "rows", partitioned(keyed(EVENTS, "id")), ["id"])
@@ -352,7 +348,7 @@ def test_a_node_that_is_taken_back_replays_records_that_carry_their_rows(make_cl
     assert ids(node) == list(range(20))
 
 
-@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
+@release_0_3
 def test_both_versions_serve_a_distributed_table(make_cluster, earlier):
     cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000"], start=False)
     for node in cluster.nodes[:3]:
@@ -362,9 +358,7 @@ def test_both_versions_serve_a_distributed_table(make_cluster, earlier):
     assert {len(each["replicas"]) for each in wait_settled(cluster)["shards"]} == {3}
     count = 0
     for leader in (cluster.nodes[0], cluster.nodes[4]):
-        if cluster.leader() is not leader:
-            hand_over(cluster.leader(), leader)
-        wait_until(lambda leader=leader: cluster.leader() is leader, 30, "it leads")
+        make_leader(cluster, leader)
         for node in (cluster.nodes[1], cluster.nodes[3]):
             write(node, "rows", pa.record_batch({"id": range(count, count + 50), "n": [0] * 50}))
             sql(node, f"update rows set n = n + 1 where id >= {count}")
@@ -378,7 +372,7 @@ def test_both_versions_serve_a_distributed_table(make_cluster, earlier):
             assert read(node, "rows").column("n").to_pylist() == [1] * count
 
 
-@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
+@release_0_3
 def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster, earlier):
     cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000"], start=False)
     old, new = cluster.nodes[0], cluster.nodes[4]
@@ -407,9 +401,7 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
             row_changes.sql(new, statement, transaction=transaction)
 
     for leader in (old, new):
-        if cluster.leader() is not leader:
-            hand_over(cluster.leader(), leader)
-        wait_until(lambda leader=leader: cluster.leader() is leader, 30, "it leads")
+        make_leader(cluster, leader)
         insert_everywhere()
         with pytest.raises(pa.ArrowException, match="16777216"):
             commit_20_mb()
@@ -417,9 +409,7 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
         assert reason_of(new, get(sql=create_view)) == "upgrade_required"
         assert read(old, "large").num_rows == 0
 
-    assert old.terminate() == 0
-    old.program = None
-    wait_until(old.start().is_serving, 60, f"{old.endpoint} serves")
+    restart_with(old, None)
 
     def is_accepted():
         try:
@@ -438,3 +428,144 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
         assert read(node, "total").to_pylist() == [{"n": len(ids(node))}]
         assert read(node, "large", columns=["id"]).num_rows == 2000
         assert [each["value"] for each in act(node, "positions")["positions"]] == ["1"]
+
+
+#: What 0.4.0 added to the log, apart from large commits and the memtable scale.
+ADDITIONS = [
+    get(sql="create materialized view total as select count(*) as n from rows"),
+    get(sql="create sequence numbers"),
+    get(sql="create table identities (id bigint generated always as identity primary key)"),
+    get(sql="create table computed (id bigint primary key, twice bigint generated always as (2 * id) stored)"),
+    get(sql="create table children (id bigint primary key, parent bigint references children (id) not enforced)"),
+    get(sql="create table versioned (id bigint primary key, step bigint) with (version_column = 'step')"),
+    get(sql="alter table steps set (version_column = 'step')"),
+    get(sql="alter table notes drop constraint positive"),
+    action("write_tables", truncate=["notes"]),
+    action("write_tables", positions=[{"name": "offset", "value": "1"}]),
+]
+#: Step 2 of "From 0.4.0 to 0.3.0" in docs/operations/upgrading.md.
+REMOVALS = [
+    action("write_tables", positions=[{"name": "offset", "expected": "1", "remove": True}]),
+    get(sql="drop materialized view total"),
+    get(sql="drop sequence numbers"),
+    *(get(sql=f"drop table {each}") for each in ("identities", "computed", "children", "versioned", "steps")),
+    action("pause_balance"),
+]
+
+
+def call_all(node, calls):
+    with connected(node) as client:
+        for call in calls:
+            call(client)
+
+
+def memtable_scales(nodes):
+    return [each["value"] for node in nodes for each in act(node, "metrics")["metrics"] if each["name"] == "table_memtable_scale"]
+
+
+def cover_by_snapshots(cluster):
+    """Writes until no node's log has any of the present entries."""
+    last = status_of(cluster.leader())["groups"][0]["last_index"]
+
+    def is_covered():
+        write(cluster.leader(), "filler", [events(row, 1) for row in range(20)])
+        return all(status_of(node)["groups"][0]["first_index"] > last for node in cluster.nodes)
+
+    wait_until(is_covered, 120, "snapshots cover the entries")
+
+
+@release_0_3
+def test_a_distributed_cluster_gains_the_new_commands_with_its_last_node_and_can_be_taken_back(make_cluster, tmp_path, earlier):
+    cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000", "--snapshot-distance", "50"], start=False)
+    for node in cluster.nodes:
+        node.program = earlier
+    *upgraded, last = cluster.start().nodes
+    first = upgraded[0]
+    sql(first, "create table rows (tenant bigint, id bigint, a bigint, b bigint, primary key (tenant, id)) partitioned by (tenant)")
+    sql(first, "create table steps (id bigint primary key, step bigint)")
+    sql(first, "create table notes (id bigint primary key, constraint positive check (id > 0))")
+    create_table(first, "filler", EVENTS, ["id"])
+    wait_settled(cluster)
+    count = 0
+
+    def insert_and_read():
+        """A node that has stopped at an entry fails this."""
+        nonlocal count
+        added = range(count, count + 100)
+        columns = {"tenant": [each % 50 for each in added], "id": added, "a": added, "b": added}
+        write(first, "rows", pa.record_batch(columns), "insert")
+        count += len(added)
+        for node in cluster.nodes:
+            assert ids(node) == list(range(count))
+
+    insert_and_read()
+    for node in upgraded:
+        restart_with(node, None)
+    # The old leader rejects the table option and the keys of `write_tables` as unknown.
+    for leader, reasons in ((last, {"upgrade_required", "invalid_argument"}), (first, {"upgrade_required"})):
+        make_leader(cluster, leader)
+        found = [reason_of(upgraded[1], call) for call in ADDITIONS]
+        assert set(found) <= reasons, found
+    # These two have no error to check: the leader must omit `prepare_unique` and `set_memtable_scale`.
+    sql(first, "alter table rows add unique (tenant, a)")
+    wait_settled(cluster)
+    insert_and_read()
+    cover_by_snapshots(cluster)
+    assert memtable_scales(upgraded) == [1] * 4
+
+    restart_with(last, None)
+    wait_until(lambda: min(memtable_scales(cluster.nodes)) > 1, 90, "the memtables are scaled")
+    call_all(cluster.leader(), ADDITIONS)
+    sql(first, "alter table rows add unique (tenant, b)")
+    sql(first, "create table large as select range as id, repeat('x', 10000) as body from range(2000)")
+    transaction = row_changes.begin(first)
+    for statement in ("insert into large select id + 2000, body from large", "commit"):
+        row_changes.sql(first, statement, transaction=transaction)
+    insert_and_read()
+    sql(first, "refresh materialized view total")
+    assert read(last, "total").to_pylist() == [{"n": count}]
+    # A snapshot waits until so many rows are in files.
+    act(first, "compact", {"table": "large"})
+    cover_by_snapshots(cluster)
+
+    call_all(first, REMOVALS)
+    wait_until(lambda: memtable_scales(cluster.nodes) == [1] * 5, 60, "the scale is reset")
+    cover_by_snapshots(cluster)
+    for node in cluster.nodes:
+        restart_with(node, earlier)
+    act(first, "resume_balance")
+    wait_settled(cluster)
+    insert_and_read()
+    for node in cluster.nodes:
+        assert sql(node, "select count(*), min(length(body)) from large") == [(4000, 10000)]
+        # A node that could not read its snapshot might have fetched another one.
+        assert "damaged" not in node.process.output()
+    for values in ("0, -1, 0, -1", "0, -1, -1, 0"):
+        with pytest.raises(pa.ArrowException, match="violates the UNIQUE constraint"):
+            sql(first, f"insert into rows values ({values})")
+    for command in (["backup", tmp_path / "backups", "--endpoint", first.endpoint], ["verify", tmp_path / "backups"]):
+        subprocess.run([earlier, *command], check=True)
+
+
+@release_0_3
+def test_a_node_that_is_taken_back_too_early_stops_and_loses_nothing(make_cluster, earlier):
+    # The only node surely has the entry in its log, and cannot fetch a snapshot.
+    (node,) = make_cluster(size=1).nodes
+    write(node, "rows", events(0, 10))
+    act(node, "write_tables", {"positions": [{"name": "offset", "value": "1"}]})
+    write(node, "rows", events(10, 10))
+    node.kill()
+    node.program = earlier
+    node.start(wait=False)
+
+    def says_why():
+        if node.running and "ready endpoint=" in node.process.output():
+            return "which this version doesn't know" in act(node, "health")["components"]["log"].get("reason", "")
+        return not node.running and "which this version doesn't know" in node.process.output()
+
+    wait_until(says_why, 60, "the node reports the entry")
+    node.terminate()
+    node.program = None
+    wait_until(node.start().is_serving, 60, "the node serves")
+    assert ids(node) == list(range(20))
+    assert [each["value"] for each in act(node, "positions")["positions"]] == ["1"]
