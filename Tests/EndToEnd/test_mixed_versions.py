@@ -405,7 +405,9 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
         insert_everywhere()
         with pytest.raises(pa.ArrowException, match="16777216"):
             commit_20_mb()
-        assert reason_of(new, action("write_tables", **position)) == "upgrade_required"
+        # The old leader rejects the key as unknown.
+        expected = "invalid_argument" if leader is old else "upgrade_required"
+        assert reason_of(new, action("write_tables", **position)) == expected
         assert reason_of(new, get(sql=create_view)) == "upgrade_required"
         assert read(old, "large").num_rows == 0
 
