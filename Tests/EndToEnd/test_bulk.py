@@ -92,7 +92,7 @@ def test_a_writer_that_reads_no_results_fails_at_the_limit(make_cluster):
     rows = pa.table({"id": range(MILLION)})
     count = 0
     with flight.connect(node.location, generic_options=SMALL_WINDOW) as client:
-        writer, reader = client.do_put(flight.FlightDescriptor.for_path("rows"), rows.schema, TIMEOUT)
+        writer, reader = client.do_put(flight.FlightDescriptor.for_path("rows"), rows.schema, flight.FlightCallOptions(timeout=600))
         with pytest.raises(pa.ArrowInvalid, match="PutResults are unread"), writer:
             writer.write_table(rows, max_chunksize=1)
             writer.done_writing()
