@@ -10,7 +10,7 @@ struct TrafficRuns {
         print(
             """
             Each node takes \(load.batchesPerSecond) batches of \(load.rowCount) rows (16 bytes each) per second.
-            Cells are messages and kB that a node sends and receives per second.
+            Cells are messages and KiB that a node sends and receives per second.
 
             | Nodes | Shards | Batches/s | Mean | Busiest | Root leader | Of that, root | Of that, reports |
             |--:|--:|--:|--:|--:|--:|--:|--:|
@@ -22,7 +22,7 @@ struct TrafficRuns {
             ]
             let cells =
                 [nodeCount, report.shardCount, report.batchCount].map { "\($0)" }
-                + counts.map { "\($0.messageCount) / \($0.byteCount / 1000)" }
+                + counts.map { "\($0.messageCount) / \($0.byteCount / 1024)" }
             print("| \(cells.joined(separator: " | ")) |")
         }
     }

@@ -41,7 +41,7 @@ extension BalanceReport {
             + (isPaused ? "; balancing is paused" : "")
     }
 
-    /// Such as "2 moves running, 5 planned, 1.2 GB to copy".
+    /// Such as "2 moves running, 5 planned, 1.2 GiB to copy".
     static func progress(of moves: [Move]) -> String {
         let plannedCount = moves.count { $0.state == .planned }
         let runningCount = moves.count - plannedCount
