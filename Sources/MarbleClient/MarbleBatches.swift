@@ -7,8 +7,7 @@ internal import NIOCore
 /// Each iteration performs a separate read. Leaving the loop early stops the read.
 public struct MarbleBatches: AsyncSequence, Sendable {
     let database: MarbleDatabase
-    /// What is asked for, or why that can't be said.
-    let ticket: Result<String, FlightError>
+    let request: ReadRequest
     let table: String?
     let isWrite: Bool
     let routing: ReadRouting
@@ -62,7 +61,7 @@ public struct MarbleBatches: AsyncSequence, Sendable {
         ) async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
             do throws(FlightError) {
                 if streams == nil {
-                    let ticket = FlightTicket(try read.ticket.get())
+                    let ticket: FlightTicket = try read.request.ticket()
                     streams = try await read.database.calls.get(ticket, read.routing)
                         .map { Stream(messages: $0.makeAsyncIterator()) }
                 }

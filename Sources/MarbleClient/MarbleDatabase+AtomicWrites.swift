@@ -102,14 +102,14 @@ extension MarbleDatabase {
 
     /// Sends the messages in a transaction. All calls of this database must reach the same node.
     private func commit(_ messages: [WriteTablesMessage]) async throws(MarbleDatabaseError) -> Int {
-        guard let begun = try await run(["sql": "BEGIN"], commits: false).first,
+        guard let begun = try await run(.sql("BEGIN"), commits: false).first,
             begun.rowCount == 1, let column = begun.columns.first, column.type.isText
         else { throw Self.unreadable("BEGIN", cause: nil) }
         let name: String = column.string(at: 0)
         do {
             var rowCount: Int = 0
             for message in messages { rowCount += try await send(message, in: name) }
-            _ = try await run(["sql": "COMMIT", "transaction": name], commits: true)
+            _ = try await run(.sql("COMMIT", transaction: name), commits: true)
             return rowCount
         } catch {
             await rollBack(name)
@@ -120,7 +120,7 @@ extension MarbleDatabase {
     /// Uses a separate task, so that a cancelled write also releases its transaction.
     private func rollBack(_ name: String) async {
         let rollback: Task<Void, Never> = Task {
-            _ = try? await run(["sql": "ROLLBACK", "transaction": name], commits: false)
+            _ = try? await run(.sql("ROLLBACK", transaction: name), commits: false)
         }
         let timer: Task<Void, Never> = Task {
             try? await Task.sleep(for: Self.rollbackTimeout)
@@ -132,13 +132,11 @@ extension MarbleDatabase {
 
     // MARK: Single calls
 
-    private func run(_ ticket: [String: String], commits: Bool) async throws(MarbleDatabaseError)
+    private func run(_ request: ReadRequest, commits: Bool) async throws(MarbleDatabaseError)
         -> [ArrowRecordBatch]
     {
         try await MarbleBatches(
-            database: self,
-            ticket: Result { () throws(FlightError) in try JSONText.object(ticket) },
-            table: nil, isWrite: commits, routing: .atMostOnce
+            database: self, request: request, table: nil, isWrite: commits, routing: .atMostOnce
         ).all()
     }
 

@@ -47,10 +47,9 @@ extension MarbleDatabase {
         _ parameters: [any Encodable & Sendable] = [], order: MarbleOrder? = nil,
         limit: Int? = nil, consistency: MarbleConsistency = .linearizable
     ) -> MarbleBatches {
-        var ticket = Self.scan(table, columns, condition, parameters)
-        ticket["order"] = order?.rawValue
-        ticket["limit"] = limit
-        if consistency != .linearizable { ticket["consistency"] = consistency.rawValue }
+        let request: ReadRequest = .table(
+            table, columns: columns, where: condition, parameters, order: order, limit: limit,
+            consistency: consistency)
         let routing: ReadRouting =
             switch (consistency, condition) {
             case (.stale, _): .configuredNode
@@ -59,8 +58,7 @@ extension MarbleDatabase {
                 .filter(table: table, condition: condition, parameters: parameters)
             }
         return MarbleBatches(
-            database: self, ticket: Self.text(of: ticket), table: table, isWrite: false,
-            routing: routing)
+            database: self, request: request, table: table, isWrite: false, routing: routing)
     }
 
     /// Reads a large table from several nodes at once. The batches are in no particular order, and
@@ -74,22 +72,11 @@ extension MarbleDatabase {
         _ table: String, columns: [String]? = nil, where condition: String? = nil,
         _ parameters: [any Encodable & Sendable] = []
     ) -> MarbleBatches {
-        var ticket = Self.scan(table, columns, condition, parameters)
-        ticket["order"] = MarbleOrder.any.rawValue
+        let request: ReadRequest = .table(
+            table, columns: columns, where: condition, parameters, order: .any)
         return MarbleBatches(
-            database: self, ticket: Self.text(of: ticket), table: table, isWrite: false,
+            database: self, request: request, table: table, isWrite: false,
             routing: .parallel(table: table))
-    }
-
-    private static func scan(
-        _ table: String, _ columns: [String]?, _ condition: String?,
-        _ parameters: [any Encodable & Sendable]
-    ) -> [String: any Encodable] {
-        var ticket: [String: any Encodable] = ["table": table]
-        ticket["columns"] = columns
-        ticket["where"] = condition
-        if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
-        return ticket
     }
 
     /// Reads rows and decodes them as values of a type, matching properties to columns by name.
@@ -119,7 +106,7 @@ extension MarbleDatabase {
         _ sql: String, _ parameters: [any Encodable & Sendable] = []
     ) -> MarbleBatches {
         MarbleBatches(
-            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: false,
+            database: self, request: .sql(sql, parameters), table: nil, isWrite: false,
             routing: .anyNode)
     }
 
@@ -137,7 +124,7 @@ extension MarbleDatabase {
         _ sql: String, _ parameters: [any Encodable & Sendable] = []
     ) async throws(MarbleDatabaseError) -> Int {
         let statement = MarbleBatches(
-            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: true,
+            database: self, request: .sql(sql, parameters), table: nil, isWrite: true,
             routing: .atMostOnce)
         var count = 0
         for batch in try await statement.collect().batches {
@@ -147,17 +134,5 @@ extension MarbleDatabase {
             count += Int(rows.int64(at: 0))
         }
         return count
-    }
-
-    private static func ticket(
-        _ sql: String, _ parameters: [any Encodable & Sendable]
-    ) -> Result<String, FlightError> {
-        var ticket: [String: any Encodable] = ["sql": sql]
-        if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
-        return text(of: ticket)
-    }
-
-    private static func text(of ticket: [String: any Encodable]) -> Result<String, FlightError> {
-        Result { () throws(FlightError) in try JSONText.object(ticket) }
     }
 }

@@ -237,17 +237,15 @@ extension MarbleDatabase {
         let batch = try Self.keyed(batch, key, table)
         let session = sessions.take()
         defer { sessions.giveBack(session) }
-        var options: [String: any Encodable] = [
-            "operation": operation.rawValue, "session": session.name, "sequence": session.sequence,
-        ]
-        if let index { options["unchanged_since"] = index }
+        var options = BatchOptions(session: session.name, sequence: session.sequence)
+        options.operation = operation
+        options.unchangedSince = index
         let deadline = ContinuousClock.now + Self.patience
         var pause = Self.pauses.first
         var mayBeWritten = false
         while true {
             do throws(FlightError) {
-                let text = try JSONText.object(options)
-                let results = try await calls.put(batch, to: table, options: text)
+                let results = try await calls.put(batch, to: table, options: options.text())
                 guard let last = results.last else { return Outcome() }
                 return
                     (try? JSONDecoder().decode(

@@ -4,7 +4,6 @@ import MarbleArrow
 import MarbleClient
 import MarbleFiles
 import MarbleFlight
-import MarbleJSON
 import MarbleSQL
 import NIOConcurrencyHelpers
 
@@ -42,16 +41,16 @@ struct ExportCommand: AsyncParsableCommand {
             let isQuery =
                 words.count > 1
                 && ["SELECT", "FROM", "WITH", "VALUES"].contains(words[0].uppercased())
-            let command = JSONWriter.object { $0.member(isQuery ? "sql" : "table", source) }
-            let info = try await client.getFlightInfo(.command(command))
+            let request: ReadRequest = isQuery ? .sql(source) : .table(source)
+            let info = try await client.getFlightInfo(request.descriptor())
             guard let ticket = info.endpoints.first?.ticket, let schema = try info.arrowSchema()
             else { throw FlightError(.invalidArgument, "the statement has no rows to write") }
             switch format {
             case .arrow, .arrows:
                 let schema = isQuery ? schema : try await addingPrimaryKey(to: schema, client)
                 try await writeArrow(
-                    client.doGet(ticket), schema, as: format == .arrow ? .file : .stream)
-            case .csv, .tsv, .json: try await writeText(client.doGet(ticket), schema, as: format)
+                    client.get(ticket), schema, as: format == .arrow ? .file : .stream)
+            case .csv, .tsv, .json: try await writeText(client.get(ticket), schema, as: format)
             case .parquet: try await writeParquet(ticket, schema, client)
             }
         }

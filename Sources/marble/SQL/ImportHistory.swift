@@ -70,8 +70,8 @@ struct ImportHistory {
     }
 
     /// The write options of the batch that ends at a position.
-    func options(_ file: ImportPlan.File, at position: ImportPosition) -> ByteBuffer {
-        Self.options(session(file), position.sequence)
+    func options(_ file: ImportPlan.File, at position: ImportPosition) -> BatchOptions {
+        BatchOptions(session: session(file), sequence: position.sequence)
     }
 
     private func next(_ file: ImportPlan.File, after last: ImportPosition) throws -> ImportPosition
@@ -193,15 +193,8 @@ struct ImportHistory {
     }
 
     private func record(_ session: String, _ sequence: Int64) async throws {
-        _ = try await client.put(
-            .empty(schema), to: .path([table]), appMetadata: Self.options(session, sequence))
-    }
-
-    private static func options(_ session: String, _ sequence: Int64) -> ByteBuffer {
-        JSONWriter.object { writer in
-            writer.member("session", session)
-            writer.member("sequence", sequence)
-        }
+        let options = BatchOptions(session: session, sequence: sequence)
+        _ = try await client.put(.empty(schema), to: table, options: options.text())
     }
 
     /// The last sequence of a session and its log index; nil if the session has written nothing.

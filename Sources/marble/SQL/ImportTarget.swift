@@ -1,7 +1,8 @@
 import MarbleArrow
+import MarbleClient
 import MarbleFiles
 import MarbleFlight
-import MarbleJSON
+import NIOCore
 
 /// Writes the files of an import plan to a table, exactly once.
 struct ImportTarget {
@@ -34,7 +35,7 @@ struct ImportTarget {
         var schemas: Set<ArrowSchema> = []
         for schema in [plan.schema] + plan.files.map(\.schema)
         where !schema.fields.isEmpty && schemas.insert(schema).inserted {
-            _ = try await client.put(.empty(schema), to: .path([table]))
+            _ = try await client.put(.empty(schema), to: table, options: "")
         }
         guard let state = try await state(), let schema = try await schema() else {
             throw FileError("table \"\(table)\" was dropped during the import; nothing was written")
@@ -105,7 +106,7 @@ struct ImportTarget {
                 end.rowCount = rowCount
                 try await writer.write(
                     batch.slice(offset: start, length: batch.rowCount - start),
-                    appMetadata: history.options(file, at: end))
+                    appMetadata: ByteBuffer(string: history.options(file, at: end).text()))
             }
             call.finishWriting()
             _ = try await answers
@@ -138,9 +139,9 @@ struct ImportTarget {
     }
 
     private func state() async throws -> State? {
-        let ticket = FlightTicket(JSONWriter.object { $0.member("system", "tables") })
+        let request: ReadRequest = .system("tables")
         var state: State?
-        for try await batch in try await client.doGet(ticket).batches {
+        for try await batch in try await client.get(request.ticket()).batches {
             for row in 0..<batch.rowCount {
                 guard case .text(let name)? = batch.column("table")?.value(at: row),
                     name.utf8.elementsEqual(table.utf8),

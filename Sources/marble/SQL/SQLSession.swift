@@ -1,7 +1,7 @@
 import Foundation
 import MarbleArrow
+import MarbleClient
 import MarbleFlight
-import MarbleJSON
 import MarbleSQL
 
 /// Statements that come one after the other: remembers their transaction, from BEGIN to COMMIT or ROLLBACK.
@@ -34,11 +34,8 @@ final class SQLSession {
     }
 
     private func run(_ statement: String, begins: Bool) async throws {
-        let ticket = JSONWriter.object { writer in
-            writer.member("sql", statement)
-            if let transaction { writer.member("transaction", transaction) }
-        }
-        var batches = try await client.doGet(FlightTicket(ticket)).batches.makeAsyncIterator()
+        let request: ReadRequest = .sql(statement, transaction: transaction)
+        var batches = try await client.get(request.ticket()).batches.makeAsyncIterator()
         let schema = try await batches.schema()
         var next = try await batches.next()
         await clock?.stop()
@@ -135,15 +132,12 @@ final class SQLSession {
 
     /// Has the names of tables and columns completed, and words of SQL.
     private func complete(_ editor: LineEditor) async {
-        let ticket = JSONWriter.object {
-            $0.member(
-                "sql",
-                "SELECT table_name FROM duckdb_columns() WHERE NOT internal UNION SELECT column_name FROM duckdb_columns() WHERE NOT internal UNION SELECT keyword_name FROM duckdb_keywords() WHERE keyword_category = 'reserved' ORDER BY 1"
-            )
-        }
+        let request: ReadRequest = .sql(
+            "SELECT table_name FROM duckdb_columns() WHERE NOT internal UNION SELECT column_name FROM duckdb_columns() WHERE NOT internal UNION SELECT keyword_name FROM duckdb_keywords() WHERE keyword_category = 'reserved' ORDER BY 1"
+        )
         var names: [String] = []
         do {
-            for try await batch in try await client.doGet(FlightTicket(ticket)).batches {
+            for try await batch in try await client.get(request.ticket()).batches {
                 for row in 0..<batch.rowCount {
                     if case .text(let name) = batch.columns[0].value(at: row) { names.append(name) }
                 }
