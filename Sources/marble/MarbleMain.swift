@@ -30,6 +30,7 @@ enum MarbleMain {
 
     private static func run() async throws {
         do {
+            try MarbleCommand.checkSubcommands(in: CommandLine.arguments.dropFirst())
             var command = try MarbleCommand.parseAsRoot()
             if var asyncCommand = command as? any AsyncParsableCommand {
                 try await asyncCommand.run()
@@ -48,6 +49,7 @@ struct MarbleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "marble",
         abstract: "MarbleDB: a replicated, Arrow-native database.",
+        discussion: "To try it, run 'marble demo', which starts a cluster on this machine.",
         version: "marble \(MarbleVersion.current)",
         // Hidden commands are in groups too: an empty ungrouped section removes the help's last line.
         groupedSubcommands: [
@@ -79,4 +81,22 @@ struct MarbleCommand: ParsableCommand {
                 name: "Security",
                 subcommands: [TokenCommand.self, PasswordCommand.self, CertificatesCommand.self]),
         ])
+
+    /// The argument parser reports an unknown subcommand as an unexpected argument, and ignores it after `help`.
+    static func checkSubcommands(in arguments: ArraySlice<String>) throws(ValidationError) {
+        var path: String = "marble"
+        var choices: [any ParsableCommand.Type] = configuration.subcommands
+        for word in arguments.dropFirst(arguments.first == "help" ? 1 : 0) {
+            guard !choices.isEmpty, !word.hasPrefix("-"), word != "help" else { return }
+            let command: (any ParsableCommand.Type)? = choices.first {
+                $0._commandName == word || $0.configuration.aliases.contains(word)
+            }
+            guard let command else {
+                throw ValidationError(
+                    "Unknown subcommand '\(word)'. '\(path) --help' lists the subcommands.")
+            }
+            path += " " + word
+            choices = command.configuration.subcommands
+        }
+    }
 }

@@ -378,6 +378,14 @@ def test_help_groups_the_commands_by_task():
     groups = [line.removesuffix(" SUBCOMMANDS:") for line in text.splitlines() if line.endswith("SUBCOMMANDS:")]
     assert groups == ["SERVER", "DATA", "MONITORING", "ADMINISTRATION", "BACKUP AND RECOVERY", "SECURITY"]
     assert "marble help <subcommand>" in text
+    assert "marble demo" in text
+
+
+@pytest.mark.parametrize("line", ["nosuch", "nosuch --help", "help nosuch", "store nosuch", "help store nosuch"])
+def test_an_unknown_subcommand_is_named(line):
+    done = run(*line.split())
+    assert (done.returncode, done.stdout) == (64, "")
+    assert "Unknown subcommand 'nosuch'" in done.stderr
 
 
 def test_a_node_answers_by_the_name_localhost_over_both_address_families(start, tmp_path):
