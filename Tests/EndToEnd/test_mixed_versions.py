@@ -20,6 +20,7 @@ from rig.client import TIMEOUT, act, connected, create_table, keyed, read, statu
 from rig.placement import wait_settled
 from rig.processes import binary, wait_until
 from rig.shards import partitioned, shards_of, wait_balanced
+from test_distributed_operations import at, marble
 from test_error_reasons import action, get, put, reason_of
 from test_evolving import sql
 
@@ -445,7 +446,7 @@ ADDITIONS = [
     action("write_tables", truncate=["notes"]),
     action("write_tables", positions=[{"name": "offset", "value": "1"}]),
 ]
-#: Step 2 of "From 0.4.0 to 0.3.0" in docs/operations/upgrading.md.
+#: The rows "Downgrade 2" to "Downgrade 4" of 0.4.0 in docs/operations/upgrading.md.
 REMOVALS = [
     action("write_tables", positions=[{"name": "offset", "expected": "1", "remove": True}]),
     get(sql="drop materialized view total"),
@@ -466,7 +467,7 @@ def memtable_scales(nodes):
 
 
 def cover_by_snapshots(cluster):
-    """Writes until no node's log has any of the present entries."""
+    """Writes until no node's log has any of the present entries. Unlike `discard_log`, this works with old nodes."""
     last = status_of(cluster.leader())["groups"][0]["last_index"]
 
     def is_covered():
@@ -474,6 +475,10 @@ def cover_by_snapshots(cluster):
         return all(status_of(node)["groups"][0]["first_index"] > last for node in cluster.nodes)
 
     wait_until(is_covered, 120, "snapshots cover the entries")
+
+
+def discard_log(node, code=0):
+    return marble("store", "discard-log", *at(node), code=code)
 
 
 @release_0_3
@@ -513,6 +518,7 @@ def test_a_distributed_cluster_gains_the_new_commands_with_its_last_node_and_can
     wait_settled(cluster)
     insert_and_read()
     cover_by_snapshots(cluster)
+    assert "runs a release before 0.4.0" in discard_log(first, code=1).stderr
     assert memtable_scales(upgraded) == [1] * 4
 
     restart_with(last, None)
@@ -526,13 +532,11 @@ def test_a_distributed_cluster_gains_the_new_commands_with_its_last_node_and_can
     insert_and_read()
     sql(first, "refresh materialized view total")
     assert read(last, "total").to_pylist() == [{"n": count}]
-    # A snapshot waits until so many rows are in files.
-    act(first, "compact", {"table": "large"})
-    cover_by_snapshots(cluster)
+    discard_log(first)
 
     call_all(first, REMOVALS)
     wait_until(lambda: memtable_scales(cluster.nodes) == [1] * 5, 60, "the scale is reset")
-    cover_by_snapshots(cluster)
+    discard_log(first)
     for node in cluster.nodes:
         restart_with(node, earlier)
     act(first, "resume_balance")

@@ -95,7 +95,7 @@ struct CallAccess: Sendable {
         case .settings, .changeSetting, .reloadSettings, .setLogLevel, .cancelStatement,
             .transferLeadership, .addMember, .promoteMember, .removeMember, .replaceMember,
             .pauseBalance, .resumeBalance, .recoverShards, .pinBackup, .unpinBackup, .recordBackup,
-            .retainLog, .scrub, .startScrub:
+            .retainLog, .scrub, .startScrub, .discardLog:
             try tables.requireClusterWide(role, for: what)
         }
     }

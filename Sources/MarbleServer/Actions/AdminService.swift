@@ -122,6 +122,9 @@ struct AdminService: Sendable {
                     byteCountMax: settings.live.read { $0.archiveLogByteCountMax }
                 )
             case .compact: try await tables.change(&reader, CatalogChange.compact)
+            case .discardLog:
+                try await DiscardLogAction(raft: router.raft(), leasedIndex: backups.leasedIndex)
+                    .discardLog(&reader)
             case .scrub: try ScrubActions(engine: engine).scrub(reader)
             case .startScrub: try ScrubActions(engine: engine).startScrub(reader)
             case .session: try await tables.session(&reader, of: access)

@@ -164,6 +164,15 @@ extension ServerAction {
                 details:
                     "The action returns immediately, and every node compacts in the background",
                 result: #"`{"table", "index"}`"#)
+        case .discardLog:
+            Declaration(
+                purpose: "Starts to replace this node's applied log entries with a snapshot.",
+                body: #"{"index"}"#,
+                details:
+                    "`index` is the last entry that must be discarded, by default the last applied one. Repeat the action with the returned `index` until `discarded` is true",
+                result:
+                    #"`{"node_id", "index", "first_index", "discarded", "reason"}`. `reason` explains why entries through `index` remain, or is null"#
+            )
         case .cancelStatement:
             Declaration(
                 purpose: "Cancels a SQL statement that is running on this node.", body: #"{"id"}"#,

@@ -32,6 +32,7 @@ enum ServerAction: String, CaseIterable {
     case pin
     case unpin
     case compact
+    case discardLog = "discard_log"
     case scrub
     case startScrub = "start_scrub"
     case session
@@ -60,7 +61,7 @@ enum ServerAction: String, CaseIterable {
         case .pauseBalance, .resumeBalance, .recoverShards: .admin
         case .pinBackup, .unpinBackup, .recordBackup: .admin
         case .scrub: .reader
-        case .startScrub: .admin
+        case .startScrub, .discardLog: .admin
         case .createTable, .writeTables: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
             .reloadSettings, .transferLeadership, .compact, .cancelStatement,
@@ -78,7 +79,7 @@ enum ServerAction: String, CaseIterable {
         case .dropTable: "retry the action; NOT_FOUND then means that the table was dropped"
         case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
         case .balance, .pauseBalance, .resumeBalance, .recoverShards, .shardMap: "retry the action"
-        case .scrub, .startScrub: "retry the action"
+        case .scrub, .startScrub, .discardLog: "retry the action"
         case .alterTable: "check the table's columns"
         case .writeTables: "check whether the rows were written"
         case .transferLeadership: "check the current leader with marble status"
@@ -109,7 +110,7 @@ enum ServerAction: String, CaseIterable {
             true
         case .pauseBalance, .resumeBalance, .recoverShards: true
         case .pin, .unpin, .pinBackup, .unpinBackup: false
-        case .recordBackup, .retainLog, .balance, .shardMap, .scrub, .startScrub: false
+        case .recordBackup, .retainLog, .balance, .shardMap, .scrub, .startScrub, .discardLog: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .positions, .cancelStatement, .materializedViews, .sources:
             false

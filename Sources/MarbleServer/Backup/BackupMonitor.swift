@@ -36,6 +36,9 @@ final class BackupMonitor: Sendable {
 
     deinit { state.withLockedValue { $0.expiry?.cancel() } }
 
+    /// The oldest entry that an archiver needs; nil without a lease.
+    var leasedIndex: RaftIndex? { state.withLockedValue { $0.leases.retainedIndex(now: .now) } }
+
     /// `retain_log`: `{"archive", "location", "index", "lag_seconds", "missing_entries"}` → `{"first_index", "commit_index"}`.
     func retainLog(
         _ reader: inout JSONObjectReader, of raft: RaftServer, byteCountMax: Int

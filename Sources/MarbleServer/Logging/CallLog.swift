@@ -116,7 +116,7 @@ extension ServerAction {
         case .createTable, .dropTable, .truncateTable, .alterTable, .setLogLevel,
             .changeSetting, .reloadSettings, .transferLeadership, .addMember, .promoteMember,
             .removeMember, .replaceMember, .pauseBalance, .resumeBalance, .recoverShards,
-            .compact, .cancelStatement, .startScrub:
+            .compact, .cancelStatement, .startScrub, .discardLog:
             true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
             .session, .positions, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance,

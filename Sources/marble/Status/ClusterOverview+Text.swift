@@ -110,6 +110,7 @@ extension ClusterOverview {
             Self.write(leader: status.leader, to: &writer)
             writer.member("commit_index", status.commitIndex)
             writer.member("applied_index", status.appliedIndex)
+            if let index = status.firstIndex { writer.member("first_index", index) }
             writer.member("last_index", status.lastIndex)
             writer.member("lag", lag(status))
             if isOwn(status, node.member) { shards?.writeMembers(of: status, to: &writer) }

@@ -55,6 +55,7 @@ struct NodeStatus: Sendable {
     var leader: Leader?
     var commitIndex: Int64
     var appliedIndex: Int64
+    var firstIndex: Int64?
     var lastIndex: Int64
     var members: [Member]
     /// The shards that the node takes part in, by number; empty until the cluster has a partitioned table.
@@ -188,6 +189,7 @@ struct NodeStatus: Sendable {
         }
         self.commitIndex = commitIndex
         self.appliedIndex = appliedIndex
+        firstIndex = group["first_index"]?.integerValue
         self.lastIndex = lastIndex
         self.members = members.compactMap { member in
             guard let nodeID = member["node_id"]?.integerValue,
