@@ -15,6 +15,8 @@ import Testing
         let map = Mutex("")
         let endpoints = Mutex([FlightEndpoint]())
         let writeCount = Atomic(0)
+        /// Runs instead of the next read, which then fails.
+        let failingRead = Mutex<(@Sendable () async throws -> Void)?>(nil)
 
         init(id: Int) { self.id = id }
 
@@ -38,6 +40,10 @@ import Testing
         func doGet(
             _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
         ) async throws {
+            if let instead = failingRead.withLock({ $0.take() }) {
+                try await instead()
+                throw FlightError(.unavailable, "no quorum")
+            }
             let batch = try ArrowRowEncoder().encode([Row(id: id)])
             var batches = try await writer.begin(batch.schema)
             try await batches.write(batch)
@@ -185,6 +191,24 @@ import Testing
             #expect(try await answering(lookup).isSubset(of: [1, 2]))
             for id in 0..<12 { try await database.write([Row(id: id)], to: "t") }
             #expect(cluster.nodes.map { $0.writeCount.load(ordering: .relaxed) }.reduce(0, +) == 12)
+        }
+    }
+
+    @Test func `a node that leaves during an earlier attempt causes no error`() async throws {
+        try await withCluster { cluster, database in
+            let lookup = database.read("t", where: "id = 1000")
+            cluster.publish(try cluster.members(shard11: 3))
+            try await waitUntil(database.read("t"), isAnsweredBy: [1, 2, 3, 4])
+            try await waitUntil(lookup, isAnsweredBy: [3])
+            let alone = try cluster.members(shard11: 1, isDistributed: false)
+            cluster.nodes[2].failingRead.withLock {
+                $0 = {
+                    cluster.publish(alone)
+                    try await waitUntil(database.read("t"), isAnsweredBy: [1])
+                }
+            }
+            #expect(try await MarbleRows<Row>(batches: lookup).all().map(\.id) == [1])
+            #expect(cluster.nodes[2].failingRead.withLock { $0 == nil })
         }
     }
 

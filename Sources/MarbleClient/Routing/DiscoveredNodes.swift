@@ -23,6 +23,8 @@ final class DiscoveredNodes: Sendable {
         var entries: [UInt64: Entry] = [:]
         /// Clients of former nodes, kept until their calls have ended.
         var retired: [FlightClient] = []
+        /// The clients between `acquire` and `release`, once for each caller. Their calls may not be open yet.
+        var acquired: [FlightClient] = []
         var turn = 0
         var isClosed = false
     }
@@ -64,6 +66,24 @@ final class DiscoveredNodes: Sendable {
         return targets
     }
 
+    /// Keeps a target's client open until `release`. False if the node has left since `targets` returned it.
+    func acquire(_ target: Target) -> Bool {
+        state.withLock { state in
+            guard state.entries[target.id]?.client === target.client else { return false }
+            state.acquired.append(target.client)
+            return true
+        }
+    }
+
+    func release(_ target: Target) {
+        state.withLock { state in
+            guard let index = state.acquired.lastIndex(where: { $0 === target.client }) else {
+                return
+            }
+            state.acquired.remove(at: index)
+        }
+    }
+
     /// Keeps calls away from a node until it has answered another probe.
     func suspend(_ target: Target) {
         state.withLock { state in
@@ -77,7 +97,9 @@ final class DiscoveredNodes: Sendable {
         let nodes = map.isDistributed ? map.nodes.filter { !$0.isDraining } : []
         let (due, idle) = state.withLock { state in
             replaceEntries(of: &state, by: nodes)
-            let idle = state.retired.filter { $0.health.callsOpen == 0 }
+            let idle = state.retired.filter { [acquired = state.acquired] retired in
+                retired.health.callsOpen == 0 && !acquired.contains { $0 === retired }
+            }
             state.retired.removeAll { retired in idle.contains { $0 === retired } }
             return (takeDueProbes(from: &state), idle)
         }

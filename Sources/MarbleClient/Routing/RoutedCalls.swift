@@ -164,6 +164,8 @@ final class RoutedCalls: DatabaseCalls {
         _ body: (any DatabaseCalls) async throws(FlightError) -> Answer
     ) async throws(FlightError) -> Answer {
         for target in targets.prefix(Self.attemptCountMax) {
+            guard discovered.acquire(target) else { continue }
+            defer { discovered.release(target) }
             do {
                 return try await body(target.client)
             } catch {
