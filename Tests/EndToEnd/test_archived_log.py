@@ -7,7 +7,7 @@ import subprocess
 from datetime import datetime, timedelta
 from time import sleep
 
-import sparse
+import sparse_files
 from data import EVENTS, events
 from rig.client import act, create_table, read, write
 from rig.processes import Process, binary, free_ports, wait_until
@@ -83,7 +83,7 @@ def test_the_log_of_a_cluster_that_went_back_is_kept_apart(make_cluster, tmp_pat
     create_table(node, "events", EVENTS)
     write(node, "events", events(0, 10))
     node.terminate()
-    sparse.copy_tree(node.data_directory, tmp_path / "copy")
+    sparse_files.copy_tree(node.data_directory, tmp_path / "copy")
     node.start()
     at_node = ["--endpoint", node.endpoint]
     marble("backup", directory, *at_node)

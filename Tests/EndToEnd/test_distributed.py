@@ -8,7 +8,7 @@ import ledgers
 import numpy as np
 import pyarrow as pa
 import pytest
-import sparse
+import sparse_files
 from data import EVENTS, events
 from rig import placement
 from rig.client import act, keyed, read, status_of, write
@@ -179,7 +179,7 @@ def test_the_replicas_of_a_lost_node_are_rebuilt(make_cluster):
 
 
 def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster, tmp_path):
-    sparse.extract(Path(__file__).parent / "released/77b5527.tar.xz", tmp_path / "released")
+    sparse_files.extract(Path(__file__).parent / "released/77b5527.tar.xz", tmp_path / "released")
     expected = json.loads((tmp_path / "released/expected.json").read_text())
     cluster = make_cluster(start=False, cluster_id="released", flags=FLAGS)
     cluster.directory.mkdir(parents=True)

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 
 import pytest
-import sparse
+import sparse_files
 from data import events
 from rig.client import read, status_of, write
 from rig.processes import Process, free_ports, wait_until
@@ -68,7 +68,7 @@ def test_a_node_that_has_forgotten_is_filled_again_and_regains_its_vote(
     cluster.wait_applied()
     node = cluster.followers()[0]
     node.terminate()
-    sparse.copy_tree(node.data_directory, tmp_path / "copy")
+    sparse_files.copy_tree(node.data_directory, tmp_path / "copy")
     node.start()
     fill(cluster.leader(), 3, 9)
     cluster.wait_applied()
@@ -98,7 +98,7 @@ def test_a_copy_that_is_started_beside_its_node_takes_nothing_from_it(make_clust
     fill(cluster.nodes[0], 0, 10)
     node = next(node for node in cluster.nodes if node is not cluster.leader())
     copy = tmp_path / "copy"
-    sparse.copy_tree(node.data_directory, copy)
+    sparse_files.copy_tree(node.data_directory, copy)
     (port,) = free_ports(1)
     moved = {
         node.endpoint: f"localhost:{port}",

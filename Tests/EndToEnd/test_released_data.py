@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-import sparse
+import sparse_files
 from data import events
 from pyarrow import flight
 from rig.client import TIMEOUT, connected, read, write
@@ -55,7 +55,7 @@ def check_shop(node, expected):
 @pytest.mark.parametrize("archive", RELEASED, ids=lambda each: each.name.split(".")[0])
 def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive):
     released = tmp_path / "released"
-    sparse.extract(archive, released)
+    sparse_files.extract(archive, released)
     expected = json.loads((released / "expected.json").read_text())
     check = check_shop if archive.name == "0177f23.tar.xz" else check_tables
     cluster = make_cluster(start=False, size=len(list(released.glob("node-*"))), cluster_id="released")
