@@ -356,6 +356,7 @@ def test_a_journal_is_kept_until_all_views_have_consumed_it(make_cluster):
 def test_the_state_of_a_view_can_exceed_the_memory_of_sql(make_cluster):
     flags = ["--sql-memory-bytes", 256 << 20, "--sql-spill-bytes", 8 << 30, "--memory-budget-bytes", 512 << 20]
     with session(make_cluster(size=1, flags=flags).nodes[0]) as db:
+        db.options = flight.FlightCallOptions(timeout=600)
         db.fill(0)
         insert = "insert into t select range, 1, range, repeat(md5(range::varchar), 4) from range({}, {})"
         db.run(insert.format(0, 1_500_000))

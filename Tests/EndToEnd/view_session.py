@@ -27,6 +27,7 @@ class Session:
 
     def __init__(self, node: Node, client: flight.FlightClient, schema: str, queries: dict[str, str]) -> None:
         self.node, self.client, self.schema, self.queries = node, client, schema, queries
+        self.options: flight.FlightCallOptions = TIMEOUT
 
     def on(self, node: Node) -> contextlib.AbstractContextManager["Session"]:
         """Another session with the same schema and views."""
@@ -36,7 +37,7 @@ class Session:
         return name if self.schema == "main" else f"{self.schema}.{name}"
 
     def query(self, statement: str, **keys: object) -> pa.Table:
-        return self.client.do_get(flight.Ticket(json.dumps({"sql": statement, **keys})), TIMEOUT).read_all()
+        return self.client.do_get(flight.Ticket(json.dumps({"sql": statement, **keys})), self.options).read_all()
 
     def sql(self, statement: str, **keys: object) -> list[Row]:
         return list(rows_of(self.query(statement, **keys)))
