@@ -38,6 +38,7 @@ def test_an_idle_cluster_with_large_memtables_discards_its_log(make_cluster):
     cluster.start()
     for node in cluster.nodes:
         assert sql(node, "select count(*), min(length(body)) from notes") == [(2000, 10_000)]
+        assert root_of(node)["first_index"] > last
 
 
 def test_the_command_names_what_retains_the_log(make_cluster):

@@ -43,4 +43,10 @@ extension RaftServer {
         guard let running else { throw RaftGroup.notRunning }
         return RunningFiles(server: self, running: running)
     }
+
+    /// Makes the log's compactions durable, which otherwise wait for the next entry, and deletes their segments.
+    package func syncLog() async throws {
+        guard let running else { throw RaftGroup.notRunning }
+        try await running.group.log.read { try $0.sync() }
+    }
 }

@@ -16,7 +16,7 @@ struct DiscardLogAction: Sendable {
     func discardLog(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let requested: RaftIndex? = try reader.count("index").map { RaftIndex($0) }
         try reader.finish()
-        return try await raft.files().withGroup(of: nil) { driver, _, now in
+        let answer: ByteBuffer = try await raft.files().withGroup(of: nil) { driver, _, now in
             let index: RaftIndex = requested ?? driver.appliedIndex
             let reason: String? = discard(through: index, in: driver, now: now)
             return JSONWriter.object { writer in
@@ -27,6 +27,9 @@ struct DiscardLogAction: Sendable {
                 writer.member("reason", reason.map(JSONValue.string) ?? JSONValue.null)
             }
         }
+        // A crash would otherwise bring the entries back.
+        try await raft.syncLog()
+        return answer
     }
 
     /// Returns why the log still contains entries through `index`; nil if it has none.
