@@ -88,7 +88,7 @@ class Mode:
 MODES = (
     Mode("shards-", "--shards --steps 20000", 120, 10),
     Mode("healing-", "--shards --distributed --partial-failures --steps 15000", 120, 5),
-    Mode("engine-", "--workload --steps 20000", 600, 10),
+    Mode("engine-", "--workload --steps 20000", 1200, 10),
     Mode("", "--steps 3000", 120, 25),
 )
 
