@@ -192,5 +192,4 @@ def test_a_large_backlog_and_large_messages_need_bounded_memory(single):
         pipe.load()
         assert pipe.rows("count(*)") == [(pipe.count - 1,)]
         assert pipe.sql("select _partition, octet_length(value) from $t_errors") == [(99, 8 << 20)]
-        # Less than the backlog of 360 MB. Messages of this size can exceed the usual 256 MiB.
-        assert command.process.peak_resident_bytes() < 320 << 20
+        assert command.process.peak_resident_bytes() < 256 << 20
