@@ -147,3 +147,19 @@ def test_the_table_that_filled_the_disk_is_dropped(make_cluster):
     wait_until_writable(node)
     assert read(node, "kept").num_rows == ROWS
     wait_until(lambda: not list(disk_of(node).glob("data/tables/*")), 30, "its files are removed")
+
+
+def test_a_dropped_table_is_removed_if_only_the_snapshot_lacks_space(make_cluster):
+    (node,) = start_on_small_disks(make_cluster, 1).nodes
+    write(node, "kept", rows(0))
+    for number in range(16):
+        write(node, "large", rows(number))
+    wait_until(lambda: len(read_system(node, "sstables")), 60, "the table has a file")
+    # The snapshot keeps the file on the disk. The log's preallocated segments have room for the drop.
+    index = act(node, "discard_log", {})["index"]
+    wait_until(lambda: act(node, "discard_log", {"index": index})["discarded"], 60, "a snapshot names the file")
+    fill(node)
+    drop(node)
+    wait_until(lambda: not list(disk_of(node).glob("data/tables/*")), 30, "its files are removed")
+    wait_until_writable(node)
+    assert read(node, "kept").num_rows == ROWS

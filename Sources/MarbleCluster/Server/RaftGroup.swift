@@ -556,7 +556,7 @@ final class RaftGroup: @unchecked Sendable {
             logger.error(
                 "snapshot failed; the log keeps growing until one succeeds",
                 metadata: ["index": "\(name.index)", "error": "\(error)"])
-            driver.snapshotFailed(now: Self.now())
+            driver.snapshotFailed(cause: error, now: Self.now())
         }
         flush()
     }

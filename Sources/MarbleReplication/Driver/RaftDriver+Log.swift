@@ -620,6 +620,7 @@ extension RaftDriver {
         self.now = now
         isMakingSnapshot = false
         snapshotRetryAt = nil
+        spaceRecovery.noteSnapshot(lackedSpace: false)
         // Much may have been applied meanwhile, and nothing may follow. While a batch is being
         // applied, a capture would come behind it, under a lower index; then its end asks again.
         defer { if applying == nil { considerSnapshot() } }
@@ -683,9 +684,10 @@ extension RaftDriver {
     }
 
     /// The snapshot couldn't be made; it is tried again after a while, with the next apply.
-    package func snapshotFailed(now: RaftInstant) {
+    package func snapshotFailed(cause: (any Error)? = nil, now: RaftInstant) {
         self.now = now
         isMakingSnapshot = false
+        spaceRecovery.noteSnapshot(lackedSpace: RaftError.isLackOfSpace(cause))
         // What is in the way, such as a full disk, doesn't go by itself in a moment.
         snapshotRetryAt = now.advanced(by: configuration.core.electionTimeout * 4)
     }

@@ -15,6 +15,8 @@ struct SpaceRecovery {
     private var freeingIndex: RaftIndex = 0
     /// The steps since the release; `nil` while the reserve is held.
     private var releasedStepCount: Int?
+    /// Whether the last snapshot failed for lack of space. The log may still have room then, because its segments are preallocated.
+    private var lacksSnapshotSpace: Bool = false
 
     /// File jobs that failed for lack of space are retried once a second.
     private static let retryStepCount = 2
@@ -22,6 +24,8 @@ struct SpaceRecovery {
     var isActive: Bool { releasedStepCount != nil }
 
     mutating func noteFreeing(at index: RaftIndex) { freeingIndex = max(freeingIndex, index) }
+
+    mutating func noteSnapshot(lackedSpace: Bool) { lacksSnapshotSpace = lackedSpace }
 
     /// What to do next. Called once a second.
     ///
@@ -34,7 +38,7 @@ struct SpaceRecovery {
         freeingIndex = min(freeingIndex, lastIndex)
         let isPending = freeingIndex > snapshotIndex
         guard let count = releasedStepCount else {
-            guard isSpaceLow, isPending else { return nil }
+            guard isSpaceLow || lacksSnapshotSpace, isPending else { return nil }
             releasedStepCount = 0
             return .releaseReserve
         }

@@ -17,6 +17,7 @@ final class DriverFixture {
         var snapshots: [RaftIndex] = []
         var checkpoints: [RaftIndex] = []
         var skippedShards: ShardSet?
+        var isReserveReleased = false
 
         func write(_ write: RaftLogWrite) { writes.append(write) }
         func read(_ read: RaftLogRead) { reads.append(read) }
@@ -31,6 +32,7 @@ final class DriverFixture {
             checkpoints.append(checkpoint.name.index)
         }
         func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm) {}
+        func setReserveReleased(_ isReleased: Bool) { isReserveReleased = isReleased }
         func roleChanged(role: RaftRole, term: RaftTerm, leader: RaftNodeID?) {}
     }
 

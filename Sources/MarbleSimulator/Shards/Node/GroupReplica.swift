@@ -165,7 +165,7 @@ final class GroupReplica: RaftDriverPorts {
                 tables?.database.snapshotsKept(try snapshots.indices())
             } catch  where process.machine.mayFailOnFiles && process.isAlive {
                 world.note("\(self.name) can't write snapshot \(index): \(error)")
-                input { $0.snapshotFailed(now: $1) }
+                input { $0.snapshotFailed(cause: error, now: $1) }
             } catch {
                 world.fail(.recovery, "\(self.name) can't write snapshot \(index): \(error)")
             }
