@@ -480,12 +480,14 @@ extension RaftDriver {
     }
 
     /// Replaces the applied entries with a snapshot, except those that a responsive member, a shard or a reader of the log needs.
-    package func discardAppliedEntries(now: RaftInstant) {
+    ///
+    /// - Parameter index: the last entry that must go. No snapshot is made if the newest one covers it.
+    package func discardAppliedEntries(through index: RaftIndex = .max, now: RaftInstant) {
         self.now = now
         guard installing == nil, !configuration.retainsUnreleasedEntries else { return }
         idleLog.release(through: appliedIndex)
         if snapshotIndex > 0 { trimLog() }
-        if appliedIndex > snapshotIndex, !isMakingSnapshot, offeredIndices.isEmpty {
+        if min(index, appliedIndex) > snapshotIndex, !isMakingSnapshot, offeredIndices.isEmpty {
             _ = hasSnapshot(demandSnapshot(), now: now)
         }
     }

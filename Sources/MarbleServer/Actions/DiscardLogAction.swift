@@ -45,7 +45,7 @@ struct DiscardLogAction: Sendable {
             return
                 "the lease of marble archive retains the log from entry \(leasedIndex), until a later write is archived or the archiver has been stopped for five minutes"
         }
-        driver.discardAppliedEntries(now: now)
+        driver.discardAppliedEntries(through: index, now: now)
         guard driver.core.firstIndex <= index else { return nil }
         return Self.obstacle(to: index, in: driver, now: now)
     }

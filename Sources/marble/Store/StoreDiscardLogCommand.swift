@@ -28,7 +28,6 @@ struct StoreDiscardLogCommand: AsyncParsableCommand {
         let index: Int64 = try Self.lastIndex(of: overview)
         let deadline: ContinuousClock.Instant = .now + .seconds(timeout)
         var pending: [NodeStatus.Member] = overview.nodes.map(\.member)
-        var pause: Duration = .seconds(1)
         while true {
             var held: [(member: NodeStatus.Member, reason: String)] = []
             for member in pending {
@@ -45,9 +44,7 @@ struct StoreDiscardLogCommand: AsyncParsableCommand {
                         + lines.joined())
             }
             pending = held.map(\.member)
-            // While writes continue, each request costs the node a snapshot.
-            try await Task.sleep(until: min(.now + pause, deadline))
-            pause = min(pause * 2, .seconds(16))
+            try await Task.sleep(until: min(.now + .seconds(1), deadline))
         }
         try StandardOutput.line("discarded the log through entry \(index) on all nodes")
     }
