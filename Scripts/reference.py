@@ -5,7 +5,6 @@ program's help, the others are in what `marble manual` prints.
 """
 
 import json
-import posixpath
 import re
 import subprocess
 import sys
@@ -108,16 +107,6 @@ def marked(settings: str) -> str:
     return re.sub(r"(?m)^(\| `\w+`)(.*)\. Can change while the node runs \|$", r"\1 (dynamic)\2 |", settings)
 
 
-def moved(table: str, page: str) -> str:
-    """A table whose links are relative to `page`, for a page in another folder of docs/."""
-
-    def target(link: re.Match[str]) -> str:
-        path = posixpath.normpath(posixpath.join(posixpath.dirname(page), link[1])) if link[1] else page
-        return f"](../{path}"
-
-    return re.sub(r"\]\(([^)#]*)", target, table)
-
-
 def tables_of(program: str) -> dict[str, str]:
     """All tables by name."""
     tables = json.loads(subprocess.check_output([program, "manual"]))
@@ -125,8 +114,6 @@ def tables_of(program: str) -> dict[str, str]:
     names = [key.replace("_", "-") for key in keys]
     settings = {f"--{each}" for each in names} | {f"--no-{each}" for each in names} | {"--nodes"}
     tables |= {name: marked(table) for name, table in tables.items() if "settings" in name}
-    # TicketKey.swift writes its links as seen from this page.
-    tables["keys of tickets"] = moved(tables["keys of tickets"], "usage/reading.md")
     help_text = subprocess.check_output([program, "--experimental-dump-help"])
     return tables | command_tables(json.loads(help_text)["command"], settings)
 
