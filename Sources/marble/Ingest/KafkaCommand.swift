@@ -1,5 +1,6 @@
 import ArgumentParser
 import MarbleFiles
+import MarbleFlight
 import MarbleKafka
 
 /// Follows a topic of Kafka.
@@ -103,7 +104,11 @@ struct KafkaCommand: AsyncParsableCommand {
         }
     }
 
-    func run() async throws { try await source.run { KafkaSource(try options()) } }
+    func run() async throws {
+        // The limit applies to each arena, and librdkafka has a thread for every broker.
+        FlightAllocator.limitFreedMemory(byteCountMax: 32 << 20)
+        try await source.run { KafkaSource(try options()) }
+    }
 
     private func options() throws -> KafkaOptions {
         var options: KafkaOptions = KafkaOptions(
