@@ -18,6 +18,8 @@ from rig.processes import ROOT, binary
 #: These options select what runs, or how often, and do not change what is measured.
 SELECTORS = {"names", "rounds", "scenarios", "loads", "parts", "clusters"}
 PROGRAMS = ("marble", "marble-bench")
+#: What the programs are built from.
+SOURCES = ("Package.swift", "Sources", ":!*.md")
 
 
 def is_release_build(program: Path) -> bool:
@@ -61,9 +63,9 @@ def cpu_model() -> str:
 
 
 def record(parser: argparse.ArgumentParser, given: argparse.Namespace) -> dict[str, Any]:
-    """The commit is that of the working tree, from which `make bench` builds the programs."""
+    """The commit is the working tree's last one that changed the programs, so that a resumed run names the same one."""
     return {
-        "commit": git("rev-parse", "--short=8", "HEAD") or "unknown",
+        "commit": git("log", "-1", "--format=%h", "--abbrev=8", "--", *SOURCES) or "unknown",
         "is_modified": bool(git("status", "--porcelain", "--untracked-files=no", "--", ":!docs", ":!*.md")),
         "version": subprocess.check_output([binary("marble"), "--version"], text=True).strip(),
         "is_release_build": all(is_release_build(Path(binary(name))) for name in PROGRAMS),
