@@ -129,7 +129,7 @@ def compare() -> dict[str, float]:
             "pyarrow's dataset, Parquet": lambda: dataset.to_table(
                 columns=["c3", "c7"], filter=ds.field("c3") > 0.99
             ),
-            "DuckDB, Parquet": lambda: duckdb.execute(query).to_arrow_table(),
+            "DuckDB, Parquet": lambda: duckdb.sql(query).to_arrow_table(),
         }
         counts = {side().num_rows for side in sides.values()}
         assert len(counts) == 1, counts
