@@ -8,7 +8,7 @@ import subprocess
 
 from rig.cluster import Cluster
 from rig.etcd import EtcdCluster
-from rig.processes import ROOT, Process, binary, free_ports
+from rig.processes import ROOT, Process, binary, free_ports, wait_until
 
 from .peers import etcd_load, flight_peer, tcp_peer
 
@@ -189,10 +189,15 @@ class EtcdCommits(Side):
         self.cluster = EtcdCluster(self.directory).start()
 
     def stop(self):
+        # An orderly shutdown applies the backlog of an overload first, which can exceed its time limit.
+        for process in self.cluster.processes:
+            process.kill()
         self.cluster.stop()
 
     def servers(self):
         return self.cluster.processes
 
     def load(self, arguments):
+        # The previous load may have left a backlog or an election, and the generator fails without a leader.
+        wait_until(self.cluster._healthy, LOAD_TIME_LIMIT, "etcd is healthy")
         return [etcd_load(), "-endpoints", self.cluster.endpoints, *arguments]
