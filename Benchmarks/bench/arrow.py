@@ -3,6 +3,7 @@ thread."""
 
 import random
 import sys
+from functools import cache
 
 import pyarrow as pa
 from rig.processes import ROOT, binary
@@ -18,7 +19,8 @@ STREAMS = {
 }
 
 
-def write_stream(path, rows, batches, compression):
+@cache
+def generate_batches(rows: int, batches: int) -> list[pa.RecordBatch]:
     """Columns of numbers and of text of 0 to 30 characters, ASCII but for every tenth value."""
     source = random.Random(42)
     schema = pa.schema(
@@ -32,19 +34,27 @@ def write_stream(path, rows, batches, compression):
         ]
     )
     words = ["größe", "a", "", "some words of text", "twenty-five characters ok", "x" * 30]
+    generated = []
+    for _ in range(batches):
+        numbers = [source.randrange(1 << 40) for _ in range(rows)]
+        columns = [
+            pa.array(numbers, pa.int64()),
+            pa.array([None if n % 11 == 0 else n / 7 for n in numbers], pa.float64()),
+            pa.array([n % 1000 for n in numbers], pa.int32()),
+            pa.array(numbers, pa.int64()).cast(schema.field("at").type),
+            pa.array([None if n % 13 == 0 else words[n % 6] for n in numbers], pa.utf8()),
+            pa.array([n % 2 == 0 for n in numbers], pa.bool_()),
+        ]
+        generated.append(pa.RecordBatch.from_arrays(columns, schema=schema))
+    return generated
+
+
+def write_stream(path, rows, batches, compression):
+    content = generate_batches(rows, batches)
     options = pa.ipc.IpcWriteOptions(compression=compression)
-    with pa.OSFile(str(path), "wb") as sink, pa.ipc.new_stream(sink, schema, options=options) as writer:
-        for _ in range(batches):
-            numbers = [source.randrange(1 << 40) for _ in range(rows)]
-            columns = [
-                pa.array(numbers, pa.int64()),
-                pa.array([None if n % 11 == 0 else n / 7 for n in numbers], pa.float64()),
-                pa.array([n % 1000 for n in numbers], pa.int32()),
-                pa.array(numbers, pa.int64()).cast(schema.field("at").type),
-                pa.array([None if n % 13 == 0 else words[n % 6] for n in numbers], pa.utf8()),
-                pa.array([n % 2 == 0 for n in numbers], pa.bool_()),
-            ]
-            writer.write_batch(pa.RecordBatch.from_arrays(columns, schema=schema))
+    with pa.OSFile(str(path), "wb") as sink, pa.ipc.new_stream(sink, content[0].schema, options=options) as writer:
+        for batch in content:
+            writer.write_batch(batch)
 
 
 class ArrowSide(Side):
