@@ -4,6 +4,7 @@ import json
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -75,14 +76,27 @@ def install() -> None:
 
 class Flink:
     def __init__(
-        self, process: subprocess.Popen[str], settings: dict[str, str], folder: Path, events: dict[str, pa.Table]
+        self,
+        process: subprocess.Popen[str],
+        settings: dict[str, str],
+        folder: Path,
+        events: dict[str, pa.Table],
+        limit_seconds: float,
     ) -> None:
         self.process, self.settings, self.folder, self.events = process, settings, folder, events
+        self.limit_seconds = limit_seconds
 
     def call(self, request: dict[str, Any]) -> dict[str, Any]:
+        """Kills the JVM if it exceeds the time limit."""
         assert self.process.stdout
         print(json.dumps(request), file=self.process.stdin, flush=True)
-        response: dict[str, Any] = json.loads(self.process.stdout.readline() or '{"error": "the JVM has exited"}')
+        watchdog = threading.Timer(self.limit_seconds, self.process.kill)
+        watchdog.start()
+        try:
+            line = self.process.stdout.readline()
+        finally:
+            watchdog.cancel()
+        response: dict[str, Any] = json.loads(line or '{"error": "the JVM has exited or exceeded the time limit"}')
         if "error" in response:
             raise Failure(f"Flink: {response['error']} (see {LOG.name})")
         return response
@@ -132,7 +146,7 @@ class Flink:
 
 
 @contextmanager
-def started(folder: Path, events: dict[str, pa.Table], state: str, heap_gib: int) -> Iterator[Flink]:
+def started(folder: Path, events: dict[str, pa.Table], state: str, heap_gib: int, limit_seconds: float) -> Iterator[Flink]:
     install()
     for name, rows in events.items():
         columns = [
@@ -148,6 +162,10 @@ def started(folder: Path, events: dict[str, pa.Table], state: str, heap_gib: int
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as process,
     ):
         try:
-            yield Flink(process, settings, folder, events)
+            yield Flink(process, settings, folder, events, limit_seconds)
         finally:
             process.kill()
+            # A request to a JVM that had exited is still in the buffer.
+            assert process.stdin
+            with suppress(BrokenPipeError):
+                process.stdin.close()

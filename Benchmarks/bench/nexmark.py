@@ -1,9 +1,12 @@
 """Nexmark on one node and on Flink: events per CPU second, and both results against DuckDB's."""
 
 import argparse
+import sys
 import tempfile
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +27,6 @@ from .view_case import (
     new_case,
     print_header,
     print_row,
-    repeat,
 )
 
 SIDES = ("marble", "flink")
@@ -60,6 +62,16 @@ def digest(sql: str, inputs: dict[str, pa.Table], ignored: tuple[str, ...]) -> t
         row_hash = f"('0x' || left(md5(concat_ws('|', {values})), 16))::ubigint"
         [(count, total)] = rows.aggregate(f"count(*), sum({row_hash})").fetchall()
     return count, (total or 0) % 2**64
+
+
+@cache
+def events_of(event_count: int) -> dict[str, pa.Table]:
+    return generate(event_count)
+
+
+@cache
+def expected_digest(query: Query, event_count: int) -> tuple[int, int]:
+    return digest(query.sql, events_of(event_count), query.tied_columns)
 
 
 def measure_view(query: Query, events: dict[str, pa.Table], options: argparse.Namespace) -> dict[str, Any]:
@@ -99,10 +111,9 @@ def measure_view(query: Query, events: dict[str, pa.Table], options: argparse.Na
     return {**times, **status, "digest": digest("from result", {"result": rows}, query.tied_columns)}
 
 
-def measure_storing(query: Query, events: dict[str, pa.Table], options: argparse.Namespace) -> float:
+def measure_storing(events: dict[str, pa.Table], options: argparse.Namespace, streams: tuple[str, ...]) -> float:
     """The events per CPU second without a view, which no view can exceed."""
     with new_case(1, options.limit_seconds) as case:
-        streams = [table for table in query.tables if table in SHARES]
         for table in streams:
             case.execute(f"create table {table} ({columns_of(events[table], 'varchar', 'timestamp', 'primary key')})")
         used = case.cpu_seconds()
@@ -113,11 +124,14 @@ def measure_storing(query: Query, events: dict[str, pa.Table], options: argparse
 
 
 def compare(
-    query: Query, events: dict[str, pa.Table], peer: flink.Flink | None, options: argparse.Namespace
+    query: Query,
+    events: dict[str, pa.Table],
+    peer: flink.Flink | None,
+    storing_rate: Callable[[tuple[str, ...]], float],
+    options: argparse.Namespace,
 ) -> dict[str, Any]:
     """A side with an error or a wrong result has a `failure` instead of measurements."""
     row: dict[str, Any] = {"marble": {}, "flink": {}}
-    expected = None
     for side in options.sides:
         try:
             if side == "marble":
@@ -125,7 +139,7 @@ def compare(
             else:
                 result = peer.measure(query, options.step) if peer and not query.flink_omission else {}
             if "digest" in result:
-                expected = expected or digest(query.sql, events, query.tied_columns)
+                expected = expected_digest(query, options.events)
                 if result["digest"] != expected:
                     raise Failure(f"the row count and hash are {result['digest']}, but DuckDB's are {expected}")
                 result["rate"], row["rows"] = options.events / result["cpu_seconds"], expected[0]
@@ -134,7 +148,8 @@ def compare(
             row[side] = {"failure": describe(error)}
     if all("rate" in row[side] for side in SIDES):
         row["ratio"] = row["marble"]["rate"] / row["flink"]["rate"]
-        row["ratio_limit"] = measure_storing(query, events, options) / row["flink"]["rate"]
+        streams = tuple(table for table in query.tables if table in SHARES)
+        row["ratio_limit"] = storing_rate(streams) / row["flink"]["rate"]
     return row
 
 
@@ -155,27 +170,34 @@ def report(number: int, row: dict[str, Any]) -> None:
 
 
 def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
-    events, rows, peer = generate(options.events), {}, None
+    events, rows, peer = events_of(options.events), {}, None
+    # Queries that read the same tables share one measurement in each round.
+    storing_rate = cache(partial(measure_storing, events, options))
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
         if "flink" in options.sides:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=RESULTS)))
-            peer = stack.enter_context(flink.started(folder, events, options.flink_state, options.flink_heap_gib))
+            jvm = flink.started(folder, events, options.flink_state, options.flink_heap_gib, options.limit_seconds)
+            peer = stack.enter_context(jvm)
         name = f"Flink {flink.VERSION}, {options.flink_state}"
         print_header("Query", "MarbleDB", name, "Ratio", "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
-            rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
+            rows[str(number)] = row = compare(QUERIES[number], events, peer, storing_rate, options)
             report(number, row)
     print()
     return rows
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Only MarbleDB's failures invalidate the result. The table names the queries that Flink has failed."""
-    runs = repeat(measure_queries, options)
-    rows = [(number, row) for each in runs for number, row in each.items()]
-    failures = [f"q{number}: {row['marble']['failure']}" for number, row in rows if "failure" in row["marble"]]
+    """Only MarbleDB's failures invalidate the result, and cancel the later rounds. The table names those of Flink."""
+    runs: list[dict[str, Any]] = []
+    failures: list[str] = []
+    while len(runs) < options.rounds and not failures:
+        print(f"  round {len(runs) + 1}", file=sys.stderr)
+        runs.append(measure_queries(options))
+        rows = runs[-1].items()
+        failures = [f"q{number}: {row['marble']['failure']}" for number, row in rows if "failure" in row["marble"]]
     omissions = [f"q{number}" for number in QUERIES if number not in options.queries]
     if not any(all("ratio" in each[number] for each in runs) for number in runs[0]):
         omissions.append("the comparison with Flink")
-    return {"runs": runs, "failures": failures, "omissions": omissions}
+    return {"rounds": len(runs), "runs": runs, "failures": failures, "omissions": omissions}
