@@ -7,6 +7,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,11 @@ GOAL = Goal("≤", 15, "×")
 
 def cpu_seconds(node: int) -> float:
     """Of a process and its children. Linux only: /proc counts ticks of 10 ms, which exceed most statements."""
-    children = [int(pid) for file in Path(f"/proc/{node}/task").glob("*/children") for pid in file.read_text().split()]
+    children: set[int] = set()
+    for file in Path(f"/proc/{node}/task").glob("*/children"):
+        # A thread can exit after it was listed.
+        with suppress(FileNotFoundError, ProcessLookupError):
+            children.update(map(int, file.read_text().split()))
     total = 0.0
     for pid in (node, *children):
         clock = ctypes.c_int()
