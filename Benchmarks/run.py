@@ -124,7 +124,6 @@ def exceeded_thresholds(report):
 ENTRIES = {entry.name: entry for entry in [
     comparison("flight"),
     Entry("memory", "Memory of a Flight server", lambda given: {"rounds": few_rounds(given), "runs": memory.run(few_rounds(given))}, default=True),
-    Entry("store", "The storage engine, beside RocksDB", lambda given: {"rounds": few_rounds(given), "runs": store.run(few_rounds(given))}, default=True),
     Entry("tables", "Writes, reads and recovery of a table", lambda given: {"rounds": few_rounds(given), "runs": tables.run(few_rounds(given))}, default=True),
     Entry("partitions", "Partitioned tables, beside ordinary tables", lambda given: {"rounds": given.rounds, "runs": partitions.run(given.rounds)}, default=True),
     Entry("sql", "SQL, beside DuckDB on a Parquet file", lambda given: {"rounds": few_rounds(given), "runs": sql.run(few_rounds(given))}, default=True),
@@ -137,6 +136,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("idle", "Many idle tables", lambda given: {"rounds": few_rounds(given), "runs": idle.run(few_rounds(given))}, default=True),
     Entry("dimensions", "Large statements and table definitions", lambda given: {"rounds": few_rounds(given), "rows": dimensions.run(few_rounds(given))}, default=True),
     *(comparison(name) for name in BENCHMARKS if name != "flight"),
+    Entry("store", "The storage engine, beside RocksDB (requires micromamba)", lambda given: {"rounds": few_rounds(given), "runs": store.run(few_rounds(given))}),
     Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: {"rounds": few_rounds(given), "runs": scale.run(few_rounds(given))}),
     Entry("pauses", "Pauses of writes after failures (requires network namespaces)", lambda given: {"rounds": few_rounds(given), "runs": pauses.run(few_rounds(given))}),
     Entry("nodes", "Throughput by cluster size (requires root)", nodes.run, nodes.add_options),

@@ -11,7 +11,7 @@
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
 #   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel and busybox unpacked in .build/rdma
-#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++, Valgrind
+#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, PostgreSQL, g++, Valgrind
 #   Scripts/setup.sh figures  python, and matplotlib
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -156,7 +156,6 @@ peers() {
     need etcd-server command -v etcd
     postgresql_programs
     need librdkafka1 header "/usr/lib/*/librdkafka.so.1"
-    need rocksdb-tools command -v db_bench
     need golang-go command -v go
     need golang-etcd-server-dev test -d /usr/share/gocode/src/go.etcd.io/etcd/clientv3
     need g++ command -v g++

@@ -10,6 +10,7 @@ from rig.processes import ROOT
 
 SOURCES = ROOT / "Benchmarks" / "peers"
 BUILD = ROOT / ".build" / "peers"
+ROCKSDB_VERSION = "11.8.1"
 
 
 def _stale(binary, source):
@@ -47,6 +48,28 @@ def floor_peer():
         BUILD.mkdir(parents=True, exist_ok=True)
         compiler = shutil.which("gcc") or "cc"
         subprocess.run([compiler, "-O2", "-Wall", "-Wextra", "-pthread", source, "-o", binary], check=True)
+    return binary
+
+
+def rocksdb_peer() -> Path:
+    """RocksDB's side of `store`. The library is conda-forge's, because Debian builds its own with assertions."""
+    source, binary = SOURCES / "rocksdb" / "rocksdb_peer.cc", BUILD / f"rocksdb-peer-{ROCKSDB_VERSION}"
+    if _stale(binary, source):
+        prefix = BUILD / f"rocksdb-{ROCKSDB_VERSION}"
+        if not (prefix / "lib/librocksdb.so").exists():
+            if not shutil.which("micromamba"):
+                raise FileNotFoundError("the benchmark `store` installs RocksDB with micromamba; install that program")
+            create = ["micromamba", "create", "--quiet", "--yes", "--root-prefix", BUILD / "conda", "--prefix", prefix]
+            # micromamba writes a list of its environments into the home directory.
+            environment = {**os.environ, "HOME": str(BUILD / "conda")}
+            subprocess.run([*create, "--channel", "conda-forge", f"rocksdb={ROCKSDB_VERSION}"], check=True, env=environment)
+        subprocess.run(
+            [
+                shutil.which("g++") or "c++", "-O3", "-std=c++20", "-DNDEBUG", f"-I{prefix}/include", source, "-o", binary,
+                f"-L{prefix}/lib", f"-Wl,-rpath,{prefix}/lib", "-lrocksdb", "-lpthread",
+            ],
+            check=True,
+        )  # fmt: skip
     return binary
 
 

@@ -1,11 +1,10 @@
 """The storage engine in one process, beside RocksDB with the same rows: no log, no network, no compression.
 
-MarbleDB's side is `marble-bench store`, RocksDB's its own `db_bench`; both write 16-byte keys and 100-byte values in
+MarbleDB's side is `marble-bench store`, RocksDB's is in peers/rocksdb; both write 16-byte keys and 100-byte values in
 batches of 1,000, with random keys, and read them in order and one by one.
 """
 
 import json
-import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -13,11 +12,12 @@ from pathlib import Path
 from rig.processes import ROOT, binary
 
 from .cells import Goal, factor, markdown, ratios, spread
+from .peers import rocksdb_peer
 from .results import Parts
 
 ROWS = 2_000_000
 READS = 100_000
-# What each is called by db_bench, and how many times faster than RocksDB it should be.
+# The loads in the order of their output, and how many times faster than RocksDB it should be.
 WORK = {
     "fillrandom": ("Insert", 3),
     "overwrite": ("Overwrite", 3),
@@ -26,26 +26,17 @@ WORK = {
 }
 
 
+def rates_of(*command: str | Path) -> dict[str, float]:
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    return {name: json.loads(line)["rows_per_s"] for name, line in zip(WORK, output.splitlines(), strict=True)}
+
+
 def ours(directory: Path) -> dict[str, float]:
-    command = [binary("marble-bench"), "store", "--rows", str(ROWS), "--reads", str(READS)]
-    output = subprocess.run(
-        [*command, "--directory", directory], capture_output=True, text=True, check=True
-    ).stdout
-    lines = [json.loads(line) for line in output.splitlines()]
-    return {name: line["rows_per_s"] for name, line in zip(WORK, lines, strict=True)}
+    return rates_of(binary("marble-bench"), "store", "--rows", str(ROWS), "--reads", str(READS), "--directory", directory)
 
 
 def rocksdb(directory: Path) -> dict[str, float]:
-    output = subprocess.run(
-        [
-            "db_bench", f"--benchmarks={','.join(WORK)}", f"--num={ROWS}", f"--db={directory}",
-            "--key_size=16", "--value_size=100", "--batch_size=1000", f"--reads={READS}",
-            "--disable_wal=1", "--compression_type=none",
-        ],
-        capture_output=True, text=True, check=True,
-    ).stdout  # fmt: skip
-    rates = dict(re.findall(r"^(\w+) +: .*? (\d+) ops/sec", output, re.MULTILINE))
-    return {name: float(rates[name]) for name in WORK}
+    return rates_of(rocksdb_peer(), directory, str(ROWS), str(READS))
 
 
 def run(rounds: int) -> list[dict[str, dict[str, float]]]:
