@@ -140,6 +140,13 @@ def launcher(directory: Path) -> list[str]:
     ]
 
 
+def readable_copy(program: str, directory: Path) -> Path:
+    """The program with its symbols, but without debug information: Valgrind 3.19 can abort on clang's DWARF 5."""
+    copy = directory / Path(program).name
+    subprocess.run(["objcopy", "--strip-debug", program, copy], check=True)
+    return copy
+
+
 def slow_clocks(directory: Path) -> None:
     """From now on, time passes `SLOWDOWN` times more slowly for the processes of `launcher(directory)`."""
     origins = [time.clock_gettime_ns(clock) if clock in MONOTONIC_CLOCKS else 0 for clock in range(CLOCK_COUNT)]

@@ -16,7 +16,7 @@ from typing import Any
 import pyarrow as pa
 from rig.client import create_table
 from rig.cluster import Cluster, Node
-from rig.processes import ROOT, wait_until
+from rig.processes import ROOT, binary, wait_until
 from rig.shards import partitioned, wait_balanced
 
 from . import callgrind, cost_thresholds
@@ -153,8 +153,10 @@ def _counted_cluster(loads: Sequence[Load]) -> Iterator[list[Node]]:
     shutil.rmtree(DATA, ignore_errors=True)
     DATA.mkdir(parents=True)
     cluster = Cluster(DATA, flags=FLAGS, cluster_id="benchmark", launcher=callgrind.launcher(DATA))
+    program = callgrind.readable_copy(binary("marble"), DATA)
     try:
         for node in cluster.nodes:
+            node.program = program
             node.start(wait=False)
         for node in cluster.nodes:
             node.wait_ready(PATIENCE_S)
