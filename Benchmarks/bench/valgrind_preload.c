@@ -80,6 +80,12 @@ int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
     return ORIGINAL(sem_timedwait)(semaphore, &real);
 }
 
+// Thread.sleep calls it until the slow clock shows the end, which would otherwise take thousands of calls.
+int nanosleep(const struct timespec *duration, struct timespec *remaining) {
+    struct timespec real = origin_of(CLOCK_MONOTONIC) ? stretched(*duration, 0) : *duration;
+    return ORIGINAL(nanosleep)(&real, remaining);
+}
+
 // Valgrind 3.19 modifies the mask of sigsuspend in place, and crashes on libdispatch's mask, which is read-only.
 int sigsuspend(const sigset_t *mask) {
     sigset_t copy = *mask;
