@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
-from rig.client import create_table
+from rig.client import create_table, status_of
 from rig.cluster import Cluster, Node
 from rig.processes import ROOT, binary, wait_until
 from rig.shards import partitioned, wait_balanced
@@ -40,6 +40,10 @@ METRICS = ("instructions", "allocations", "system_calls")
 #: A count is the median of this many intervals, which excludes rare work such as a timer or a new log segment.
 INTERVALS = 5
 PATIENCE_S = 300
+#: From this round trip on, a peer counts as distant, and receives every round; see RaftPeerLink.swift.
+DISTANT_MS = 2
+#: A node passes its measured round trips to Raft at least this often.
+UPKEEP_S = 1
 
 
 @dataclass(frozen=True)
@@ -167,6 +171,9 @@ def _counted_cluster(loads: Sequence[Load]) -> Iterator[list[Node]]:
         if any(load.is_partitioned for load in loads):
             wait_balanced(cluster, PATIENCE_S)
         nodes = [cluster.leader(), *cluster.followers()]
+        # Valgrind's start delays the first measurements, and with slow clocks they would not be repeated in time.
+        wait_until(lambda: all(map(_has_near_peers, nodes)), PATIENCE_S, "the nodes measure short round trips")
+        time.sleep(2 * UPKEEP_S)
         callgrind.slow_clocks(DATA)
         callgrind.instrument(_pids(nodes))
         yield nodes
@@ -177,6 +184,12 @@ def _counted_cluster(loads: Sequence[Load]) -> Iterator[list[Node]]:
 
 def _pids(nodes: Sequence[Node]) -> list[int]:
     return [node.process.pid for node in nodes]  # type: ignore[union-attr]
+
+
+def _has_near_peers(node: Node) -> bool:
+    status = status_of(node, PATIENCE_S)
+    trips = [peer.get("round_trip_ms", DISTANT_MS) for peer in status["network"]["peers"]] if status else [DISTANT_MS]
+    return max(trips) < DISTANT_MS
 
 
 def _measure(load: Load, nodes: Sequence[Node], directory: Path) -> list[list[Profile]]:
