@@ -38,7 +38,7 @@ FLAGS = [
 ]
 METRICS = ("instructions", "allocations", "system_calls")
 #: A count is the median of this many intervals, which excludes rare work such as a timer or a new log segment.
-INTERVALS = 5
+INTERVALS = 9
 PATIENCE_S = 300
 #: From this round trip on, a peer counts as distant, and receives every round; see RaftPeerLink.swift.
 DISTANT_MS = 2
@@ -62,8 +62,9 @@ class Load:
         return self.entries_per_round * self.rounds_per_interval
 
 
+#: The warm-up of single entries outlasts the 32 entries after which a leader begins thrifty rounds.
 LOADS = (
-    Load("single", 1024, entries_per_round=1, warm_up_rounds=20, rounds_per_interval=50),
+    Load("single", 1024, entries_per_round=1, warm_up_rounds=40, rounds_per_interval=50),
     Load("pipelined", 1024, entries_per_round=64, warm_up_rounds=10, rounds_per_interval=15),
     # Timing decides how many reads and writes move 1 MiB through a socket.
     Load("large", 1 << 20, entries_per_round=1, warm_up_rounds=4, rounds_per_interval=6, checked_metrics=METRICS[:1]),
@@ -81,7 +82,7 @@ LOADS = (
         "partitioned-single",
         1024,
         entries_per_round=1,
-        warm_up_rounds=20,
+        warm_up_rounds=40,
         rounds_per_interval=30,
         is_partitioned=True,
         checked_metrics=METRICS[:2],
