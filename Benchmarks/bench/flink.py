@@ -96,6 +96,9 @@ class Flink:
             line = self.process.stdout.readline()
         finally:
             watchdog.cancel()
+        if not line:
+            self.process.kill()
+            self.process.wait()
         response: dict[str, Any] = json.loads(line or '{"error": "the JVM has exited or exceeded the time limit"}')
         if "error" in response:
             raise Failure(f"Flink: {response['error']} (see {LOG.name})")

@@ -170,18 +170,21 @@ def report(number: int, row: dict[str, Any]) -> None:
 
 
 def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
-    events, rows, peer = events_of(options.events), {}, None
+    events, rows = events_of(options.events), {}
+    peer: flink.Flink | None = None
     # Queries that read the same tables share one measurement in each round.
     storing_rate = cache(partial(measure_storing, events, options))
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
-        if "flink" in options.sides:
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=RESULTS)))
-            jvm = flink.started(folder, events, options.flink_state, options.flink_heap_gib, options.limit_seconds)
-            peer = stack.enter_context(jvm)
         name = f"Flink {flink.VERSION}, {options.flink_state}"
         print_header("Query", "MarbleDB", name, "Ratio", "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
+            # A query that ends the JVM must not make the later ones fail.
+            if "flink" in options.sides and (peer is None or peer.process.poll() is not None):
+                stack.close()
+                folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=RESULTS)))
+                jvm = flink.started(folder, events, options.flink_state, options.flink_heap_gib, options.limit_seconds)
+                peer = stack.enter_context(jvm)
             rows[str(number)] = row = compare(QUERIES[number], events, peer, storing_rate, options)
             report(number, row)
     print()
