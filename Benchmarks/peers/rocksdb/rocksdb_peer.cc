@@ -108,6 +108,8 @@ int main(int count, char** arguments) {
   rocksdb::Options options;
   options.create_if_missing = true;
   options.compression = rocksdb::kNoCompression;
+  // Writers stall at 512 MiB of memtables, as in a MarbleDB node.
+  options.max_write_buffer_number = 8;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(tables));
   std::unique_ptr<rocksdb::DB> db;
   Check(rocksdb::DB::Open(options, arguments[1], &db));
