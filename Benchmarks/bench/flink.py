@@ -161,7 +161,7 @@ def started(folder: Path, events: dict[str, pa.Table], state: str, heap_gib: int
     flags = [*JVM_FLAGS, f"-Xms{heap_gib}g", f"-Xmx{heap_gib}g", f"-Djava.io.tmpdir={folder}"]
     command = ["java", *flags, "-cp", CLASS_PATH, "FlinkPeer", json.dumps(settings)]
     with (
-        LOG.open("w") as log,
+        LOG.open("a") as log,
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True) as process,
     ):
         try:
