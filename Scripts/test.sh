@@ -79,6 +79,8 @@ prepare() {
 
 # What only computes takes the processor time that the other tests leave while they wait for elections and timeouts.
 computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|Simulator|Store)Tests\.'
+# Except for suites with a time limit, which would include minutes of waiting for a cooperative thread.
+computing+='(?!RemoteRowsTests|MetricsRegistryTests|DatabaseFilesTests)'
 compute() {
     renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     step "unit tests that compute" unit_tests --filter "$computing" --xunit-output "$results/computing.xml"
