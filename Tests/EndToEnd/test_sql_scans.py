@@ -18,7 +18,7 @@ from rig.cluster import Cluster
 from rig.shards import partitioned
 from test_distributed_sql import REFUSED, begin, query, sql, wait_placed
 from test_sql_isolation import last_index
-from test_table_files import wait_written
+from test_table_files import compact, wait_written
 
 LIBRARY = Path(os.environ["MARBLE_SQL_LIBRARY_PATH"])
 HOOKS = "libmarble-duckdb-scans.so"
@@ -305,6 +305,35 @@ def test_parameters_of_a_driver_narrow_a_scan(node, condition, parameter, row_co
         assert cursor.fetchall() == [(row_count,)]
         cursor.execute(f"explain analyze {statement}", [parameter])
         assert 0 < Scans.of(cursor.fetch_arrow_table()).rows <= examined_max
+
+
+@pytest.fixture(scope="module")
+def archived(single, node, peer):
+    """A copy of `events` in table files, whose rows DuckDB filters instead of the node."""
+    rows = events()
+    write(node, "archived", rows.replace_schema_metadata(keyed(rows.schema, "id").metadata).to_batches(25_000))
+    compact(single, "archived", ROWS)
+    peer.execute("create view archived as from events")
+
+
+def test_the_few_matches_of_many_scanned_chunks_arrive_in_few_batches(node, archived):
+    result = query(node, "select id, kind from archived where value > 990")
+    assert result.num_rows == np.count_nonzero(events()["value"].to_numpy() > 990)
+    # Every chunk of 2,048 scanned rows has a match.
+    assert len(result.to_batches()) < ROWS / 2048 / 8
+
+
+@pytest.mark.parametrize("condition", ["value > 990", "id % 100 = 0 or id % 100000 > 96000"], ids=["sparse", "uneven"])
+def test_merged_chunks_keep_their_values(node, peer, archived, condition):
+    columns = """id, nullif(device, 7), repeat(kind, id % 5), if(id % 3 = 0, null, range(id % 4)), [id, code]::bigint[2],
+        {'kind': kind, 'codes': [code]}, map {kind: value}, if(id % 2 = 0, 'even', 'odd')::enum('odd', 'even'),
+        if(id % 2 = 0, id::union(n bigint, s text), kind::union(n bigint, s text)), code::decimal(30, 2), null::int"""
+    compare(node, peer, f"select {columns} from archived where {condition}")
+
+
+def test_an_error_after_merged_chunks_fails_the_query(node, archived):
+    with pytest.raises(REFUSED, match="the last rows"):
+        query(node, f"select if(id < {ROWS - 2048}, id, error('the last rows')) from archived where value > 990")
 
 
 # Changes
