@@ -18,8 +18,10 @@ from rig.processes import ROOT, binary
 #: These options select what runs, or how often, and do not change what is measured.
 SELECTORS = {"names", "rounds", "scenarios", "loads", "parts", "clusters"}
 PROGRAMS = ("marble", "marble-bench")
-#: What the programs are built from.
-SOURCES = ("Package.swift", "Sources", ":!*.md")
+#: Nodes load it from the folder of DuckDB's library.
+SCAN_LIBRARY = "libmarble-duckdb-scans.so"
+#: What the programs and the scan library are built from.
+SOURCES = ("Package.swift", "Sources", "Native/duckdb-scans", "Scripts/duckdb-scans.sh", ":!*.md")
 
 
 def is_release_build(program: Path) -> bool:
@@ -29,10 +31,13 @@ def is_release_build(program: Path) -> bool:
 
 
 def build_id() -> str:
-    """A hash of the programs. Unlike the commit, it survives changes to the manual or the harness."""
+    """A hash of the programs and the scan library. Unlike the commit, it survives changes to the manual or the harness."""
     digest = hashlib.sha256()
     for name in PROGRAMS:
         digest.update(Path(binary(name)).read_bytes())
+    # Nodes also run without the scan library.
+    with suppress(FileNotFoundError):
+        digest.update((Path(os.environ["MARBLE_SQL_LIBRARY_PATH"]).parent / SCAN_LIBRARY).read_bytes())
     return digest.hexdigest()[:16]
 
 
@@ -63,7 +68,7 @@ def cpu_model() -> str:
 
 
 def record(parser: argparse.ArgumentParser, given: argparse.Namespace) -> dict[str, Any]:
-    """The commit is the working tree's last one that changed the programs, so that a resumed run names the same one."""
+    """The commit is the working tree's last one that changed `SOURCES`, so that a resumed run names the same one."""
     return {
         "commit": git("log", "-1", "--format=%h", "--abbrev=8", "--", *SOURCES) or "unknown",
         "is_modified": bool(git("status", "--porcelain", "--untracked-files=no", "--", ":!docs", ":!*.md")),

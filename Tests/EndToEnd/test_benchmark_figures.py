@@ -3,6 +3,7 @@
 import argparse
 import itertools
 import json
+import subprocess
 import sys
 from contextlib import nullcontext
 from dataclasses import replace
@@ -526,3 +527,37 @@ def test_the_provenance_has_all_that_the_page_shows():
     origin = json.loads(json.dumps(provenance.record(parser, given)))
     assert origin.keys() >= ORIGIN.keys() and origin["version"].startswith("marble ")
     assert (origin["options"], origin["requested_rounds"]) == ("--nodes 5 --partitioned", 4)
+
+
+@pytest.fixture
+def empty_programs(monkeypatch, tmp_path):
+    for name in provenance.PROGRAMS:
+        (tmp_path / name).write_text("#!/bin/sh\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("MARBLE_BIN", str(tmp_path))
+
+
+def test_the_hash_of_the_build_covers_the_scan_library_that_the_nodes_load(empty_programs, monkeypatch, tmp_path):
+    (tmp_path / "duckdb").mkdir()
+    monkeypatch.setenv("MARBLE_SQL_LIBRARY_PATH", str(tmp_path / "duckdb/libduckdb.so"))
+    hashes = {provenance.build_id()}
+    for content in ("old", "new", "old"):
+        (tmp_path / "duckdb/libmarble-duckdb-scans.so").write_text(content)
+        hashes.add(provenance.build_id())
+    assert len(hashes) == 3
+
+
+def test_a_report_names_the_last_commit_that_changed_the_programs_or_the_scan_library(empty_programs, monkeypatch, tmp_path):
+    def commit(name):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+        git = ["git", "-c", "user.name=Test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
+        for arguments in (["init"], ["add", name], ["commit", "--message", name]):
+            subprocess.run([*git, *arguments], cwd=tmp_path, check=True)
+        return provenance.git("rev-parse", "--short=8", "HEAD")
+
+    monkeypatch.setattr(provenance, "ROOT", tmp_path)
+    for name in ("Sources/main.swift", "Native/duckdb-scans/hooks.cpp", "Scripts/duckdb-scans.sh"):
+        expected = commit(name)
+        commit(f"{name}.md")
+        assert provenance.record(argparse.ArgumentParser(), argparse.Namespace(rounds=3))["commit"] == expected
