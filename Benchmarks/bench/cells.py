@@ -17,7 +17,7 @@ def column(runs: Iterable[dict[str, Any]], *keys: str) -> list[Any]:
 
 
 def spread(values: Iterable[float], unit: str = "", places: int | None = None) -> str:
-    """The median of the rounds, followed by their minimum and maximum if there are several."""
+    """The median of the rounds, followed by their minimum and maximum unless both print as the median does."""
     ordered = sorted(values)
     if not ordered:
         return "No result"
@@ -25,7 +25,7 @@ def spread(values: Iterable[float], unit: str = "", places: int | None = None) -
     if places is None:
         places = 0 if median >= 100 else 1 if median >= 10 else 2 if median >= 0.1 else 3
     middle, lowest, highest = (f"{each:,.{places}f}" for each in (median, ordered[0], ordered[-1]))
-    return f"{middle}{unit} ({lowest}–{highest})" if len(ordered) > 1 else f"{middle}{unit}"
+    return f"{middle}{unit}" if lowest == highest else f"{middle}{unit} ({lowest}–{highest})"
 
 
 def factor(values: Iterable[float]) -> str:

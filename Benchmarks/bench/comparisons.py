@@ -39,7 +39,8 @@ def goal_rows(row: Row, ours: Runs, peer: Runs) -> Iterator[list[str]]:
         latencies = [spread(milliseconds(side, percentile)) for side in (ours, peer)]
         goal = Goal("≤", limit, "×").cell(shares) if limit else ""
         # Beside a saturated peer, two decimal places would show zero.
-        places = 2 if min(shares, default=1) >= 0.1 else 4
+        median = statistics.median(shares or [1])
+        places = 2 if median >= 0.1 else 3 if median >= 0.01 else 4
         yield [f"{title}: {percentile}, ms", *latencies, spread(shares, "×", places), goal]
     yield [f"{title}: ops/s", *(spread(each, places=0) for each in rates), "", ""]
     if row.cpu_goal_us:

@@ -17,7 +17,9 @@ sys.path.insert(0, str(ROOT / "Benchmarks"))
 import figures  # noqa: E402
 import run as runner  # noqa: E402
 from bench import (  # noqa: E402
+    cells,
     changes,
+    comparisons,
     nexmark,
     nodes,
     page,
@@ -108,6 +110,26 @@ def test_a_table_has_the_spread_of_the_rounds_and_judges_their_median(bench, clu
     assert page.renew(text, tmp_path).text == text
 
 
+@pytest.mark.parametrize(
+    ("values", "cell"),
+    [([28.1], "28.1"), ([28.06, 28.1, 28.14], "28.1"), ([28.1, 28.1, 28.2], "28.1 (28.1–28.2)"), ([28, 28.1, 28.1], "28.1 (28.0–28.1)")],
+)
+def test_a_range_is_omitted_if_both_ends_print_as_the_median(values, cell):
+    assert cells.spread(values) == cell
+
+
+@pytest.mark.parametrize(
+    ("latencies", "cell"),
+    [([334, 1400, 2466], "0.14× (0.03–0.25)"), ([90, 140, 250], "0.014× (0.009–0.025)"), ([20, 27, 125], "0.0027× (0.0020–0.0125)")],
+)
+def test_the_median_decides_the_decimal_places_of_a_latency_ratio(latencies, cell):
+    def runs(values):
+        return [uniform(["p50_us", "p99_us", "completed", "entries_per_s"], each) for each in values]
+
+    p50 = next(comparisons.goal_rows(rows.BENCHMARKS["latency"].rows[0], runs(latencies), runs([10_000] * 3)))
+    assert p50[3] == cell
+
+
 def test_separate_runs_merge_by_scenario_and_keep_their_provenance(bench, cluster_rates, tmp_path):
     bench("nodes --scenarios routed-lookups lookups entries", commit="aaaa")
     bench("nodes --scenarios lookups", commit="bbbb", is_modified=True)
@@ -186,8 +208,8 @@ def test_a_goal_is_missed_if_the_compared_system_has_no_result(bench, monkeypatc
     measure_commits(monkeypatch)
     bench("latency --rounds 3")
     text = page.renew(marked("latency"), tmp_path).text
-    assert "p50, ms | 2.00 (2.00–2.00) | 20.0 (20.0–20.0) | 0.10× (0.10–0.10) | ≤ 1× |" in text
-    assert "p50, ms | 2.00 (2.00–2.00) | No result | No result | ≤ 1×, **missed** |" in text
+    assert "p50, ms | 2.00 | 20.0 | 0.10× | ≤ 1× |" in text
+    assert "p50, ms | 2.00 | No result | No result | ≤ 1×, **missed** |" in text
     assert "etcd returned 21 errors in total, and completed no operation in 3 of 3 rounds" in text
 
 
@@ -210,9 +232,9 @@ def test_only_a_latency_on_disk_reaches_its_goal_by_being_near_the_floor(bench, 
     measure_rates(monkeypatch)
     bench("rounds")
     text = page.renew(marked("rounds"), tmp_path).text
-    cells = "p50 ms | 12.0 (12.0–12.0) | 10.0 (10.0–10.0) | 1.20× (1.20–1.20)"
-    assert f"10,000/s on disk: {cells} | ≤ 1 or ≤ 1.5× |" in text
-    assert f"10,000/s in memory: {cells} | ≤ 0.7, **missed** |" in text
+    measured = "p50 ms | 12.0 | 10.0 | 1.20×"
+    assert f"10,000/s on disk: {measured} | ≤ 1 or ≤ 1.5× |" in text
+    assert f"10,000/s in memory: {measured} | ≤ 0.7, **missed** |" in text
 
 
 def test_a_failed_scenario_is_refused_and_the_others_are_shown(bench, monkeypatch, tmp_path):
@@ -228,7 +250,7 @@ def test_a_failed_scenario_is_refused_and_the_others_are_shown(bench, monkeypatc
         bench("views --scenarios idle latency")
     renewal = page.renew(marked("views idle", "views latency"), tmp_path)
     assert renewal.refused == {"views idle": ["idle has failures: wrong rows"]}
-    assert "| p50, ms | 110 (90–130) | ≤ 100, **missed** |\n| p99, ms | 200 (200–200) | ≤ 500 |" in renewal.text
+    assert "| p50, ms | 110 (90–130) | ≤ 100, **missed** |\n| p99, ms | 200 | ≤ 500 |" in renewal.text
 
 
 @pytest.mark.parametrize("side", nexmark.SIDES)
@@ -267,7 +289,7 @@ def test_transactions_have_goals_for_commits_and_aborts(tmp_path):
     loads = [{"name": "1 client", "MarbleDB": ours, "PostgreSQL": peer}]
     results.write(tmp_path, {"benchmark": "transactions", "rounds": 3, "rows": loads}, ORIGIN)
     text = page.renew(marked("transactions"), tmp_path).text
-    assert "| 0.50× (0.50–0.50) | ≥ 0.5× |" in text and "| 3.0% (3.0–3.0) | ≤ 2%, **missed** |" in text
+    assert "| 0.50× | ≥ 0.5× |" in text and "| 3.0% | ≤ 2%, **missed** |" in text
 
 
 def test_the_headline_compares_pipelined_commits_with_the_best_of_etcd(tmp_path):
@@ -301,18 +323,18 @@ def stubs_by_benchmark():
     followers = ["marble ingest", "PostgreSQL subscriber", "COPY", "do_put", "bare reader", "marble import"]
     followed = {"count": 8, "runs": [uniform(followers, uniform(["seconds", "rate", "p50_ms", "p99_ms"]))] * 3}
     return {
-        "memory": ({"memory.measure": constant(uniform([f"{each}_bytes" for each in kinds], 2**20))}, "MiB | 1.00 (1.00"),
+        "memory": ({"memory.measure": constant(uniform([f"{each}_bytes" for each in kinds], 2**20))}, "MiB | 1.00 |"),
         "cost": (
             {
                 "cost._counted_cluster": constant(nullcontext()),
                 "cost._measure": constant(range(5)),
                 "cost._per_entry": constant(counts),
             },
-            "| `large`, follower | 1,000,000,000 (",
+            "| `large`, follower | 1,000,000,000 |",
         ),
         "failover": (
             {"failover.marble": constant([2] * 5), "failover.etcd": constant([1] * 5)},
-            "| 2.00× (2.00–2.00) | ≤ 1×, **missed** |",
+            "| 2.00× | ≤ 1×, **missed** |",
         ),
         "pauses": (
             {
@@ -321,11 +343,11 @@ def stubs_by_benchmark():
                 "pauses.network.unavailable_reason": constant(None),
                 "pauses.measure": constant({"ordinary": 1, "partitioned": None}),
             },
-            "| Leader killed | 1.0 (1.0–1.0) | Not resumed in 3 of 3 rounds | ≤ 5, **missed** |",
+            "| Leader killed | 1.0 | Not resumed in 3 of 3 rounds | ≤ 5, **missed** |",
         ),
         "idle": (
             {"idle.measure": lambda count: {"idle_cores": 1, "repair_seconds": count}},
-            "| 100.00× (100.00–100.00) | ≤ 3×, **missed** |",
+            "| 100.00× | ≤ 3×, **missed** |",
         ),
         "tables": (
             {
@@ -335,7 +357,7 @@ def stubs_by_benchmark():
                     | {"read": uniform(reads, 1), "read_after": uniform(reads, 2)}
                 )
             },
-            "| All rows, by key | 2,000 (2,000–2,000) | 1,000 (1,000–1,000) | 2.00× (2.00–2.00) | ≤ 1.5×, **missed** |",
+            "| All rows, by key | 2,000 | 1,000 | 2.00× | ≤ 1.5×, **missed** |",
         ),
         "partitions": (
             {
@@ -353,11 +375,11 @@ def stubs_by_benchmark():
                     | uniform(["put_bytes_per_s", "ingest_bytes_per_s"])
                 ),
             },
-            "| `show tables` | 201 (201–201) | ≤ 200, **missed** |",
+            "| `show tables` | 201 | ≤ 200, **missed** |",
         ),
         "import": (
             {"files.generate": lambda path: path.touch(), "files.read_once": constant(1), "files.import_once": constant((2, 9))},
-            "| Table with a key | 2.00 (2.00–2.00) | 2.00× (2.00–2.00) | ≤ 1.5×, **missed** | 9.00",
+            "| Table with a key | 2.00 | 2.00× | ≤ 1.5×, **missed** | 9.00",
         ),
         "keys": (
             {
@@ -366,15 +388,15 @@ def stubs_by_benchmark():
                 "keys.placement": MagicMock(),
                 "keys.measure": lambda *given: 1 if given[-1] else 2,
             },
-            "| 0.50× (0.50–0.50) | ≥ 0.9×, **missed** |",
+            "| 0.50× | ≥ 0.9×, **missed** |",
         ),
         "python": (
             {"python_client.run": constant([{"name": "read", "marbledb_seconds": [2] * 3, "pyarrow_seconds": [1] * 3}])},
-            "| 0.50× (0.50–0.50) | ≥ 0.9×, **missed** |",
+            "| 0.50× | ≥ 0.9×, **missed** |",
         ),
         "scale": (
             {"scale.measure": constant(uniform(runner.scale.TITLES)), "scale.compare": constant({"DuckDB": 5})},
-            "| DuckDB | 5.00 (5.00–5.00) |",
+            "| DuckDB | 5.00 |",
         ),
         "index": (
             {
@@ -382,18 +404,18 @@ def stubs_by_benchmark():
                 "index.metric": constant(0),
                 "index.lookup_ms": lambda client, way, column, keys: 6 if column == "code" else 1,
             },
-            "| 6.00× (6.00–6.00) | ≤ 5×, **missed** |",
+            "| 6.00× | ≤ 5×, **missed** |",
         ),
         "soak": (
             {
                 "soak.Cluster": MagicMock(),
                 "soak.stream": constant([uniform(runner.soak.MEASURES, number) for number in range(1, 11)]),
             },
-            "| Files | 9.00 (9.00–9.00) | 1.50× (1.50–1.50) | ≤ 1.2×, **missed** |",
+            "| Files | 9.00 | 1.50× | ≤ 1.2×, **missed** |",
         ),
         "dimensions": (
             {"dimensions.measure": lambda load, size: {"linear": size, "square": size**2, "cube": size**3}},
-            "| 100.00× (100.00–100.00) | ≤ 15×, **missed** |",
+            "| 100.00× | ≤ 15×, **missed** |",
         ),
         "wan": (
             {
@@ -404,7 +426,7 @@ def stubs_by_benchmark():
         ),
         "shapes": (
             {"shapes.measure": lambda _, size, __: {"rounds": 3, "nodes": size, "statements": statements, "failures": []}},
-            "| 3.00× (3.00–3.00) | ≤ 2×, **missed** |",
+            "| 3.00× | ≤ 2×, **missed** |",
         ),
         "space": (
             {
@@ -422,11 +444,11 @@ def stubs_by_benchmark():
                 "sql.ROWS": 10,
                 "sql.timed": constant(1),
             },
-            "| 2.00× (2.00–2.00) | ≤ 1×, **missed** |",
+            "| 2.00× | ≤ 1×, **missed** |",
         ),
         "sources": (
             {"sources.SCENARIOS": uniform(runner.sources.SCENARIOS, ("Title", constant(followed)))},
-            "| 1.00× (1.00–1.00) | ≥ 2×, **missed** |",
+            "| 1.00× | ≥ 2×, **missed** |",
         ),
     }
 
@@ -450,7 +472,7 @@ def test_the_growth_is_judged_by_its_slowest_window(bench, cluster_rates, monkey
     monkeypatch.setattr(nodes.node_growth, "measure", constant(windows | state | {"rows_per_s_before": 10}))
     bench("nodes --scenarios growth")
     text = page.renew(marked("nodes growth"), tmp_path).text
-    assert "| 60.0 (60.0–60.0) | ≥ 70, **missed** |" in text and "| Last 5 s, % | 180 (180–180) |" in text
+    assert "| 60.0 | ≥ 70, **missed** |" in text and "| Last 5 s, % | 180 |" in text
 
 
 def test_a_report_is_stored_although_its_tables_fail(bench, monkeypatch, tmp_path):
