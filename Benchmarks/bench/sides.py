@@ -199,5 +199,5 @@ class EtcdCommits(Side):
 
     def load(self, arguments):
         # The previous load may have left a backlog or an election, and the generator fails without a leader.
-        wait_until(self.cluster._healthy, LOAD_TIME_LIMIT, "etcd is healthy")
+        wait_until(self.cluster.is_healthy, LOAD_TIME_LIMIT, "etcd is healthy")
         return [etcd_load(), "-endpoints", self.cluster.endpoints, *arguments]

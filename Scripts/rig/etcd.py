@@ -54,7 +54,7 @@ class EtcdCluster:
             ]  # fmt: skip
             self.commands.append((arguments, self.directory / f"n{i}.log"))
             self.processes.append(Process(*self.commands[i]))
-        wait_until(self._healthy, 30, "etcd has a leader")
+        wait_until(self.is_healthy, 30, "etcd has a leader")
         return self
 
     def _peer_urls(self, member):
@@ -67,7 +67,7 @@ class EtcdCluster:
         """Starts a member again that was killed."""
         self.processes[member] = Process(*self.commands[member])
 
-    def _healthy(self):
+    def is_healthy(self):
         try:
             address = f"http://127.0.0.1:{self.client_ports[0]}/health"
             with urllib.request.urlopen(address, timeout=2) as response:
