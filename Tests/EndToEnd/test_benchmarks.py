@@ -1,9 +1,14 @@
 """The benchmark harness: its counts, thresholds and load generators. Nothing here needs Valgrind or asserts a time."""
 
+import argparse
 import json
+import os
+import re
+import shutil
 import subprocess
 import sys
 from contextlib import nullcontext
+from unittest.mock import MagicMock
 
 import pyarrow as pa
 import pytest
@@ -14,7 +19,7 @@ from rig.processes import ROOT, binary
 sys.path.insert(0, str(ROOT / "Benchmarks"))
 
 import run as runner  # noqa: E402
-from bench import callgrind, cost, cost_thresholds, dimensions, disk, report, rows  # noqa: E402
+from bench import callgrind, cost, cost_thresholds, dimensions, disk, flink, nexmark, report, rows  # noqa: E402
 from bench.lock_step import PutStream, flight_data  # noqa: E402
 
 # apply calls itself once, allocates twice through the Swift runtime, and reallocates once.
@@ -152,6 +157,113 @@ def test_the_benchmark_fails_after_a_regression_until_the_thresholds_are_updated
     stored = json.loads(thresholds.read_text())
     assert stored["single"]["follower"] == {"instructions": 8, "allocations": 0.08, "system_calls": 0.06}
     assert stored["large"] == {"leader": {"instructions": 7}}
+
+
+def swift_constant(file, pattern):
+    (path,) = (ROOT / "Sources").rglob(file)
+    (value,) = re.findall(pattern, path.read_text())
+    return int(value)
+
+
+def test_the_cost_gate_has_the_constants_of_the_nodes():
+    assert swift_constant("RaftPeerLink.swift", r"let distantRoundTripMin\b.*\.milliseconds\((\d+)\)") == cost.DISTANT_MS
+    assert swift_constant("RaftPeers.swift", r"let upkeepInterval\b.*\.seconds\((\d+)\)") == cost.UPKEEP_S
+
+
+def test_the_warm_up_of_single_entries_outlasts_the_start_of_thrifty_rounds():
+    streak = swift_constant("RaftThrift.swift", r"var streakMin\b.* = (\d+)")
+    assert min(load.warm_up_rounds for load in cost.LOADS if load.name.endswith("single")) > streak
+
+
+def test_the_clocks_are_slowed_only_after_every_node_has_measured_short_round_trips(monkeypatch, tmp_path):
+    def status(*peers):
+        return {"network": {"peers": peers}}
+
+    near, distant = {"round_trip_ms": 0.3}, {"round_trip_ms": cost.DISTANT_MS}
+    pending = [None, status(near, {}), status(near, distant), status(near, near)]
+    cluster, valgrind, last = MagicMock(), MagicMock(), MagicMock()
+    cluster.nodes = [cluster.leader(), MagicMock(), last]
+    cluster.followers.return_value = cluster.nodes[1:]
+    pending_when_slowed = []
+    valgrind.slow_clocks = lambda _: pending_when_slowed.append(len(pending))
+    monkeypatch.setattr(cost, "DATA", tmp_path / "data")
+    monkeypatch.setattr(cost, "UPKEEP_S", 0)
+    monkeypatch.setattr(cost, "Cluster", lambda *_, **__: cluster)
+    monkeypatch.setattr(cost, "callgrind", valgrind)
+    monkeypatch.setattr(cost, "status_of", lambda node, _: pending.pop(0) if node is last else status(near, near))
+    with cost._counted_cluster([]):
+        assert pending_when_slowed == [0]
+
+
+needs_gcc = pytest.mark.skipif(sys.platform != "linux" or not shutil.which("gcc"), reason="requires Linux and gcc")
+
+
+@needs_gcc
+def test_the_copy_for_valgrind_has_symbols_but_no_debug_information(tmp_path):
+    program, source = tmp_path / "program", "int counted_function(void) { return 0; } int main(void) { return 0; }"
+    subprocess.run(["gcc", "-g", "-x", "c", "-", "-o", program], input=source, text=True, check=True)
+    (tmp_path / "data").mkdir()
+    copy = callgrind.readable_copy(str(program), tmp_path / "data").read_bytes()
+    assert b"counted_function" in copy and b".debug_info" not in copy
+    assert b".debug_info" in program.read_bytes()
+
+
+COUNT_SLEEPS = """
+import ctypes, time
+count, end = 0, time.monotonic_ns() + 1_000_000
+while (remaining := end - time.monotonic_ns()) > 0:
+    ctypes.CDLL(None).nanosleep((ctypes.c_long * 2)(0, remaining), None)
+    count += 1
+print(count)
+"""
+
+
+@needs_gcc
+def test_one_sleep_reaches_its_end_on_the_slow_clock(monkeypatch, tmp_path):
+    monkeypatch.setattr(shutil, "which", lambda name: name)
+    launcher = callgrind.launcher(tmp_path)
+    callgrind.slow_clocks(tmp_path)
+    without_valgrind = launcher[: launcher.index("valgrind")]
+    assert int(subprocess.check_output([*without_valgrind, sys.executable, "-c", COUNT_SLEEPS], timeout=60)) <= 1
+
+
+# A JVM that ends closes its output before its exit status is available.
+JAVA = """#!/usr/bin/env bash
+echo started >&2
+while read -r request; do
+    case $request in
+    *exit*) exec >&-; read -r ;;
+    *hang*) read -r -t 20; echo '{}' ;;
+    *error*) echo '{"error": "invalid query"}' ;;
+    *) echo '{}' ;;
+    esac
+done
+"""
+
+
+@pytest.mark.parametrize(("fault", "start_count"), [("exit", 2), ("hang", 2), ("error", 1)])
+def test_flink_is_restarted_only_after_a_query_that_ends_its_jvm(monkeypatch, tmp_path, fault, start_count):
+    (tmp_path / "java").write_text(JAVA)
+    (tmp_path / "java").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setattr(flink, "install", lambda: None)
+    monkeypatch.setattr(flink, "LOG", tmp_path / "flink.log")
+    monkeypatch.setattr(nexmark, "RESULTS", tmp_path)
+    monkeypatch.setattr(nexmark, "events_of", lambda _: {})
+    requests = iter(["succeed", fault, "succeed", "succeed"])
+
+    def measure(peer, *_):
+        request = next(requests)
+        peer.limit_seconds = 0 if request == "hang" else 60
+        return peer.call({"query": request})
+
+    monkeypatch.setattr(flink.Flink, "measure", measure)
+    parser = argparse.ArgumentParser()
+    parser.set_defaults(limit_seconds=60)
+    nexmark.add_options(parser)
+    measured = nexmark.measure_queries(parser.parse_args("--sides flink --queries 0 1 2 3".split()))
+    assert [number for number, row in measured.items() if "failure" in row["flink"]] == ["1"]
+    assert flink.LOG.read_text().split() == ["started"] * start_count
 
 
 @pytest.mark.parametrize(("server_seconds", "verdict"), [(4, "90 µs per entry; goal ≤ 90 µs: reached"), (5, "NOT")])
