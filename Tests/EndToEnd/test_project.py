@@ -94,3 +94,11 @@ def test_the_demo_compiles_the_same_code_as_the_trait_plaintext(package, tmp_pat
     # A trait also defines a compilation condition of its name.
     sources = (ROOT / "Sources").rglob("*.swift")
     assert [path for path in sources if re.search(r"#(else)?if .*\b(Network|Plaintext)\b", path.read_text())] == []
+
+
+def test_no_unit_test_with_a_time_limit_runs_beside_those_that_compute():
+    """It could spend the limit waiting for a thread. The suites of such files have the files' names."""
+    computing = "".join(re.findall(r"^computing\+?='(.*)'$", (ROOT / "Scripts/test.sh").read_text(), re.MULTILINE))
+    limited = [path.relative_to(ROOT) for path in (ROOT / "Tests").rglob("*.swift") if ".timeLimit(" in path.read_text()]
+    assert limited and re.match(computing, "MarbleRaftTests.ElectionTests")
+    assert [path for path in limited if re.match(computing, f"{path.parts[1]}.{path.stem}")] == []
