@@ -6,7 +6,8 @@
 #   Scripts/setup.sh check    the build tools, rsync, and a check of Python's version; downloads no Python package
 #   Scripts/setup.sh demo     the build tools, the Python packages of the manual's examples, and DuckDB's library
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium, PostgreSQL
-#   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java, dbt, dlt, Ibis, Superset
+#   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java, dbt, dlt, Ibis, Superset;
+#                             also matplotlib, for the test of the plots
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
@@ -230,7 +231,7 @@ check)
     python_interpreter
     ;;
 engines)
-    python_environment demo test engines
+    python_environment demo test engines bench
     # Their requirements conflict with those of the other tests.
     venv=.build/python/tools python_environment tools
     venv=.build/python/superset python_environment superset
@@ -277,7 +278,7 @@ bench)
     ;;
 figures) python_environment demo test bench ;;
 *)
-    sed -n '2,15s/^# \{0,1\}//p' "$0"
+    sed -n '2,16s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac
