@@ -190,8 +190,8 @@ let package = Package(
         .target(
             name: "MarbleIngest",
             dependencies: [
-                "MarbleArrow", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleProtobuf",
-                nioCore,
+                "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFlight", "MarbleJSON",
+                "MarbleProtobuf", nioCore,
             ], swiftSettings: settings),
         .target(name: "CMarblePostgres"),
         .target(
@@ -202,9 +202,8 @@ let package = Package(
         .target(
             name: "MarbleKafka",
             dependencies: [
-                "CMarbleKafka", "MarbleArrow", "MarbleEnvironment", "MarbleFiles", "MarbleFlight",
-                "MarbleIngest",
-                "MarbleJSON", "MarbleQuery", nioCore,
+                "CMarbleKafka", "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFiles",
+                "MarbleFlight", "MarbleIngest", "MarbleJSON", "MarbleQuery", nioCore,
             ], swiftSettings: settings),
         .target(name: "CMarbleDuckDB"),
         .target(
@@ -236,17 +235,17 @@ let package = Package(
         .target(
             name: "MarbleSQLService",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleStore", "MarbleViews",
-                locks, nioCore,
+                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
+                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleStore",
+                "MarbleViews", locks, nioCore,
             ],
             swiftSettings: settings),
         .target(
             name: "MarbleBackup",
             dependencies: [
-                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleJSON", "MarbleRaft", "MarbleReplication", "MarbleStore", crypto, http1,
-                nioCore, nioPosix,
+                "MarbleArrow", "MarbleClient", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
+                "MarbleFlight", "MarbleJSON", "MarbleRaft", "MarbleReplication", "MarbleStore",
+                crypto, http1, nioCore, nioPosix,
             ] + tls,
             swiftSettings: securitySettings),
         .target(

@@ -1,5 +1,6 @@
 internal import Foundation
 package import MarbleArrow
+internal import MarbleClient
 internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleJSON
@@ -128,7 +129,7 @@ package final class IngestCommit {
         let body: ByteBuffer = try body(of: exchange(&message, with: Message()))
         try await wait()
         enqueue(byteCount: body.readableBytes) {
-            _ = try await $0.doAction(FlightAction(type: "write_tables", body: body))
+            _ = try await $0.result(of: "write_tables", body)
         }
     }
 

@@ -1,5 +1,6 @@
 internal import Foundation
 package import MarbleArrow
+internal import MarbleClient
 package import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
@@ -57,9 +58,9 @@ package final class IngestTarget: Sendable {
     /// The tables that were created, truncated or rewritten after a position's last commit.
     package func tablesReplaced(after position: String) async throws -> Set<String> {
         guard let committed = try await entry(of: position)?.index else { return [] }
-        let ticket: ByteBuffer = JSONWriter.object { $0.member("system", "tables") }
+        let ticket: FlightTicket = try ReadRequest.system("tables").ticket()
         var names: Set<String> = []
-        for try await batch in try await client.doGet(FlightTicket(ticket)).batches {
+        for try await batch in try await client.doGet(ticket).batches {
             for row in 0..<batch.rowCount {
                 guard case .text(let name)? = batch.column("table")?.value(at: row),
                     case .uint(let created)? = batch.column("created_index")?.value(at: row),
@@ -77,11 +78,9 @@ package final class IngestTarget: Sendable {
             $0.key("names")
             $0.array([name]) { $0.value($1) }
         }
-        let results: [FlightResult] = try await client.doAction(
-            FlightAction(type: "positions", body: body))
-        let answer: Answer = try JSONDecoder().decode(
-            Answer.self, from: Data(results.flatMap(\.body.readableBytesView)))
-        return answer.positions.first
+        let json: ByteBuffer = try await client.result(of: "positions", body)
+        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView))
+            .positions.first
     }
 
     /// Commits only a position. Nil removes it.
@@ -94,7 +93,7 @@ package final class IngestTarget: Sendable {
 
     /// Nil if the table doesn't exist.
     package func schema(of table: String) async throws -> ArrowSchema? {
-        do { return try await client.getSchema(.path([table])).arrowSchema() } catch {
+        do { return try await client.schema(of: table) } catch {
             guard error.code == .notFound else { throw error }
             return nil
         }
@@ -103,11 +102,8 @@ package final class IngestTarget: Sendable {
     /// Of all tables that the source may read.
     package func definitions() async throws -> [TableDefinition] {
         struct Answer: Decodable { var tables: [TableDefinition] }
-        let results: [FlightResult] = try await client.doAction(
-            FlightAction(type: "tables", body: ByteBuffer()))
-        return try JSONDecoder().decode(
-            Answer.self, from: Data(results.flatMap(\.body.readableBytesView))
-        ).tables
+        let json: ByteBuffer = try await client.result(of: "tables", ByteBuffer())
+        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).tables
     }
 
     /// Runs a statement, in the open transaction if there is one.

@@ -1,3 +1,4 @@
+import MarbleClient
 import MarbleCluster
 package import MarbleFlight
 import MarbleJSON
@@ -125,10 +126,8 @@ extension FlightClient {
     func act(
         _ action: String, _ body: ByteBuffer, timeout: Duration = .seconds(60)
     ) async throws -> JSONValue {
-        let results = try await doAction(
-            FlightAction(type: action, body: body), options: FlightCallOptions(timeout: timeout))
-        return try JSONValue(
-            parsing: results.first?.body ?? ByteBuffer(), subject: "the node's response")
+        try await JSONValue(
+            parsing: result(of: action, body, timeLimit: timeout), subject: "the node's response")
     }
 }
 

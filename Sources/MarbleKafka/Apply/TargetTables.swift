@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleClient
 internal import MarbleFiles
 internal import MarbleFlight
 internal import MarbleIngest
@@ -22,13 +23,11 @@ struct TargetTables: Sendable {
 
     /// A table's schema doesn't always name its primary key.
     private func key() async throws -> [String] {
-        let results: [FlightResult] = try await target.client.doAction(
-            FlightAction(
-                type: "shard_map", body: JSONWriter.object { $0.member("table", options.table) }))
-        return try results.flatMap {
-            try JSONValue(parsing: $0.body, subject: "the shard map")["primary_key"]?.arrayValue
-                ?? []
-        }.compactMap(\.stringValue)
+        let map: JSONValue = try await JSONValue(
+            parsing: target.client.result(
+                of: "shard_map", JSONWriter.object { $0.member("table", options.table) }),
+            subject: "the shard map")
+        return map["primary_key"]?.arrayValue?.compactMap(\.stringValue) ?? []
     }
 
     /// Finds the problems that would reject every message.
