@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleSQL
 
@@ -146,7 +147,7 @@ struct IngestRun: Sendable {
             guard mayCommitAlone else {
                 throw FlightError(
                     .resourceExhausted,
-                    "the transaction would change more than \(DatabaseTransaction.byteCountMax) bytes of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
+                    "the transaction would change more than \(byteText(DatabaseTransaction.byteCountMax)) of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
                 )
             }
             return try await sql.host.load(into: ingest.table, operation: .upsert) { send in
