@@ -154,7 +154,7 @@ let package = Package(
             swiftSettings: securitySettings),
         .target(
             name: "MarbleClient",
-            dependencies: ["MarbleArrow", "MarbleFlight", "MarbleQuery", nioCore],
+            dependencies: ["MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleQuery", nioCore],
             swiftSettings: settings),
         .target(
             name: "MarbleAuth",

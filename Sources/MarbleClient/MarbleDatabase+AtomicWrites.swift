@@ -57,7 +57,9 @@ extension MarbleDatabase {
         struct Answer: Decodable { var positions: [Position] }
         let answer: Answer = try await Self.retrying {
             () async throws(MarbleDatabaseError) -> Answer in
-            try await act("positions", names.isEmpty ? [:] : ["names": names], commits: false)
+            try await act(
+                "positions", JSONText.object(names.isEmpty ? [:] : ["names": names]), commits: false
+            )
         }
         return answer.positions.reduce(into: [:]) { $0[$1.name] = $1.value }
     }
@@ -144,16 +146,16 @@ extension MarbleDatabase {
         async throws(MarbleDatabaseError) -> Int
     {
         struct Answer: Decodable { var rows: Int }
-        let answer: Answer = try await act(
-            "write_tables", message.body(transaction: transaction), commits: transaction == nil)
+        let body: String = try message.body(transaction: transaction)
+        let answer: Answer = try await act("write_tables", body, commits: transaction == nil)
         return answer.rows
     }
 
     private func act<Answer: Decodable>(
-        _ type: String, _ body: [String: any Encodable], commits: Bool
+        _ type: String, _ body: @autoclosure () throws -> String, commits: Bool
     ) async throws(MarbleDatabaseError) -> Answer {
         do {
-            let json: [UInt8] = try await calls.act(type, body: JSONText.object(body))
+            let json: [UInt8] = try await calls.act(type, body: body())
             return try JSONDecoder().decode(Answer.self, from: Data(json))
         } catch let error as FlightError {
             throw MarbleDatabaseError(error, isWrite: commits)

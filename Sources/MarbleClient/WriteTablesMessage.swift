@@ -1,18 +1,12 @@
 internal import Foundation
-internal import MarbleFlight
+internal import MarbleJSON
+package import NIOCore
 
 /// The changes of one `write_tables` action.
-struct WriteTablesMessage {
+package struct WriteTablesMessage {
     var writes: [MarbleWrite] = []
     var truncated: [String] = []
     var positions: [MarblePositionChange] = []
-
-    private struct Position: Encodable {
-        var name: String
-        var expected: String?
-        var value: String?
-        var remove: Bool?
-    }
 
     /// An estimate of the IPC metadata of a column.
     private static let columnByteCount: Int = 256
@@ -51,30 +45,74 @@ struct WriteTablesMessage {
         return halves.flatMap { slices(of: $0, limit: limit) }
     }
 
-    /// The members of the action's body.
-    func body(transaction: String?) throws(MarbleDatabaseError) -> [String: any Encodable] {
-        var encoded: [[String: String]] = []
+    func body(transaction: String?) throws(MarbleDatabaseError) -> String {
+        var encoded: [EncodedWrite] = []
         for write in writes {
-            var writer: ArrowStreamWriter = ArrowStreamWriter(schema: write.rows.schema)
             try MarbleDatabase.naming(write.table) { () throws(ArrowError) in
-                try writer.write(write.rows)
-            }
-            writer.finish()
-            let rows: String = writer.takeBytes().withUnsafeBytes { Data($0).base64EncodedString() }
-            encoded.append([
-                "table": write.table, "operation": write.operation.rawValue, "rows": rows,
-            ])
-        }
-        var body: [String: any Encodable] = ["writes": encoded]
-        if let transaction { body["transaction"] = transaction }
-        if !truncated.isEmpty { body["truncate"] = truncated }
-        if !positions.isEmpty {
-            body["positions"] = positions.map {
-                Position(
-                    name: $0.name, expected: $0.expected, value: $0.value,
-                    remove: $0.value == nil ? true : nil)
+                encoded.append(
+                    try EncodedWrite(write.rows, write.operation.rawValue, to: write.table))
             }
         }
-        return body
+        return String(
+            buffer: Self.body(
+                encoded, truncated: truncated, positions: positions, transaction: transaction))
+    }
+
+    /// The action's JSON.
+    package static func body(
+        _ writes: [EncodedWrite], truncated: [String], positions: [MarblePositionChange],
+        transaction: String?
+    ) -> ByteBuffer {
+        JSONWriter.object { writer in
+            if let transaction { writer.member("transaction", transaction) }
+            if !truncated.isEmpty {
+                writer.key("truncate")
+                writer.array(truncated) { $0.value($1) }
+            }
+            if !positions.isEmpty {
+                writer.key("positions")
+                writer.array(positions) { writer, change in
+                    writer.object {
+                        $0.member("name", change.name)
+                        if let expected = change.expected { $0.member("expected", expected) }
+                        if let value = change.value {
+                            $0.member("value", value)
+                        } else {
+                            $0.member("remove", true)
+                        }
+                    }
+                }
+            }
+            writer.key("writes")
+            writer.array(writes) { writer, write in
+                writer.object {
+                    $0.member("table", write.table)
+                    $0.member("operation", write.operation)
+                    $0.key("rows")
+                    $0.json(write.rows)
+                }
+            }
+        }
+    }
+}
+
+/// A write whose rows are a JSON string: an IPC stream in base64.
+package struct EncodedWrite {
+    let table: String
+    let operation: String
+    private(set) var rows: ByteBuffer
+
+    package init(_ batch: ArrowRecordBatch, _ operation: String, to table: String)
+        throws(ArrowError)
+    {
+        var writer: ArrowStreamWriter = ArrowStreamWriter(schema: batch.schema)
+        try writer.write(batch)
+        writer.finish()
+        let encoded: Data = writer.takeBytes().withUnsafeBytes { Data($0).base64EncodedData() }
+        (self.table, self.operation) = (table, operation)
+        rows = ByteBufferAllocator().buffer(capacity: encoded.count + 2)
+        rows.writeString("\"")
+        encoded.withUnsafeBytes { _ = rows.writeBytes($0) }
+        rows.writeString("\"")
     }
 }

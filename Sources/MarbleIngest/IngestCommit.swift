@@ -1,9 +1,7 @@
-internal import Foundation
 package import MarbleArrow
 internal import MarbleClient
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleJSON
 internal import MarbleProtobuf
 internal import NIOCore
 
@@ -20,10 +18,16 @@ package final class IngestCommit {
     private struct Message: Sendable {
         var truncated: [String] = []
         var writes: [(table: String, operation: Operation, rows: ArrowRecordBatch)] = []
-        var positions: [(old: StoredPosition, value: String?)] = []
+        var positions: [MarblePositionChange] = []
         var byteCount: Int = 0
 
         var isEmpty: Bool { truncated.isEmpty && writes.isEmpty && positions.isEmpty }
+
+        func body(transaction: String?) throws -> ByteBuffer {
+            WriteTablesMessage.body(
+                try writes.map { try EncodedWrite($0.rows, $0.operation.rawValue, to: $0.table) },
+                truncated: truncated, positions: positions, transaction: transaction)
+        }
     }
 
     /// The rows of one call.
@@ -83,7 +87,8 @@ package final class IngestCommit {
 
     /// Nil removes the position. The commit fails unless the position still has its earlier value.
     package func set(_ position: inout StoredPosition, to value: String?) {
-        message.positions.append((position, value))
+        message.positions.append(
+            MarblePositionChange(position.name, from: position.value, to: value))
         position.value = value
     }
 
@@ -126,7 +131,8 @@ package final class IngestCommit {
 
     private func send() async throws {
         guard !message.isEmpty else { return }
-        let body: ByteBuffer = try body(of: exchange(&message, with: Message()))
+        let body: ByteBuffer = try exchange(&message, with: Message()).body(
+            transaction: target.transaction)
         try await wait()
         enqueue(byteCount: body.readableBytes) {
             _ = try await $0.result(of: "write_tables", body)
@@ -147,45 +153,5 @@ package final class IngestCommit {
         envelope.string(1, "type.googleapis.com/arrow.flight.protocol.sql.CommandStatementIngest")
         envelope.bytes(2, command.buffer)
         return .command(envelope.buffer)
-    }
-
-    private func body(of message: Message) throws -> ByteBuffer {
-        let streams: [ByteBuffer] = try message.writes.map { write in
-            var writer: ArrowStreamWriter = ArrowStreamWriter(schema: write.rows.schema)
-            try writer.write(write.rows)
-            writer.finish()
-            let encoded: Data = writer.takeBytes().withUnsafeBytes { Data($0).base64EncodedData() }
-            var text: ByteBuffer = ByteBufferAllocator().buffer(capacity: encoded.count + 2)
-            text.writeString("\"")
-            encoded.withUnsafeBytes { _ = text.writeBytes($0) }
-            text.writeString("\"")
-            return text
-        }
-        return JSONWriter.object { writer in
-            if let name = target.transaction { writer.member("transaction", name) }
-            writer.key("truncate")
-            writer.array(message.truncated) { $0.value($1) }
-            writer.key("positions")
-            writer.array(message.positions) { writer, change in
-                writer.object {
-                    $0.member("name", change.old.name)
-                    if let expected = change.old.value { $0.member("expected", expected) }
-                    if let value = change.value {
-                        $0.member("value", value)
-                    } else {
-                        $0.member("remove", true)
-                    }
-                }
-            }
-            writer.key("writes")
-            writer.array(Array(zip(message.writes, streams))) { writer, write in
-                writer.object {
-                    $0.member("table", write.0.table)
-                    $0.member("operation", write.0.operation.rawValue)
-                    $0.key("rows")
-                    $0.json(write.1)
-                }
-            }
-        }
     }
 }

@@ -114,13 +114,9 @@ package final class IngestTarget: Sendable {
 
     /// The same; nil if the result is larger.
     package func run(_ sql: String, byteCountMax: Int) async throws -> [ArrowRecordBatch]? {
-        let ticket: ByteBuffer = JSONWriter.object {
-            $0.member("sql", sql)
-            if let transaction { $0.member("transaction", transaction) }
-        }
+        let ticket: FlightTicket = try ReadRequest.sql(sql, transaction: transaction).ticket()
         var (batches, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
-        for try await batch in try await client.doGet(FlightTicket(ticket)).batches
-        where batch.rowCount > 0 {
+        for try await batch in try await client.doGet(ticket).batches where batch.rowCount > 0 {
             byteCount += batch.byteCount
             guard byteCount <= byteCountMax else { return nil }
             batches.append(batch)
