@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleSQL
 internal import NIOCore
@@ -35,7 +36,7 @@ struct EngineClient: Sendable {
         let request = try SQLRequest(sql: text, change: change, parameters: parameters)
         try await read(request, from: StatementSource(scope)) { data in
             guard try rows.append(data) else {
-                throw FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of rows")
+                throw FlightError.statementTooLarge(limit: "\(byteText(byteCountMax)) of rows")
             }
         }
         return try rows.batch()

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleEnvironment
 package import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
@@ -47,7 +48,7 @@ package struct SQLAction: Sendable {
             guard byteCount <= Self.byteCountMax else {
                 throw FlightError(
                     .resourceExhausted,
-                    "the result has more than \(Self.byteCountMax) bytes as JSON; request fewer rows, or read it with do_get"
+                    "the result has more than \(byteText(Self.byteCountMax)) as JSON; request fewer rows, or read it with do_get"
                 )
             }
         }

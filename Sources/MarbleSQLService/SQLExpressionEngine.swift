@@ -1,5 +1,6 @@
 package import MarbleArrow
 package import MarbleDB
+internal import MarbleEnvironment
 package import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
@@ -176,7 +177,7 @@ package struct SQLExpressionEngine: ExpressionEngine {
         for try await data in try await client.doGet(ticket) where try !rows.append(data) {
             throw FlightError(
                 .resourceExhausted,
-                "its values exceed \(resultByteCountMax) bytes; send smaller batches")
+                "its values exceed \(byteText(resultByteCountMax)); send smaller batches")
         }
         return try rows.batch()
     }

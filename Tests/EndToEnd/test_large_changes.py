@@ -270,7 +270,7 @@ def test_a_duplicate_key_in_the_last_part_changes_nothing(t):
 
 @on(["keyed-ordinary", "unkeyed-ordinary"])
 def test_returning_keeps_the_limit_of_a_statement(t):
-    with pytest.raises(REFUSED, match="RETURNING would return more than 65536 bytes"):
+    with pytest.raises(REFUSED, match=r"RETURNING would return more than 64\.0 KiB"):
         t.sql("update $t set v = -1 returning *")
     t.change("update $t set v = v + 1 where id < 3000 returning v")
 
@@ -465,11 +465,11 @@ def test_max_transaction_bytes_limits_statements_and_transactions(t):
         return f"insert into $t select range, 0, repeat('x', 4000) from range({first}, {first + count})"
 
     with setting(t.node, "max_transaction_bytes", 1 << 20):
-        with pytest.raises(REFUSED, match="limit is 1048576.*max_transaction_bytes"):
+        with pytest.raises(REFUSED, match=r"limit of 1\.0 MiB.*max_transaction_bytes"):
             t.sql(insert(10_000, 300))
         t.begin()
         t.run(insert(10_000, 150))
-        with pytest.raises(REFUSED, match="limit is 1048576.*max_transaction_bytes"):
+        with pytest.raises(REFUSED, match=r"limit of 1\.0 MiB.*max_transaction_bytes"):
             t.sql(insert(20_000, 150))
     t.run(insert(20_000, 150))
     t.end()

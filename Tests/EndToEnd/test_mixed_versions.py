@@ -404,7 +404,7 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
     for leader in (old, new):
         make_leader(cluster, leader)
         insert_everywhere()
-        with pytest.raises(pa.ArrowException, match="16777216"):
+        with pytest.raises(pa.ArrowException, match=r"limit of 16\.0 MiB"):
             commit_20_mb()
         # The old leader rejects the key as unknown.
         expected = "invalid_argument" if leader is old else "upgrade_required"

@@ -248,7 +248,7 @@ def test_positions_that_exceed_a_log_entry_are_refused(cluster, table):
     name, names = begin(node), [f"{table}_{n}" for n in range(5)]
     for each in names:
         move(node, each, None, "x" * 65536, transaction=name)
-    with pytest.raises(REFUSED, match="the limit is"):
+    with pytest.raises(REFUSED, match="exceed the limit of"):
         sql(node, "commit", transaction=name)
     assert values(node, *names) == {}
 

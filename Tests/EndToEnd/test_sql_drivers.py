@@ -150,7 +150,7 @@ def test_parameters_beyond_the_limit_are_refused(node):
             statement.set_sql_query("select length(?)")
             statement.prepare()
             statement.bind_stream(pa.RecordBatchReader.from_batches(batch.schema, [batch] * 9))
-            with pytest.raises(adbc.Error, match="parameters exceed the limit of 67108864 bytes"):
+            with pytest.raises(adbc.Error, match=r"parameters exceed the limit of 64\.0 MiB"):
                 statement.execute_query()
 
 

@@ -211,7 +211,7 @@ def test_a_statement_is_limited_by_max_transaction_bytes_and_not_by_a_message(ma
     sql(node, "create table t (id bigint primary key)")
     for half in (0, 1):
         sql(node, f"insert into t from source where id % 2 = {half}")
-    with setting(node, "max_transaction_bytes", 1 << 20), pytest.raises(REFUSED, match="1048576.*max_transaction_bytes"):
+    with setting(node, "max_transaction_bytes", 1 << 20), pytest.raises(REFUSED, match=r" 1\.0 MiB.*max_transaction_bytes"):
         sql(node, "delete from t where id >= 0")
     assert sql(node, "delete from t where id < 140000") == [(140_000,)]
     assert sql(node, "select count(*) from t") == [(10_000,)]

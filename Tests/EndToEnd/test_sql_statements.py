@@ -282,7 +282,7 @@ def test_a_statement_that_exceeds_its_share_of_the_memory_budget_is_applied(tmp_
         query(node, "create table t (id int primary key, s text)")
         query(node, f"insert into t select i, '' from range({limit + 1}) r(i)")
         wide = "update t set s = repeat('x', 1000000) where id < 200"
-        assert f"more than {budget // 4} bytes" in refusal(node, f"{wide} returning s")
+        assert f"more than {budget // 4 >> 20}.0 MiB" in refusal(node, f"{wide} returning s")
         assert rows(node, "select count(*), max(length(s)) from t") == [(limit + 1, 0)]
         assert rows(node, wide) == [(200,)]
         assert rows(node, "select sum(length(s)) from t") == [(200_000_000,)]

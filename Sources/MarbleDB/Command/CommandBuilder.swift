@@ -1,5 +1,6 @@
 package import MarbleArrow
 import MarbleArrowNIO
+import MarbleEnvironment
 package import MarbleRaft
 package import MarbleReplication
 package import MarbleStore
@@ -250,7 +251,7 @@ package final class CommandBuilder: Sendable {
         guard texts.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(name)\": the value of an option is limited to \(UInt16.max) bytes; use shorter names"
+                "table \"\(name)\": the value of an option is limited to \(byteText(UInt16.max)); use shorter names"
             )
         }
         return (CommandEncoder.setOptions(id: table.writeID, change), changed.options)
@@ -350,8 +351,8 @@ package final class CommandBuilder: Sendable {
         throw DatabaseError(
             .failedPrecondition,
             """
-            table "\(table.name)" has \(byteCount) bytes, and a change that rewrites its rows, such as a new \
-            type or NOT NULL, is limited to tables of up to \(Table.redefinedByteCountMax) bytes; copy its rows \
+            table "\(table.name)" exceeds \(byteText(Table.redefinedByteCountMax)), the limit for a change \
+            that rewrites its rows, such as a new type or NOT NULL; copy its rows \
             into a new table instead
             """)
     }
@@ -529,7 +530,7 @@ package final class CommandBuilder: Sendable {
         guard byteCount <= byteCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
-                "the writes have \(byteCount) bytes together, the limit is \(byteCountMax); write fewer rows at once"
+                "the writes together exceed the limit of \(byteText(byteCountMax)); write fewer rows at once"
             )
         }
         // A commit has the net effect of its statements already.

@@ -1,4 +1,5 @@
 package import MarbleArrow
+import MarbleEnvironment
 import MarbleQuery
 
 /// What a column gets in a write that omits it.
@@ -106,7 +107,7 @@ package struct ColumnDefault: Sendable {
         guard rowCount > byteCountMax / max(rowByteCount, 4) else { return }
         throw ArrowError(
             .limitExceeded,
-            "with the defaults of its omitted columns, the batch exceeds \(byteCountMax) bytes; send smaller batches"
+            "with the defaults of its omitted columns, the batch exceeds \(byteText(byteCountMax)); send smaller batches"
         )
     }
 }

@@ -1,3 +1,4 @@
+import MarbleEnvironment
 import MarbleJSON
 package import MarbleReplication
 
@@ -64,7 +65,7 @@ package struct CatalogObject: Sendable, Equatable {
         guard definition.utf8.count <= Self.definitionByteCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
-                "the definition of \(kind) \"\(name)\" has \(definition.utf8.count) bytes, the limit is \(Self.definitionByteCountMax); shorten it"
+                "the definition of \(kind) \"\(name)\" exceeds the limit of \(byteText(Self.definitionByteCountMax)); shorten it"
             )
         }
     }

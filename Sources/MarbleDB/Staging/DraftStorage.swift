@@ -1,4 +1,5 @@
 package import MarbleArrow
+import MarbleEnvironment
 import MarbleReplication
 package import MarbleStore
 import Synchronization
@@ -60,11 +61,11 @@ package final class DraftStorage: Sendable {
         }
         let limit: String =
             byteCount > setting
-            ? "\(setting); change fewer rows at a time, or raise the setting max_transaction_bytes"
-            : "\(unstagedMax) until all nodes run this version; commit earlier, or write without a transaction"
+            ? "\(byteText(setting)); change fewer rows at a time, or raise the setting max_transaction_bytes"
+            : "\(byteText(unstagedMax)) until all nodes run this version; commit earlier, or write without a transaction"
         throw DatabaseError(
             .resourceExhausted,
-            "the transaction would change at least \(byteCount) bytes of rows, the limit is \(limit)"
+            "the rows that the transaction changes would exceed the limit of \(limit)"
         )
     }
 

@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleEnvironment
 package import NIOCore
 
 /// The commands for one batch that may be too large for one, made one by one: each copies its rows.
@@ -55,8 +56,8 @@ package struct BatchParts: Sendable {
         guard encoded.bodyByteCount <= entryByteCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
-                "table \"\(table.name)\": row \(nextRow) of the batch has \(encoded.bodyByteCount) bytes, "
-                    + "the limit for one row is \(entryByteCountMax); nothing of the batch was written"
+                "table \"\(table.name)\": row \(nextRow) of the batch exceeds \(byteText(entryByteCountMax)), "
+                    + "the limit for one row; nothing of the batch was written"
             )
         }
         nextRow += rowCount

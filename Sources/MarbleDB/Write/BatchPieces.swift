@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleArrowNIO
+import MarbleEnvironment
 import MarbleReplication
 import MarbleStore
 import NIOCore
@@ -88,7 +89,7 @@ enum BatchPieces {
             guard byteCount <= entryByteCountMax else {
                 throw DatabaseError(
                     .resourceExhausted,
-                    "table \"\(table)\": a row of the batch has \(byteCount) bytes, the limit for one row is \(entryByteCountMax); nothing of the batch was written"
+                    "table \"\(table)\": a row of the batch exceeds \(byteText(entryByteCountMax)), the limit for one row; nothing of the batch was written"
                 )
             }
             totalByteCount += byteCount

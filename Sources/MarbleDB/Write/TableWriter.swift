@@ -1,5 +1,6 @@
 package import MarbleArrow
 import MarbleArrowNIO
+import MarbleEnvironment
 import MarbleQuery
 package import MarbleReplication
 import MarbleStore
@@ -421,8 +422,8 @@ public final class TableWriter: Sendable {
         let fitting = Double(rowCount) * Double(byteCountMax) / Double(byteCount) / 2
         throw DatabaseError(
             .resourceExhausted,
-            "table \"\(target.name)\": the batch has \(byteCount) bytes, the limit is "
-                + "\(byteCountMax); send smaller batches, with pyarrow "
+            "table \"\(target.name)\": the batch exceeds the limit of "
+                + "\(byteText(byteCountMax)); send smaller batches, with pyarrow "
                 + "write_table(table, max_chunksize=\(max(Int(fitting), 1)))")
     }
 }

@@ -1,4 +1,5 @@
 internal import MarbleDB
+import MarbleEnvironment
 
 /// Writes nothing. It validates a stream up to its first batch, so that no table is created or altered for a batch that can't be written.
 final class FirstBatchSink: BatchSink, @unchecked Sendable {
@@ -21,7 +22,7 @@ final class FirstBatchSink: BatchSink, @unchecked Sendable {
         let byteCountMax: Int = 2 * stream.node.messageByteCountMax
         guard stream.buffer.byteCount <= byteCountMax else {
             let message: String =
-                "more than \(byteCountMax) bytes were received up to the stream's first batch; send fewer dictionaries, or plain columns"
+                "more than \(byteText(byteCountMax)) were received up to the stream's first batch; send fewer dictionaries, or plain columns"
             return .ended(EngineError(.resourceExhausted, message))
         }
         guard stream.hasInputEnded else { return nil }

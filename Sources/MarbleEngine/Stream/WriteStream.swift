@@ -22,7 +22,7 @@ package final class WriteStream: @unchecked Sendable {
         reason: .overloaded)
     private static let unreadReceipts = EngineError(
         .resourceExhausted,
-        "more than \(unreadByteCountMax) bytes of PutResults are unread by this client; read them while writing"
+        "more than \(byteText(unreadByteCountMax)) of PutResults are unread by this client; read them while writing"
     )
 
     let node: NodeContext

@@ -1,3 +1,4 @@
+import MarbleEnvironment
 package import MarbleRaft
 package import NIOCore
 
@@ -30,7 +31,7 @@ extension RaftDriver {
         var byteCount = 0
         for payload in payloads {
             guard payload.readableBytes <= configuration.entryByteCountMax else {
-                return tooLarge(payload.readableBytes)
+                return tooLarge()
             }
             byteCount += payload.readableBytes
             if haveLinks, core.role == .leader,
@@ -107,10 +108,10 @@ extension RaftDriver {
         }
     }
 
-    private func tooLarge(_ byteCount: Int) -> RaftError {
+    private func tooLarge() -> RaftError {
         RaftError(
             .tooLarge,
-            "an entry of \(byteCount) bytes is over the limit of \(configuration.entryByteCountMax); write smaller batches"
+            "an entry exceeds the limit of \(byteText(configuration.entryByteCountMax)); write smaller batches"
         )
     }
 

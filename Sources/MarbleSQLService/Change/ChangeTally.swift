@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleEnvironment
 internal import MarbleFlight
 
 /// Adds up the results of the parts of a change.
@@ -18,7 +19,7 @@ struct ChangeTally {
         guard byteCount > byteCountMax else { return }
         throw FlightError(
             .resourceExhausted,
-            "RETURNING would return more than \(byteCountMax) bytes, the limit for one statement; nothing was changed. Return fewer columns, or omit the clause"
+            "RETURNING would return more than \(byteText(byteCountMax)), the limit for one statement; nothing was changed. Return fewer columns, or omit the clause"
         )
     }
 

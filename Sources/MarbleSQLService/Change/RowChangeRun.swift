@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleSQL
 
@@ -134,7 +135,7 @@ struct RowChangeRun: Sendable {
         }
         guard found.rows.rowCount > 1, sql.host.database.drafting.thresholdByteCount != nil else {
             throw FlightError.statementTooLarge(
-                limit: "\(sql.host.statementByteCountMax) bytes of rows")
+                limit: "\(byteText(sql.host.statementByteCountMax)) of rows")
         }
         for part in found.rows.parts(byteCountMax: found.rows.byteCount / 16) {
             try await write(

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleSQL
 internal import MarbleStore
@@ -54,7 +55,8 @@ final class RowEditWriter {
         let groups: [Group] = try groups(of: found)
         if isWhole, !scope.isDrafted(table), try await writeAtOnce(groups) { return }
         guard drafting.thresholdByteCount != nil else {
-            throw FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of old and new rows")
+            throw FlightError.statementTooLarge(
+                limit: "\(byteText(byteCountMax)) of old and new rows")
         }
         try await BlockingExecutor.run {
             try await scope.beginDraft(of: table)

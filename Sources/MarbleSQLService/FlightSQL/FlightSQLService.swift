@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEnvironment
 package import MarbleFlight
 package import MarbleSQL
 internal import NIOCore
@@ -342,7 +343,7 @@ package struct FlightSQLService: Sendable {
         for try await data in messages where try !stream.append(data) {
             throw FlightError(
                 .resourceExhausted,
-                "the statement's parameters exceed the limit of \(byteCountMax) bytes; send fewer rows at a time, or use bulk ingestion"
+                "the statement's parameters exceed the limit of \(byteText(byteCountMax)); send fewer rows at a time, or use bulk ingestion"
             )
         }
         guard let schema = stream.schema, !schema.fields.isEmpty else { return nil }

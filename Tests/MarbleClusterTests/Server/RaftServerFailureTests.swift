@@ -74,7 +74,7 @@ struct RaftServerFailureTests {
             _ = try await leader.propose(ByteBuffer(repeating: 1, count: 60 << 20 + 1))
         }
         #expect(error?.code == .tooLarge)
-        #expect(error?.message.contains("\(60 << 20)") == true)
+        #expect(error?.message.contains("limit of 60.0 MiB") == true)
         _ = try await leader.propose(ByteBuffer(string: "small"))
         #expect(cluster.tallies[0].commands == ["small"])
         await cluster.stopAll()

@@ -301,7 +301,9 @@ import Testing
         try log.create()
         try log.write([Row(id: 1)])
         let rows = (0..<100).map { Row(id: $0) }
-        #expect(error { try log.write(rows) }?.code == .resourceExhausted)
+        let refusal = error { try log.write(rows) }
+        #expect(refusal?.code == .resourceExhausted)
+        #expect(refusal?.message.contains("the batch exceeds the limit of 1000 B;") == true)
     }
 
     @Test func `the proposal holds the client's bytes as they came`() throws {
