@@ -263,7 +263,7 @@ struct SQLEditSearch {
                 }
             // The first case gives the expression a type. With #1, DuckDB refuses aggregates.
             return """
-                SELECT marble_change.* FROM (SELECT unnest(CASE WHEN false THEN \(change([:], [])) \
+                SELECT marble_change.* FROM (SELECT unnest(CASE WHEN false THEN \(change(typedNulls(purpose), [])) \
                 \(cases.joined(separator: " ")) END) AS marble_change, #1 FROM \(join) \(source.join))
                 """
         }
@@ -283,14 +283,24 @@ struct SQLEditSearch {
             let values: [(Int, String)] = values(ofClause: position).map { column, value in
                 (
                     column,
-                    purpose == .reads || value == "NULL"
-                        ? "(\(value))"
-                        : "cast_to_type((\(value)), (SELECT #\(column + 1) FROM \(SQLChange.target)))"
+                    purpose == .reads || value == "NULL" ? "(\(value))" : cast(value, to: column)
                 )
             }
             return change(
                 Dictionary(uniqueKeysWithValues: values),
                 ["\(position)"] + (clause.action.removesRow ? identityValues(purpose) : []))
+        }
+    }
+
+    private func cast(_ value: String, to column: Int) -> String {
+        "cast_to_type((\(value)), (SELECT #\(column + 1) FROM \(SQLChange.target)))"
+    }
+
+    private func typedNulls(_ purpose: Purpose) -> [Int: String] {
+        guard purpose != .reads else { return [:] }
+        let fields: [ArrowField] = table.schema.fields
+        return fields.indices.filter { fields[$0].type.needsTypedNull }.reduce(into: [:]) {
+            $0[$1] = cast("NULL", to: $1)
         }
     }
 

@@ -17,16 +17,23 @@ extension DatabaseState.TableOutline {
 
     /// A query of the table's columns, with nulls in the inexact columns that are neither read nor in `needed`.
     ///
-    /// - Parameter others: the columns that the query has after the table's own.
+    /// - Parameters:
+    ///   - others: the columns that the query has after the table's own.
+    ///   - isInserted: whether the rows go into columns of the table's types.
     func pruned(
-        _ query: String, for use: SQLColumnUse, needed: [String] = [], others: [String] = []
+        _ query: String, for use: SQLColumnUse, needed: [String] = [], others: [String] = [],
+        isInserted: Bool = false
     ) -> String {
         let unused = Set<ExactText>(
             inexactColumns(except: needed + schema.generationColumns).filter { !use.mayRead($0) }
                 .map(\.exact))
         guard !unused.isEmpty else { return query }
         let list: String = ArrowSchema(schema.fields + others.map { ArrowField($0, .null) })
-            .selectList { unused.contains($0.name.exact) ? "NULL" : nil }
+            .selectList { field in
+                guard unused.contains(field.name.exact) else { return nil }
+                return isInserted && field.type.needsTypedNull
+                    ? "CASE WHEN false THEN \(field.name.sqlName) END" : "NULL"
+            }
         return "SELECT \(list) FROM (\(query))"
     }
 
@@ -146,6 +153,11 @@ extension ArrowField {
 }
 
 extension ArrowType {
+    /// DuckDB 1.5 takes a query's plain `NULL` for an integer, and refuses to insert that into a union.
+    var needsTypedNull: Bool {
+        if case .union = self { true } else { false }
+    }
+
     var isExactInSQL: Bool {
         switch self {
         case .bool, .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float32,

@@ -44,7 +44,7 @@ extension SQLRowSearch {
         if rows.columns == nil {
             query = table.pruned(
                 query, for: SQLColumnUse(by: rows.returning, alias: name),
-                needed: rows.assigned ?? [])
+                needed: rows.assigned ?? [], isInserted: true)
         }
         if let rowCountMax { query = "SELECT * FROM (\(query)) LIMIT \(rowCountMax + 1)" }
         text = "INSERT INTO \(SQLChange.target) \(query)"
