@@ -121,8 +121,12 @@ struct ParameterInference {
             typed.fields.map { field in
                 var field: ArrowField = field
                 for match in field.name.matches(of: #/CAST\(\$(\w+) AS/#) {
-                    field.name = field.name.replacingOccurrences(
-                        of: cast(String(match.1)), with: "$\(match.1)")
+                    guard let type = guess(String(match.1))?.rawValue else { continue }
+                    // DuckDB 1.5 quotes some types.
+                    for spelling in [type, "\"\(type)\""] {
+                        field.name = field.name.replacingOccurrences(
+                            of: "CAST($\(match.1) AS \(spelling))", with: "$\(match.1)")
+                    }
                 }
                 return field
             })
