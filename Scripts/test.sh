@@ -67,7 +67,12 @@ unit_tests() {
     fi
 }
 
-end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-); }
+# Tests compare the nodes' results with those of Python's DuckDB, so they import the wheel of the nodes' version.
+duckdb_version=${DUCKDB_VERSION:-}
+end_to_end_tests() (
+    [ -z "$duckdb_version" ] || export PYTHONPATH=$PWD/.build/python/duckdb-$duckdb_version${PYTHONPATH:+:$PYTHONPATH}
+    cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-
+)
 
 prepare() {
     step "setup" Scripts/setup.sh test || return
@@ -89,7 +94,8 @@ compute() {
 }
 
 with_oldest_duckdb() {
-    DUCKDB='' DUCKDB_VERSION=1.5.1 Scripts/duckdb.sh .build/duckdb-oldest || return
+    local duckdb_version=1.5.1
+    DUCKDB='' DUCKDB_VERSION=$duckdb_version Scripts/duckdb.sh .build/duckdb-oldest || return
     MARBLE_SQL_LIBRARY_PATH=$PWD/.build/duckdb-oldest/libduckdb.so \
         end_to_end_tests -k 'test_sql or test_import or test_export' --numprocesses 3 --dist loadfile \
         --junitxml "$results/oldest-duckdb.xml"

@@ -3,6 +3,8 @@
 import random
 from dataclasses import dataclass, field
 
+from duckdb_version import has_types
+
 #: The most rows in a batch of a table file.
 BATCH_ROWS = 65_536
 #: Limits a batch to about 240 rows, and a file to about 4,000.
@@ -97,7 +99,7 @@ KINDS = {
         Kind("date", "date", "instant", DATES),
         Kind("time", "time", "time", TIMES),
         *map(timestamps, ("timestamp_s", "timestamp_ms", "timestamp", "timestamp_ns")),
-        *(timestamps(each, "+00") for each in ("timestamptz", "timestamptz_ns")),
+        *(timestamps(each, "+00") for each in ("timestamptz", "timestamptz_ns") if has_types(each)),
     )
 }
 

@@ -16,6 +16,7 @@ import pyarrow as pa
 import pytest
 from adbc_driver_flightsql import dbapi
 from commits import setting
+from duckdb_version import has_types
 from rig.cluster import Cluster
 
 SEED = os.environ.get("SEED", "1")
@@ -167,6 +168,7 @@ def examples(rng):
     """Values, each with its literals, in random order."""
     null = rng.choice([None, pd.NA, pd.NaT, np.datetime64("NaT", "ns"), pa.scalar(None, "int8")])
     found = [*numbers(rng), *strings(rng), *times(rng), *nested(rng), (null, "null")]
+    found = [each for each in found if has_types(each[1])]
     return rng.sample(found, len(found))
 
 
@@ -196,7 +198,7 @@ def texts(cursor, table):
     return dict(cursor.execute(f"select id, v::varchar from {table}").fetchall())
 
 
-@pytest.mark.parametrize("column_type", COLUMN_TYPES)
+@pytest.mark.parametrize("column_type", [each for each in COLUMN_TYPES if has_types(each)])
 def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, table, column_type):
     cursor, insert = db.cursor(), f"insert into {table} values (?, ?)"
     for each in cursor, reference:

@@ -10,6 +10,7 @@ from decimal import Decimal
 import duckdb
 import pyarrow as pa
 import pytest
+from duckdb_version import IS_DUCKDB_1
 from marbledb._flight_sql import _fields, _message
 from pyarrow import flight
 from rig.client import TIMEOUT
@@ -146,7 +147,8 @@ QUERIES = [
     ("select quantile_cont(qty, ?) as middle from items", 0.5),
     ("select id from items where name like ? || '%' order by id limit ? offset ?", "", 1, 1),
     ("select qty * $1 as scaled from items group by qty * $1 order by 1", 1.5),
-    ("from range(?)", 2),
+    # DuckDB 1.5 accepts any type for the parameter of a table function until the statement runs.
+    ("from range(?::bigint)" if IS_DUCKDB_1 else "from range(?)", 2),
 ]
 CHANGES = [
     ("update {t} set big = big * ? where id = ?", 1.6, BIG),

@@ -13,6 +13,7 @@ import duckdb
 import marbledb
 import pyarrow as pa
 import pytest
+from duckdb_version import IS_DUCKDB_1
 from rig.client import read, write
 from rig.processes import binary, wait_until
 from test_sql_names import COOKIES, REFUSED, driver, execute, logged, session
@@ -103,7 +104,7 @@ def test_columns_with_other_units_and_zones_are_compared_alike(both, table):
 def test_changes_store_what_duckdb_stores(both, table):
     for text in """
         create table e (id int primary key, t timestamptz default '2026-07-01', n timestamp, s text, l timestamptz[])
-        insert into e values (1, '2026-03-08 02:30:00', timestamptz '2026-01-01 00:00Z', '2026-11-01 01:30', ['2026-01-01']) returning *
+        insert into e values (1, '2026-03-08 02:30:00', timestamptz '2026-01-01 00:00:00Z', '2026-11-01 01:30', ['2026-01-01']) returning *
         insert into e (id) values (2), (3) returning t, t::date, {'a': t}
         update e set t = '2026-10-04 02:15:00' where id = 2
         update e set n = t, t = t + interval 150 days where t = '2026-07-01' returning *
@@ -140,7 +141,7 @@ def test_defaults_and_checks_use_the_zone_of_the_writer(node, table):
             cursor.adbc_ingest(table, pa.table({"id": [2]}), mode="append")
         execute(tokyo, f"alter table {table} add primary key (id)")
         with pytest.raises(adbc.Error, match="violates the CHECK"):
-            execute(tokyo, f"insert into {table} values (3, '2026-03-01 12:00Z')")
+            execute(tokyo, f"insert into {table} values (3, '2026-03-01 12:00:00Z')")
         utc(f"insert into {table} (id) values (3)")
     assert [each.hour for each in read(node, table)["t"].to_pylist()] == [3, 3, 12]
 
@@ -161,6 +162,7 @@ def test_a_transaction_reads_only_the_range_that_it_names(node, table):
             commit_after_insert_of("00:30")
 
 
+@pytest.mark.skipif(IS_DUCKDB_1, reason="DuckDB 1.5 lacks RESET TIME ZONE, and SHOW for settings")
 def test_the_forms_of_set_are_those_of_duckdb(node):
     reference = duckdb.connect()
     with session(node) as sql, session(node) as other:
@@ -232,7 +234,7 @@ def test_a_python_connection_keeps_its_zone_until_it_reports_the_loss(make_clust
 def test_the_command_line_keeps_its_zone_until_it_reports_the_loss(make_cluster):
     [node] = make_cluster(size=1).nodes
     command = [binary("marble"), "sql", "--endpoint", node.endpoint]
-    query = "select timestamptz '2026-03-01 03:00Z'::text as t"
+    query = "select timestamptz '2026-03-01 03:00:00Z'::text as t"
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as shell:
         # An empty result is printed only when its call has ended.
         print(f"set TimeZone = 'Japan'; {query}; select 1 as ready limit 0;", file=shell.stdin, flush=True)
