@@ -40,7 +40,7 @@ package final class ReceivedTableFile: @unchecked Sendable {
         else {
             throw StoreError(
                 .damaged,
-                "the table file \(file.name) is longer than the expected \(byteText(file.byteCount))"
+                "the table file \(file.name) is longer than the expected \(file.byteCount) bytes"
             )
         }
         if newByteCount > memory.count {

@@ -251,7 +251,7 @@ package final class CommandBuilder: Sendable {
         guard texts.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(name)\": the value of an option is limited to \(byteText(UInt16.max)); use shorter names"
+                "table \"\(name)\": the value of an option is limited to \(UInt16.max) bytes; use shorter names"
             )
         }
         return (CommandEncoder.setOptions(id: table.writeID, change), changed.options)

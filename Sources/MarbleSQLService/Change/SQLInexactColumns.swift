@@ -153,7 +153,7 @@ extension ArrowField {
 }
 
 extension ArrowType {
-    /// DuckDB 1.5 takes a query's plain `NULL` for an integer, and refuses to insert that into a union.
+    /// DuckDB 1.5 treats a query's plain `NULL` as an integer, and refuses to insert that into a union.
     var needsTypedNull: Bool {
         if case .union = self { true } else { false }
     }
