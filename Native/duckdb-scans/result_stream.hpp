@@ -7,12 +7,18 @@ namespace marble {
 
 using Chunk = duckdb::unique_ptr<duckdb::DataChunk>;
 
+// The copy doesn't count toward DuckDB's memory limit.
+constexpr duckdb::idx_t kMergedByteCountMax = 256 << 10;
+
 // A filter in a scan leaves one chunk for every 2,048 scanned rows, and each would become a message. This never waits for rows.
 inline Chunk MergedWithBuffered(Chunk first, duckdb::QueryResultStream<> &stream) {
+  if (first->size() > STANDARD_VECTOR_SIZE / 2) return first;
   Chunk merged, next;
-  while ((merged ? merged : first)->size() <= STANDARD_VECTOR_SIZE / 2) {
+  duckdb::idx_t byte_count = first->GetDataSize();
+  while (byte_count < kMergedByteCountMax && (!merged || merged->size() <= STANDARD_VECTOR_SIZE / 2)) {
     stream.TryFetch(next);
     if (!next) break;
+    byte_count += next->GetDataSize();
     if (!merged) {
       merged = duckdb::make_uniq<duckdb::DataChunk>();
       merged->Initialize(duckdb::Allocator::DefaultAllocator(), stream.GetTypes());

@@ -323,6 +323,12 @@ def test_the_few_matches_of_many_scanned_chunks_arrive_in_few_batches(node, arch
     assert len(result.to_batches()) < ROWS / 2048 / 8
 
 
+def test_chunks_are_merged_only_up_to_256_kib(node, archived):
+    result = query(node, "select repeat(kind, 1000) from archived where value > 990")
+    # The last chunk, of about 120 kB, can exceed the limit.
+    assert max(each.nbytes for each in result.to_batches()) < 512 << 10
+
+
 @pytest.mark.parametrize("condition", ["value > 990", "id % 100 = 0 or id % 100000 > 96000"], ids=["sparse", "uneven"])
 def test_merged_chunks_keep_their_values(node, peer, archived, condition):
     columns = """id, nullif(device, 7), repeat(kind, id % 5), if(id % 3 = 0, null, range(id % 4)), [id, code]::bigint[2],
