@@ -162,7 +162,6 @@ def test_a_transaction_reads_only_the_range_that_it_names(node, table):
             commit_after_insert_of("00:30")
 
 
-@pytest.mark.skipif(IS_DUCKDB_1, reason="DuckDB 1.5 lacks RESET TIME ZONE, and SHOW for settings")
 def test_the_forms_of_set_are_those_of_duckdb(node):
     reference = duckdb.connect()
     with session(node) as sql, session(node) as other:
@@ -172,7 +171,8 @@ def test_the_forms_of_set_are_those_of_duckdb(node):
             reset time zone; set session time zone $$Cuba$$; set timezone = 'utc'; set timezone = "Europe/Paris"
         """.split(";"):
             sql(text)
-            assert sql(ZONE) == reference.execute(text).execute(ZONE).fetchall(), text
+            same = "reset timezone" if IS_DUCKDB_1 and text.endswith(("zone local", "zone default")) else text
+            assert sql(ZONE) == reference.execute(same).execute(ZONE).fetchall(), text
         for text, message in {
             "set timezone = 'Mars/Olympus'": "unknown time zone 'Mars/Olympus'",
             "set timezone = 'UTC''; --'": "unknown time zone",
@@ -188,7 +188,9 @@ def test_the_forms_of_set_are_those_of_duckdb(node):
             "explain analyze set global timezone = 'Japan'": "isn't supported",
         }.items():
             sql.refuses(text, message)
-        assert sql(ZONE) == sql("show timezone") == [("Europe/Paris",)]
+        assert sql(ZONE) == [("Europe/Paris",)]
+        # DuckDB 1.5 shows only tables.
+        assert IS_DUCKDB_1 or sql("show timezone") == [("Europe/Paris",)]
         assert other(ZONE) == [("UTC",)]
 
 
