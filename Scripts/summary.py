@@ -14,6 +14,7 @@ RUNNERS = {
     "talking.xml": "unit tests that talk",
     "end-to-end.xml": "end-to-end tests",
     "oldest-duckdb.xml": "end-to-end tests with the oldest DuckDB",
+    "oldest-duckdb-values.xml": "tests of values with the oldest DuckDB",
     "plaintext.xml": "end-to-end tests of the trait Plaintext",
 }
 

@@ -67,12 +67,7 @@ unit_tests() {
     fi
 }
 
-# Tests compare the nodes' results with those of Python's DuckDB, so they import the wheel of the nodes' version.
-duckdb_version=${DUCKDB_VERSION:-}
-end_to_end_tests() (
-    [ -z "$duckdb_version" ] || export PYTHONPATH=$PWD/.build/python/duckdb-$duckdb_version${PYTHONPATH:+:$PYTHONPATH}
-    cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-
-)
+end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-); }
 
 prepare() {
     step "setup" Scripts/setup.sh test || return
@@ -94,11 +89,17 @@ compute() {
 }
 
 with_oldest_duckdb() {
-    local duckdb_version=1.5.1
-    DUCKDB='' DUCKDB_VERSION=$duckdb_version Scripts/duckdb.sh .build/duckdb-oldest || return
-    MARBLE_SQL_LIBRARY_PATH=$PWD/.build/duckdb-oldest/libduckdb.so \
-        end_to_end_tests -k 'test_sql or test_import or test_export' --numprocesses 3 --dist loadfile \
-        --junitxml "$results/oldest-duckdb.xml"
+    local version=1.5.1 status=0
+    DUCKDB='' DUCKDB_VERSION=$version Scripts/duckdb.sh .build/duckdb-oldest || return
+    local -x MARBLE_SQL_LIBRARY_PATH=$PWD/.build/duckdb-oldest/libduckdb.so
+    # Values depend on the nodes' DuckDB, so these tests compare with that version in Python. The others compare with the
+    # pinned one, because nodes implement MERGE, conflicts and the catalog themselves.
+    local values=(test_sql_{differential,parameter_values,prepared,time_zones}.py)
+    PYTHONPATH=$PWD/.build/python/duckdb-$version end_to_end_tests "${values[@]}" --numprocesses 3 --dist loadfile \
+        --junitxml "$results/oldest-duckdb-values.xml" || status=1
+    end_to_end_tests -k 'test_sql or test_import or test_export' "${values[@]/#/--ignore=}" --numprocesses 3 --dist loadfile \
+        --junitxml "$results/oldest-duckdb.xml" || status=1
+    return $status
 }
 
 # The demo compiles the same code, which test_project.py checks.

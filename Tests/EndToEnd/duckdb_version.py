@@ -1,4 +1,4 @@
-"""The version of the DuckDB that tests compare with. `Scripts/test.sh` selects that of the nodes."""
+"""The version of the DuckDB in Python. For the tests that use this module, `Scripts/test.sh` selects that of the nodes."""
 
 import duckdb
 
