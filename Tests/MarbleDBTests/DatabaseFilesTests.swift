@@ -655,9 +655,10 @@ import Testing
     }
 
     @Test func `closing a database ends what waits for its files`() async throws {
-        // Nobody writes the files, as on a disk that stays full.
-        let log = LoggedDatabase(Self.database(hasThreads: false))
+        let disk = VirtualFileSystem()
+        let log = LoggedDatabase(Self.database(disk))
         try log.create(primaryKey: ["id"])
+        disk.fill(leaving: 100)
         try log.write((0..<2000).map { Row(id: Int64($0)) })
         let capture = try log.database.snapshot()
         let snapshot = Task {
