@@ -178,7 +178,7 @@ extension RaftServer: Service {
         do {
             if !transport.isListening { try await transport.start() }
         } catch {
-            await shutDown(running)
+            await shutDown { await self.close($0) }
             throw error
         }
         peers.connect()
@@ -331,13 +331,28 @@ extension RaftServer: Service {
     }
 
     /// Transfers leadership if this node is the leader, fails pending calls, and closes all
-    /// resources.
+    /// resources. Returns when the data directory is free, even if the task is cancelled or another
+    /// task has begun the shutdown. It has no effect on a server that is still opening the
+    /// directory; cancel the task that starts it instead.
     public func stop() async {
-        guard let running else { return }
-        await running.shards.retire(waiting: config.electionTimeout)
-        await handOver()
-        await transport.stop()
-        await shutDown(running)
+        await shutDown { [self] running in
+            await running.shards.retire(waiting: config.electionTimeout)
+            await handOver()
+            await transport.stop()
+            await close(running)
+        }
+    }
+
+    /// Begins the shutdown unless it has begun, and waits for it. It has a task of its own, because
+    /// the thread pool skips the work of a cancelled task.
+    private func shutDown(_ steps: @escaping @Sendable (Running) async -> Void) async {
+        let shutdown: Task<Void, Never>? = state.withLockedValue { state in
+            if state.shutdown == nil, case .running(let running) = state.phase {
+                state.shutdown = Task { await steps(running) }
+            }
+            return state.shutdown
+        }
+        await shutdown?.value
     }
 
     private func handOver() async {
@@ -349,8 +364,8 @@ extension RaftServer: Service {
         }
     }
 
-    private func shutDown(_ running: Running) async {
-        state.withLockedValue { $0.phase = .stopped }
+    private func close(_ running: Running) async {
+        state.withLockedValue { $0.phase = .closing }
         await running.peers.stop()
         try? await running.group.eventLoop.submit {
             running.shards.stop()
@@ -362,6 +377,7 @@ extension RaftServer: Service {
             running.group.logWriter.stopAndJoin()
             running.lock.release()
         }
+        state.withLockedValue { $0.phase = .stopped }
         finish(nil)
     }
 

@@ -32,11 +32,15 @@ public final class RaftServer: Sendable {
         case idle
         case starting
         case running(Running)
+        /// No longer serving, but the data directory is still open.
+        case closing
         case stopped
     }
 
     struct State {
         var phase = Phase.idle
+        /// The one shutdown, which all callers of `stop()` wait for.
+        var shutdown: Task<Void, Never>?
         var failure: RaftError?
         var failureWaiters: [CheckedContinuation<RaftError?, Never>] = []
     }
