@@ -115,6 +115,26 @@ struct FileSystemTests {
         }
     }
 
+    @Test("a lock ends although its descriptor was inherited", arguments: [true, false])
+    func inheritedLock(isReleased: Bool) throws {
+        try Disk.real.run { fileSystem, directory in
+            let path = "\(directory)/LOCK"
+            var lock: (any FileLock)? = try fileSystem.lock(path)
+            var (file, open) = (stat(), stat())
+            try #require(stat(path, &file) == 0)
+            let descriptor = (0..<getdtablesize()).first {
+                fstat($0, &open) == 0 && (open.st_dev, open.st_ino) == (file.st_dev, file.st_ino)
+            }
+            // A child process has such a copy between `fork` and `exec`.
+            let copy = dup(try #require(descriptor))
+            try #require(copy >= 0)
+            defer { close(copy) }
+            if isReleased { lock?.release() } else { lock = nil }
+            #expect(code { _ = try fileSystem.lock(path) } == nil)
+            withExtendedLifetime(lock) {}
+        }
+    }
+
     @Test("the holder of a lock is named")
     func lockHolder() throws {
         try Disk.real.run { fileSystem, directory in

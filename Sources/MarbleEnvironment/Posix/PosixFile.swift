@@ -137,6 +137,14 @@ final class PosixFile: File {
         if open >= 0 { PosixFileSystem.closeDescriptor(open) }
     }
 
+    /// Closing alone would leave the lock with a child process that is between `fork` and `exec`.
+    func unlockAndClose() {
+        let open: Int32 = descriptor.exchange(-1, ordering: .acquiringAndReleasing)
+        guard open >= 0 else { return }
+        _ = flock(open, LOCK_UN)
+        PosixFileSystem.closeDescriptor(open)
+    }
+
     private func openDescriptor(
         _ operation: FileSystemError.Operation
     ) throws(FileSystemError) -> Int32 {

@@ -172,11 +172,13 @@ package struct PosixFileSystem: FileSystem {
     }
 }
 
-/// A lock that the kernel drops with the file's last descriptor.
+/// A lock that the kernel also drops when the process ends.
 private final class PosixFileLock: FileLock {
     private let file: PosixFile
 
     init(file: PosixFile) { self.file = file }
 
-    func release() { file.close() }
+    deinit { release() }
+
+    func release() { file.unlockAndClose() }
 }
