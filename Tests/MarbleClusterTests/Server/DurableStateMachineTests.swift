@@ -83,6 +83,17 @@ struct DurableStateMachineTests {
         }
     }
 
+    /// A read expires if the new leader's first sync is slow, and is then repeated.
+    private func waitForReplay(_ cluster: TestCluster) async throws {
+        _ = try await eventually("a read succeeds") { () -> RaftIndex? in
+            do {
+                return try await cluster.leader().readIndex()
+            } catch let error as RaftError where error.code == .unavailable {
+                return nil
+            }
+        }
+    }
+
     @Test func `its log is cut without snapshots, and a start applies only what it lacks`()
         async throws
     {
@@ -99,7 +110,7 @@ struct DurableStateMachineTests {
 
         disks[0].content.withLockedValue { $0.appliedCount = 0 }
         try await cluster.start(0)
-        try await cluster.leader().readIndex()
+        try await waitForReplay(cluster)
         #expect(cluster.tallies[0].commands == commands + unsaved)
         #expect(disks[0].current.appliedCount == unsaved.count)
         #expect(disks[0].current.snapshotCount == 0)
@@ -164,7 +175,7 @@ struct DurableStateMachineTests {
         await cluster.stop(0)
         cluster.stateMachine = durable
         try await cluster.start(0)
-        try await cluster.leader().readIndex()
+        try await waitForReplay(cluster)
         #expect(cluster.tallies[0].commands == commands)
         await cluster.stopAll()
     }

@@ -21,7 +21,7 @@ struct RaftServerTests {
     @Test func `three nodes apply the same commands in the same order`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
-        let leader = try await cluster.leader()
+        let leader = try await cluster.allCount()
         try await withThrowingTaskGroup { group in
             for number in 0..<200 {
                 group.addTask {
@@ -43,7 +43,7 @@ struct RaftServerTests {
     @Test func `a follower refuses a proposal and names the leader`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
-        let leader = try await cluster.leader()
+        let leader = try await cluster.allCount()
         let follower = try await eventually("a follower that knows the leader") {
             cluster.servers.compactMap { $0 }.first { !$0.isLeader && $0.leader != nil }
         }
@@ -107,6 +107,7 @@ struct RaftServerTests {
         let cluster = try TestCluster(count: 3, snapshotDistance: 20)
         try await cluster.startAll()
         try await cluster.write("first")
+        _ = try await cluster.allCount()
         let lagging = try await eventually("a follower") {
             cluster.servers.firstIndex { $0?.isLeader == false }
         }
@@ -120,7 +121,11 @@ struct RaftServerTests {
         _ = try await eventually("the member has everything") {
             cluster.tallies[lagging].commands.count == 101 ? true : nil
         }
-        let installed = cluster.servers[lagging]?.metrics.counter("snapshots_installed")?.value
+        // The counter follows the state.
+        let installed = try await eventually("the snapshot is counted") {
+            let count = cluster.servers[lagging]?.metrics.counter("snapshots_installed")?.value
+            return count == 0 ? nil : count
+        }
         #expect(installed == 1)
         await cluster.stopAll()
     }

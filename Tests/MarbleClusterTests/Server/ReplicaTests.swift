@@ -81,9 +81,9 @@ private func eventually<Value>(_ body: () async throws -> Value) async throws ->
     }
 }
 
-private func wait(until isTrue: () -> Bool) async throws {
+private func wait(until isTrue: () async throws -> Bool) async throws {
     let deadline = ContinuousClock.now + .seconds(120)
-    while !isTrue() {
+    while try await !isTrue() {
         try #require(ContinuousClock.now < deadline)
         try await Task.sleep(for: .milliseconds(10))
     }
@@ -127,6 +127,13 @@ private func wait(until isTrue: () -> Bool) async throws {
         let replicas = Replicas()
         try await replicas.with { nodes in
             _ = try await eventually { try await nodes[0].propose(.set("key", to: "1")) }
+            // A new node may vote only after it has heard from all others.
+            try await wait {
+                guard let leader = nodes.first(where: \.server.isLeader) else { return false }
+                return try await leader.server.status.members.allSatisfy {
+                    $0.kind == .voter && ($0.matchIndex ?? 0) > 0
+                }
+            }
             let leader = nodes.firstIndex { $0.server.isLeader } ?? 0
             replicas.network.cutOff(Replicas.endpoints[leader])
             let other = nodes[(leader + 1) % 3]

@@ -158,7 +158,12 @@ struct TLSTests {
         try await withTLS(serverTLS(.optional(roots)), tls, log.logger) { server, client in
             let refused = await flightError { _ = try await client.listActions() }
             #expect(refused != nil)
-            let warnings = log.lines.filter { $0.hasPrefix("warning client certificate refused") }
+            // The server sends its alert before it logs.
+            let prefix = "warning client certificate refused"
+            try await eventually("the refusal is logged") {
+                log.lines.contains { $0.hasPrefix(prefix) }
+            }
+            let warnings = log.lines.filter { $0.hasPrefix(prefix) }
             #expect(warnings.first?.contains("127.0.0.1") == true, "\(log.lines)")
             #expect(warnings.first?.contains("isn't signed by a trusted root") == true)
             var configuration = FlightClientConfiguration.patient(

@@ -125,11 +125,11 @@ private final class EchoNode: Sendable {
 
     /// Opens a bare socket to the first port and writes to it.
     func write(_ bytes: ByteBuffer, _ recorder: Recorder = Recorder()) async throws -> any Channel {
-        let socket = try await ClientBootstrap(group: Self.group)
+        try await ClientBootstrap(group: Self.group)
             .channelInitializer { $0.pipeline.addHandler(recorder) }
-            .connect(host: "127.0.0.1", port: peer.addresses[0].port).get()
-        try await socket.writeAndFlush(bytes)
-        return socket
+            .connect(host: "127.0.0.1", port: peer.addresses[0].port)
+            // On the event loop, so that the write precedes the close after a handshake timeout.
+            .flatMap { socket in socket.writeAndFlush(bytes).map { socket } }.get()
     }
 
     var pathsUp: [Bool] { monitor.statuses.map(\.isUp) }
