@@ -122,6 +122,8 @@ def test_an_archive_waits_for_its_node(make_cluster, tmp_path):
     for waiting in (process, late):
         waiting.wait_for_line("retrying")
     node.start()
+    # The archive begins after the newest backup, which could otherwise contain the write.
+    process.wait_for_line("archiving the log")
     write(node, "events", events(0, 10))
     assert late.wait(60) == 0, late.output()
     wait_until(lambda: list(directory.glob("log/*")), 30, "entries are archived")
