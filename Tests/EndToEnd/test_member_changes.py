@@ -168,6 +168,13 @@ def test_a_cluster_of_changed_members_moves(make_cluster):
     fill(cluster.nodes[0], 0, 20)
     gone = cluster.followers()[0]
     replace(cluster, gone, cluster.add())
+
+    def has_saved_members(node):
+        saved = json.loads((node.data_directory / "identity.json").read_text()).get("membership")
+        return saved and {each["endpoint"] for each in saved["members"]} == {each.endpoint for each in cluster.nodes}
+
+    # A founder that has saved no change yet refuses to start with the shorter node list.
+    wait_until(lambda: all(map(has_saved_members, cluster.nodes)), 30, "all have saved the members")
     for _ in range(2):
         for node in cluster.nodes:
             node.kill()
@@ -533,6 +540,8 @@ def test_a_founder_that_never_comes_is_replaced(make_cluster):
     cluster, first, second, missing = begin_without_one(make_cluster)
     new = cluster.add()
     replace(cluster, missing, new)
+    # The leader and the new node can commit the change before the other voter has it.
+    cluster.wait_applied()
     assert members(second) == {1: "voter", 2: "voter", 4: "voter"}
     known = json.loads((cluster.leader().data_directory / "identity.json").read_text())
     own = json.loads((first.data_directory / "identity.json").read_text())
