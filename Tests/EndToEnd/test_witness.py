@@ -82,6 +82,8 @@ def test_a_witness_is_filled_without_the_tables(make_cluster):
 
 def test_a_witness_says_that_it_is_one(make_cluster, tmp_path):
     cluster, witness = start(make_cluster)
+    # The other nodes can commit the promotion before the witness has it.
+    cluster.wait_applied()
     first = cluster.nodes[0]
     shown = command(first)
     assert "3 voters, of which 2 are needed" in shown.stdout
@@ -144,6 +146,15 @@ def test_a_refused_change_names_a_step_that_works(make_cluster):
 
 def test_a_witness_that_starts_alone_is_no_learner(make_cluster):
     cluster, witness = start(make_cluster)
+    # The other nodes can commit the promotion before the witness has it.
+    cluster.wait_applied()
+
+    def is_durable():
+        group = status_of(witness)["groups"][0]
+        own = next(each for each in group["members"] if each["node_id"] == witness.number)
+        return own["match_index"] >= group["applied_index"]
+
+    wait_until(is_durable, 30, "the witness has synced its promotion")
     for node in cluster.nodes:
         node.kill()
     witness.start(wait=False)
