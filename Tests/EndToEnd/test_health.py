@@ -66,7 +66,7 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
     reason = wait_until(lambda: unready(leader, "leader"), 60, "the leader isn't ready")
     assert "majority" in reason
     # Its last read can expire before it steps down.
-    wait_until(lambda: status_of(leader)["role"] != "leader", 60, "the leader has stepped down")
+    wait_until(lambda: status_of(leader)["groups"][0]["role"] != "leader", 60, "the leader has stepped down")
     code, table, facts = overview(leader)
     assert code == 2
     assert table.count("unreachable") == 2
