@@ -60,7 +60,7 @@ def test_a_burst_is_retained_until_the_archiver_has_it(make_cluster, tmp_path, s
             write(node, "events", [events(id, 1) for id in range(first, first + 100)])
         cluster.wait_applied()
         last = group(node)["commit_index"]
-        assert metric(node, "raft_snapshots_made_total") > 1
+        wait_until(lambda: metric(node, "raft_snapshots_made_total") > 1, 30, "snapshots")
         if size > 1:
             # The archiver's own node fails, so the entries must come from another one.
             cluster.nodes[0].kill()

@@ -238,6 +238,8 @@ def test_a_flight_has_an_endpoint_per_shard_at_its_replicas(distributed_cluster,
     write(nodes[0], "divided", events(0, 1000).cast(KEYED))
     found = info(nodes[3], "divided", endpoints=256)
     write(nodes[0], "divided", events(1000, 1000).cast(KEYED))
+    # Each node registers the pin when it applies the entry.
+    distributed_cluster.wait_applied()
     assert (len(found.endpoints), found.total_records, found.ordered) == (shard_map.shard_count, 1000, False)
     tickets = [json.loads(each.ticket.ticket) for each in found.endpoints]
     rows = []
