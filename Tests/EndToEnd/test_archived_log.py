@@ -130,8 +130,9 @@ def test_an_archive_waits_for_its_node(make_cluster, tmp_path):
     assert process.output().count("retrying") == 1
     node.terminate()
     wait_until(lambda: process.output().count("retrying") == 2, 30, "it waits again")
+    resumed = process.output().count("resuming")
     node.start()
-    process.wait_for_line("resuming")
+    wait_until(lambda: process.output().count("resuming") > resumed, 30, "it resumes again")
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()
 
