@@ -113,6 +113,20 @@ def wait_settled(cluster: Cluster, seconds: float = 120) -> dict[str, Any]:
         time.sleep(POLL_S)
 
 
+def wait_placed(node: Node) -> None:
+    """Waits until only its replicas hold each shard. Other nodes briefly hold the shards of a new table."""
+    row_count = sum(each["rows"] for each in act(node, "tables")["tables"] if each["partition_by"])
+
+    def is_placed() -> bool:
+        balance = balance_of(node)
+        held = sum(each["rows"] or 0 for each in balance["nodes"])
+        return held == row_count * balance["shard_replicas"] and all(
+            sorted(each["holders"]) == sorted(each["replicas"]) for each in balance["shards"]
+        )
+
+    wait_until(is_placed, 60, "only replicas hold the shards")
+
+
 def create_shards(cluster: Cluster) -> None:
     """Creates the pool of shards, and leaves no table behind."""
     leader = cluster.leader()

@@ -12,7 +12,7 @@ from rig.client import TIMEOUT, act, connected, keyed, read, write
 from rig.cluster import Cluster
 from rig.processes import wait_until
 from rig.shards import partitioned
-from test_distributed_sql import sql, wait_placed
+from test_distributed_sql import sql
 
 COLUMNS = pa.schema([("filler", pa.utf8()), ("name", pa.utf8()), ("id", pa.int64())])
 KEYED = partitioned(keyed(COLUMNS, "name", "id"))
@@ -43,7 +43,7 @@ def cluster(tmp_path_factory):
             write(node, "unkeyed", rows(range(first, first + 1000), partitioned(COLUMNS)))
             if first == ROWS // 2:
                 act(node, "compact", {"table": "keyed"})
-        wait_placed(node)
+        placement.wait_placed(node)
         yield running
 
 

@@ -57,6 +57,8 @@ def fill(node):
 def nodes(distributed_cluster):
     fill(distributed_cluster.nodes[0])
     distributed_cluster.wait_applied()
+    for node in distributed_cluster.nodes:
+        placement.wait_placed(node)
     return distributed_cluster.nodes
 
 

@@ -50,26 +50,12 @@ def outcome(node, statement, table, **others):
     return result.schema, rows_of(result)
 
 
-def wait_placed(node):
-    """Waits until only its replicas hold each shard. Other nodes briefly hold the shards of a new table."""
-    row_count = sum(each["rows"] for each in act(node, "tables")["tables"] if each["partition_by"])
-
-    def is_placed():
-        balance = placement.balance_of(node)
-        held = sum(each["rows"] or 0 for each in balance["nodes"])
-        return held == row_count * balance["shard_replicas"] and all(
-            sorted(each["holders"]) == sorted(each["replicas"]) for each in balance["shards"]
-        )
-
-    wait_until(is_placed, 60, "only replicas hold the shards")
-
-
 def create_twins(node, name):
     sql(node, f"create table {name}_p {COLUMNS} partitioned by (id)")
     sql(node, f"create table {name}_o {COLUMNS}")
     for each in (f"{name}_p", f"{name}_o"):
         sql(node, f"insert into {each} {ROWS}")
-    wait_placed(node)
+    placement.wait_placed(node)
     return f"{name}_p", f"{name}_o"
 
 
@@ -194,7 +180,7 @@ def test_a_transaction_empties_and_refills_a_table_without_a_key(cluster, node, 
     sql(node, f"create table {table} (n bigint) partitioned by (*)")
     for number in range(24):
         write(cluster.nodes[0], table, pa.table({"n": [number]}))
-    wait_placed(node)
+    placement.wait_placed(node)
     transaction = begin(node)
     sql(node, f"insert into {table} values (100)", transaction=transaction)
     assert sql(node, f"select count(*) from {table}", transaction=transaction) == [(25,)]
@@ -219,7 +205,7 @@ def test_an_update_keeps_the_nanoseconds_of_remote_rows(node, table):
     spans = pa.array(range(1001, 1101), pa.duration("ns"))
     rows = pa.table({"id": range(100), "span": spans, "n": [0] * 100})
     write(node, table, rows.replace_schema_metadata({"marble.primary_key": "id", "marble.partition_by": "id"}))
-    wait_placed(node)
+    placement.wait_placed(node)
     assert sql(node, f"update {table} set n = 1 where n = 0") == [(100,)]
     assert read(node, table)["span"].combine_chunks() == spans
 
@@ -434,7 +420,7 @@ def test_schemas_views_and_temporary_tables_work_on_distributed_tables(cluster, 
         assert rows_of(cursor.fetch_arrow_table()) == expected
     sql(node, f"drop schema {table} cascade")
     assert not [each for each in act(node, "tables")["tables"] if each["name"].startswith(f"{table}.")]
-    wait_placed(node)
+    placement.wait_placed(node)
 
 
 def test_a_divided_query_can_be_cancelled(node, constant_twins):
@@ -541,7 +527,7 @@ def test_a_table_is_partitioned_while_a_stream_writes_to_it(cluster, node, table
             is_partitioned.set()
         streaming.result()
     assert partition_key(node, table) == ["id"]
-    wait_placed(node)
+    placement.wait_placed(node)
     for each in cluster.nodes:
         assert sql(each, f"select * from {table}") == sorted(expected.items(), key=repr)
         assert sql(each, f"select count(*) from {table}") == [(len(expected),)]
@@ -557,7 +543,7 @@ def test_the_action_partitions_a_table_once(cluster, node, table, columns, key):
         assert act(node, "alter_table", {"table": table, "partition_by": key})["table"] == table
         sql(node, f"alter table {table} set partitioned by ({key})")
         assert partition_key(node, table) == [key]
-    wait_placed(node)
+    placement.wait_placed(node)
     for each in cluster.nodes:
         assert sql(each, f"select * from {table}") == expected
 

@@ -16,10 +16,10 @@ import pyarrow as pa
 import pytest
 from differential_data import History
 from differential_statements import Generator, Statement
+from rig import placement
 from rig.client import act, read_system
 from rig.cluster import Cluster
 from rig.processes import wait_until
-from test_distributed_sql import wait_placed
 
 pytestmark = pytest.mark.filterwarnings("ignore:Arrow output on a DB-API result")
 
@@ -95,7 +95,7 @@ class Twins:
         """Moves all rows of the tables to files, on every node."""
         is_distributed = len(self.cluster.nodes) > 1
         if is_distributed:
-            wait_placed(self.cluster.nodes[-1])
+            placement.wait_placed(self.cluster.nodes[-1])
         for name in names:
             act(self.cluster.nodes[-1], "compact", {"table": name})
         row_count = sum(self.reference.execute(f"select count(*) from {each}").fetchone()[0] for each in names)

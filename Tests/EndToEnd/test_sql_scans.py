@@ -13,10 +13,11 @@ import duckdb
 import numpy as np
 import pyarrow as pa
 import pytest
+from rig import placement
 from rig.client import act, keyed, write
 from rig.cluster import Cluster
 from rig.shards import partitioned
-from test_distributed_sql import REFUSED, begin, query, sql, wait_placed
+from test_distributed_sql import REFUSED, begin, query, sql
 from test_sql_isolation import last_index
 from test_table_files import compact, wait_written
 
@@ -518,7 +519,7 @@ def coordinator(hooks, distributed_cluster):
     """One of five nodes, which lacks some shards of `events` and `readings`."""
     node = distributed_cluster.nodes[0]
     load_node(node, is_partitioned=True)
-    wait_placed(node)
+    placement.wait_placed(node)
     return node
 
 

@@ -16,7 +16,6 @@ from pyarrow import flight
 from rig import placement
 from rig.client import read, write
 from rig.processes import binary, wait_until
-from test_distributed_sql import wait_placed
 from test_error_reasons import Reasons, get, put
 
 RETRYABLE = {"no_leader", "shard_unavailable", "unavailable", "outcome_unknown"}
@@ -125,7 +124,7 @@ def test_a_lost_shard_and_a_lost_quorum_are_retryable_on_every_path(make_cluster
     with marbledb.connect(gateway.endpoint) as db:
         for statement in SETUP:
             wait_until(partial(is_committed, db, statement), 60, statement)
-    wait_placed(gateway)
+    placement.wait_placed(gateway)
     for lost, expected in ((holder, "shard_unavailable"), (leader, "no_leader")):
         lost.kill()
         reasons = reasons_by_path(gateway, tmp_path)
@@ -145,7 +144,7 @@ def test_a_failure_after_an_implicit_commit_does_not_repeat_the_transaction(make
     with marbledb.connect(leader.endpoint) as db:
         for statement in SETUP:
             wait_until(partial(is_committed, db, statement), 60, statement)
-        wait_placed(leader)
+        placement.wait_placed(leader)
         next(each for each in cluster.nodes if each is not leader).kill()
         with pytest.raises(marbledb.OutcomeUnknownError):
             db.transact(increment_and_copy)
