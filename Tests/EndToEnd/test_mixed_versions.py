@@ -446,7 +446,7 @@ ADDITIONS = [
     action("write_tables", truncate=["notes"]),
     action("write_tables", positions=[{"name": "offset", "value": "1"}]),
 ]
-#: The rows "Downgrade 2" to "Downgrade 4" of 0.4.0 in docs/operations/upgrading.md.
+#: Steps 3 to 5 of docs/operations/downgrading.md.
 REMOVALS = [
     action("write_tables", positions=[{"name": "offset", "expected": "1", "remove": True}]),
     get(sql="drop materialized view total"),
