@@ -114,9 +114,8 @@ class Connection:
                 self._handle(
                     kind, flags, stream, bytes(self.received[position + 9 : position + 9 + length])
                 )
-            except ConnectionError:  # it was reset before our answer
-                self.closed = True
-                return False
+            except ConnectionError:  # it was reset before our answer; the frames that follow say why
+                pass
             position += 9 + length
         del self.received[:position]
         if self.unacknowledged > 1 << 20:

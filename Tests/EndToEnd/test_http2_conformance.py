@@ -1,7 +1,7 @@
 """RFC 9113, by its sections: what a server must do with frames that are right, unusual or wrong.
 
 The list of cases follows h2spec's. A stream error may also be answered with a connection error
-(RFC 9113, 5.4.1), and a connection may end without its GOAWAY arriving.
+(RFC 9113, 5.4.1).
 """
 
 import socket
@@ -199,8 +199,7 @@ def test_what_is_wrong_is_an_error(node, section, what, data, codes):
         node, data, lambda it: it.connection_error is not None or bool(it.reset), window=65535
     )
     seen = set(connection.reset.values()) | {connection.connection_error} - {None}
-    assert connection.closed or seen, "no error"
-    assert not seen or seen & codes, f"{seen} instead of {codes}"
+    assert seen & codes, f"{seen} instead of {codes}"
 
 
 @pytest.mark.parametrize("text", ["GIT / HTTP/1.1\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\rX"])
