@@ -137,7 +137,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("dimensions", "Large statements and table definitions", lambda given: {"rounds": few_rounds(given), "rows": dimensions.run(few_rounds(given))}, default=True),
     *(comparison(name) for name in BENCHMARKS if name != "flight"),
     Entry("store", "The storage engine, beside RocksDB (requires micromamba)", lambda given: {"rounds": few_rounds(given), "runs": store.run(few_rounds(given))}),
-    Entry("scale", "Tables of up to 100 million rows (10 GB of disk)", lambda given: {"rounds": few_rounds(given), "runs": scale.run(few_rounds(given))}),
+    Entry("scale", "Tables of up to 100 million rows (10 GiB of disk)", lambda given: {"rounds": few_rounds(given), "runs": scale.run(few_rounds(given))}),
     Entry("pauses", "Pauses of writes after failures (requires network namespaces)", lambda given: {"rounds": few_rounds(given), "runs": pauses.run(few_rounds(given))}),
     Entry("nodes", "Throughput by cluster size (requires root)", nodes.run, nodes.add_options),
     Entry("wan", "Slow links and several paths (requires network namespaces)", wan.run, wan.add_options),
@@ -146,7 +146,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("index", "Secondary indexes on 100 million rows", index.run, index.add_options),
     Entry("shapes", "Everyday statements, beside DuckDB", shapes.run, shapes.add_options, failure=wrong_results, details=shapes.print_statements),
     Entry("rounds", "Cost of a consensus round, beside three bare processes", round_goals.run, round_goals.add_options),
-    Entry("changes", "Statements larger than memory, and ADD UNIQUE (tens of GB of disk)", changes.run, changes.add_options, failure=failed("cases", "; ")),
+    Entry("changes", "Statements larger than memory, and ADD UNIQUE (tens of GiB of disk)", changes.run, changes.add_options, failure=failed("cases", "; ")),
     Entry("views", "Materialized views, with Nexmark beside Flink", views.run, views.add_options, failure=failed("scenarios", ", ")),
     Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", "), details=source_tables.print_costs),
 ]}

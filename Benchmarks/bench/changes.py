@@ -25,11 +25,11 @@ from rig.cluster import Cluster
 from rig.processes import ROOT
 
 from . import index, memory_limits, sql, tables
-from .cells import markdown, verdict
+from .cells import Goal, column, factor, markdown, ratios, spread, verdict
 from .results import Parts
 
-RATIO_GOAL = 3
-PAUSE_GOAL_SECONDS = 1
+RATIO_GOAL = Goal("≤", 3, "×")
+PAUSE_GOAL = Goal("≤", 1)
 WRITE_INTERVAL_SECONDS = 0.01
 SAMPLE_INTERVAL_SECONDS = 0.1
 BATCH_ROWS = 32_768
@@ -80,6 +80,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--nodes", type=int, default=3, help="nodes beyond three join as learners")
     group.add_argument("--partitioned", action="store_true", help="partition the large tables")
     group.add_argument("--memory-gib", type=float, default=2, help="the memory limit of each node")
+    parser.set_defaults(rounds=3)
 
 
 def batches(row_count: int, revision: int) -> Iterator[pa.RecordBatch]:
@@ -187,7 +188,7 @@ class Case:
                 work()
                 seconds = time.perf_counter() - began
                 # Followers apply the commit, and all nodes remove replaced files, after the client has its result.
-                time.sleep(2 * PAUSE_GOAL_SECONDS)
+                time.sleep(2 * PAUSE_GOAL.limit)
             finally:
                 stop.set()
         count = self.written_count
@@ -225,28 +226,30 @@ def unique_case(row_count: int) -> str:
 
 
 def table(parts: Parts) -> str:
-    def row(title: str, sample: Sample, load: Sample | None) -> list[str]:
-        ratio = sample.seconds / load.seconds if load else None
+    def row(title: str, samples: list[Sample], loads: list[Sample]) -> list[str]:
+        seconds, pauses = [each.seconds for each in samples], [each.pause_seconds for each in samples]
+        shares = ratios(seconds, (each.seconds for each in loads)) if loads else []
+        elections = sum(each.elections for each in samples)
         return [
             title,
-            f"{sample.seconds:.1f}",
-            verdict(f"{ratio:.2f}×", ratio <= RATIO_GOAL) if ratio else "",
-            verdict(f"{sample.pause_seconds:.2f}", sample.pause_seconds <= PAUSE_GOAL_SECONDS),
-            verdict(str(sample.elections), not sample.elections),
-            str(sample.failed_writes),
-            f"{max(sample.anonymous_bytes) >> 20:,}",
-            f"{sample.disk_bytes / 1e9:.1f}",
+            spread(seconds, places=1),
+            verdict(factor(shares), RATIO_GOAL.is_reached(shares)) if shares else "",
+            verdict(spread(pauses, places=2), PAUSE_GOAL.is_reached(pauses)),
+            verdict(str(elections), not elections),
+            str(sum(each.failed_writes for each in samples)),
+            spread((max(each.anonymous_bytes) / 2**20 for each in samples), places=0),
+            spread((each.disk_bytes / 2**30 for each in samples), places=1),
         ]
 
     rows = []
     for name, part in parts.items():
-        load = Sample(**part["load"]) if "load" in part else None
-        if load:
-            rows.append(row("Bulk load", load, None))
-        if "change" in part:
-            rows.append(row(name, Sample(**part["change"]), load))
-    goals = [f"Against the bulk load (goal ≤ {RATIO_GOAL}×)", f"Longest pause, s (goal ≤ {PAUSE_GOAL_SECONDS})"]
-    header = ["Case", "Time, s", *goals, "Elections (goal 0)", "Failed writes", "Peak of a node, MiB", "Peak disk, GB"]
+        loads = [Sample(**each["load"]) for each in part["runs"] if "load" in each]
+        if loads:
+            rows.append(row("Bulk load", loads, []))
+        if part["runs"]:
+            rows.append(row(name, [Sample(**each) for each in column(part["runs"], "change")], loads))
+    goals = [f"Against the bulk load (goal {RATIO_GOAL})", f"Longest pause, s (goal {PAUSE_GOAL})"]
+    header = ["Case", "Time, s", *goals, "Elections (goal 0)", "Failed writes", "Peak of a node, MiB", "Peak disk, GiB"]
     is_limited = all(part["memory_is_limited"] for part in parts.values())
     return markdown(header, rows) + ("" if is_limited else "\n\nThe nodes ran without a memory limit.")
 
@@ -288,7 +291,7 @@ def measure_unique(case: Case, options: argparse.Namespace) -> Samples:
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Returns one part for each case. A failed case does not stop the others."""
+    """Returns one part for each case. A failure ends its case, but does not stop the others."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     RESULTS.mkdir(exist_ok=True)
     cases: dict[str, Callable[[Case, argparse.Namespace], Samples]] = {}
@@ -302,15 +305,18 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     if "unique" in options.scenarios:
         cases[unique_case(options.rows)] = measure_unique
     print(flush=True)
-    parts: Parts = {}
-    for name, measure in cases.items():
-        parts[name] = {"rounds": None, "memory_is_limited": is_limited}
+    parts: Parts = {name: {"rounds": options.rounds, "runs": [], "memory_is_limited": is_limited} for name in cases}
+    for _, (name, measure) in itertools.product(range(options.rounds), cases.items()):
         part = parts[name]
+        if "failures" in part:
+            continue
         with new_case(options) as case:
             try:
+                phases = {}
                 for phase, sample in measure(case, options):
-                    part[phase] = asdict(sample)
+                    phases[phase] = asdict(sample)
                     print(f"  {name}: {phase}: {sample.seconds:.1f} s", file=sys.stderr)
+                part["runs"].append(phases)
             except (pa.ArrowException, OSError, WrongResult) as error:
                 exits = "".join(f"node {node.number} has exited; " for node in case.cluster.nodes if not node.running)
                 part["failures"] = [exits + " ".join(str(error).split())]

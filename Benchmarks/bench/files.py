@@ -14,7 +14,7 @@ from rig.processes import ROOT, binary
 from .cells import Goal, capitalized, column, factor, markdown, ratios, spread
 from .results import Parts
 
-#: About 1 GB.
+#: About 1 GiB.
 ROWS = int(os.environ.get("MARBLE_BENCH_IMPORT_ROWS", "10000000"))
 #: The import may take this many times as long as DuckDB's read.
 GOAL = Goal("≤", 1.5, "×")
@@ -45,7 +45,7 @@ def read_once(path: Path) -> float:
 
 
 def import_once(path: Path, options: list[str]) -> tuple[float, float]:
-    """The seconds and the peak resident megabytes of the command. The node shares the machine's cores with it."""
+    """The seconds and the peak resident MiB of the command. The node shares the machine's cores with it."""
     with tempfile.TemporaryDirectory(dir=path.parent) as directory, Cluster(Path(directory), size=1) as cluster:
         node = cluster.leader()
         command = [str(binary("marble")), "import", "rows", str(path), "--endpoint", node.endpoint, *options]
@@ -60,7 +60,7 @@ def import_once(path: Path, options: list[str]) -> tuple[float, float]:
         counts = read_system(node, "tables")["rows"].to_pylist()
         if process.returncode != 0 or counts != ([] if "--preview" in options else [ROWS]):
             raise RuntimeError(f"the import left {counts} rows: {report}")
-        return seconds, peak / 1000
+        return seconds, peak / 1024
 
 
 def peak_kilobytes(pid: int) -> int:
@@ -81,7 +81,7 @@ def run(rounds: int) -> list[dict[str, float]]:
         for _ in range(rounds):
             found = {"bytes": float(size), "DuckDB, s": read_once(path)}
             for mode, options in MODES.items():
-                found[f"{mode}, s"], found[f"{mode}, MB"] = import_once(path, options)
+                found[f"{mode}, s"], found[f"{mode}, MiB"] = import_once(path, options)
             runs.append(found)
     return runs
 
@@ -94,5 +94,5 @@ def table(parts: Parts) -> str:
         seconds = column(runs, f"{mode}, s")
         shares = ratios(seconds, peer)
         goal = "" if "--preview" in options else GOAL.cell(shares)
-        rows.append([capitalized(mode), spread(seconds), factor(shares), goal, spread(column(runs, f"{mode}, MB"))])
-    return markdown([f"{runs[0]['bytes'] / 1e6:,.0f} MB of CSV", "Time, s", "Ratio", "Goal", "Peak memory, MB"], rows)
+        rows.append([capitalized(mode), spread(seconds), factor(shares), goal, spread(column(runs, f"{mode}, MiB"))])
+    return markdown([f"{runs[0]['bytes'] / 2**20:,.0f} MiB of CSV", "Time, s", "Ratio", "Goal", "Peak memory, MiB"], rows)

@@ -121,8 +121,8 @@ def table(parts: Parts) -> str:
     return (
         markdown([f"Lookup among {found['rows']:,} rows", "By index, ms", "By key, ms", "Ratio", "Goal"], rows)
         + f"\n\nThe table is loaded and indexed once. Without the index, a lookup takes {found['scan_ms']:,.0f} ms. "
-        f"The index is built in {found['build_seconds']:.1f} s,\nand takes {found['index_bytes'] / 1e6:,.0f} MB "
-        f"beside {found['table_bytes'] / 1e6:,.0f} MB of table files. "
+        f"The index is built in {found['build_seconds']:.1f} s,\nand takes {found['index_bytes'] / 2**20:,.0f} MiB "
+        f"beside {found['table_bytes'] / 2**20:,.0f} MiB of table files. "
         f"With the index, `ADD UNIQUE` takes {found['unique_seconds']:.1f} s."
     )
 

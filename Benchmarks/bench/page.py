@@ -160,7 +160,7 @@ def objections(part: Part) -> Iterator[str]:
         yield "was not measured with the release build"
     if failures := part.get("failures"):
         yield f"has failures: {'; '.join(failures)}"
-    elif part["rounds"] is not None and part["rounds"] < ROUNDS_MIN:
+    elif part["rounds"] < ROUNDS_MIN:
         yield f"has {part['rounds']} of at least {ROUNDS_MIN} rounds"
     for omission in part.get("omissions", ()):
         yield f"omits {omission}"
@@ -172,7 +172,7 @@ def provenance_lines(benchmark: str, parts: Parts) -> str:
     for name, part in parts.items():
         origin = part["provenance"]
         command = f"{benchmark} {origin['options']}".strip()
-        rounds = f"{part['rounds']} rounds" if part["rounds"] else "one run"
+        rounds = f"{part['rounds']} rounds"
         commit = f"commit `{origin['commit']}`{' with uncommitted changes' if origin['is_modified'] else ''}"
         build = f"release build of {origin['version']} at {commit}"
         line = f"`{command}`, {rounds}; {build}; {origin['cpu']}, {origin['cores']} cores; {origin['date']}."

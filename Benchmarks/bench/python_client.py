@@ -50,7 +50,7 @@ def loads(db: marbledb.Connection, client: flight.FlightClient, row_count: int) 
         return lambda: [call() for _ in range(SMALL_CALLS)]
 
     return {
-        f"write {rows.nbytes / 1e6:.0f} MB": (lambda: db.write(next(names), rows), lambda: put(next(names), rows)),
+        f"write {rows.nbytes / 2**20:.0f} MiB": (lambda: db.write(next(names), rows), lambda: put(next(names), rows)),
         "read them": (lambda: db.read("read"), lambda: get(table="read").read_all()),
         "stream them": (
             lambda: sum(each.num_rows for each in db.scan("read")),

@@ -3,7 +3,7 @@
 Beside its measurements, a part has these keys:
 
 * `provenance`: what produced it;
-* `rounds`: how often it was measured, or None if it always runs once;
+* `rounds`: how often it was measured;
 * `failures`, optional: why its measurements are invalid;
 * `omissions`, optional: what the options left out, although a goal depends on it.
 

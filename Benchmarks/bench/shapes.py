@@ -27,7 +27,8 @@ from .cells import Goal, column, factor, markdown, measure_row, ratios, scaled
 from .results import Parts
 
 CPU_GOAL = Goal("≤", 2, "×")
-TRAFFIC_GOAL_MB = Goal("<", 5)
+#: 5 million bytes.
+TRAFFIC_GOAL_KIB = Goal("<", 4883)
 CLUSTERS = {1: "one node", 5: "five nodes"}
 CUSTOMERS = 20_000
 #: A prime, which scatters consecutive orders among the customers.
@@ -324,8 +325,8 @@ def cpu_ratios(statement: dict[str, Any]) -> list[float]:
     return ratios(column(statement["runs"], "cpu_ms"), column(statement["runs"], "duckdb_cpu_ms"))
 
 
-def traffic_mb(statement: dict[str, Any]) -> list[float]:
-    return scaled(column(statement["runs"], "traffic_bytes"), 1e-6)
+def traffic_kib(statement: dict[str, Any]) -> list[float]:
+    return scaled(column(statement["runs"], "traffic_bytes"), 2**-10)
 
 
 def table(parts: Parts) -> str:
@@ -338,8 +339,8 @@ def table(parts: Parts) -> str:
         worst = max(statements, key=lambda each: statistics.median(cpu_ratios(each)))
         rows.append([f"Highest ratio on {name}: {worst['name']}", factor(cpu_ratios(worst)), ""])
         if not is_single:
-            most = max(map(traffic_mb, statements), key=statistics.median)
-            rows.append(measure_row(f"Most traffic of a statement between {name}, MB", most, TRAFFIC_GOAL_MB))
+            most = max(map(traffic_kib, statements), key=statistics.median)
+            rows.append(measure_row(f"Most traffic of a statement between {name}, KiB", most, TRAFFIC_GOAL_KIB))
     return markdown(["Measure", "Result", "Goal"], rows)
 
 
@@ -351,11 +352,11 @@ def print_statements(report: dict[str, Any]) -> None:
                 each["name"],
                 *(f"{statistics.median(column(each['runs'], key)):.1f}" for key in times),
                 factor(cpu_ratios(each)),
-                f"{statistics.median(traffic_mb(each)):.2f}",
+                f"{statistics.median(traffic_kib(each)):,.0f}",
             ]
             for each in part["statements"]
         ]
-        print(markdown([f"Statement on {name}", *times.values(), "CPU ratio", "Between nodes, MB"], rows), end="\n\n")
+        print(markdown([f"Statement on {name}", *times.values(), "CPU ratio", "Between nodes, KiB"], rows), end="\n\n")
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:

@@ -35,10 +35,10 @@ TABLES: dict[str, dict[str, str]] = {
 # Each measure: its title, and the unit in which it is printed.
 MEASURES: dict[str, tuple[str, float]] = {
     "rows": ("Rows", 1),
-    "disk_bytes": ("Disk, MB", 1e6),
-    "table_file_bytes": ("Table files, MB", 1e6),
+    "disk_bytes": ("Disk, MiB", 2**20),
+    "table_file_bytes": ("Table files, MiB", 2**20),
     "files": ("Files", 1),
-    "resident_bytes": ("Memory, MB", 1e6),
+    "resident_bytes": ("Memory, MiB", 2**20),
     "p99_seconds": ("p99 of a batch, ms", 1e-3),
 }
 

@@ -271,7 +271,7 @@ def measure_kafka(options: argparse.Namespace) -> dict[str, Any]:
         for partition in range(partitions):
             kafka.produce(topic, lines[partition::partitions], partition)
         broker = "librdkafka's mock, in the harness" if kafka.mock else "MARBLE_KAFKA_BROKERS"
-        print(f"{byte_count / 1e6:,.0f} MB; partitions: {partitions}; broker: {broker}\n")
+        print(f"{byte_count / 2**20:,.0f} MiB; partitions: {partitions}; broker: {broker}\n")
         rounds = [run_round(number, {OURS: ingest, "marble import": import_file}) for number in range(options.rounds)]
     return {"count": options.messages, "runs": rounds, "broker": broker, "partitions": partitions}
 

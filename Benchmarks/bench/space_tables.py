@@ -27,13 +27,13 @@ def tpch(part: Part) -> Iterator[str]:
     runs = part["runs"]
     rows = []
     for name, sizes in part["sizes"].items():
-        auto, none = (scaled(column(runs[side], name), 1e-6) for side in SIDES[:2])
+        auto, none = (scaled(column(runs[side], name), 2**-20) for side in SIDES[:2])
         for peer in ("DuckDB", "ClickHouse"):
-            size = sizes[peer.lower()] / 1e6
+            size = sizes[peer.lower()] / 2**20
             shares = scaled(auto, 1 / size)
             cells = (spread(each, places=1) for each in (auto, none, [size]))
             rows.append([f"`{name}` against {peer}", *cells, factor(shares), SIZE_GOAL.cell(shares)])
-    yield markdown(header("Size, MB"), rows)
+    yield markdown(header("Size, MiB"), rows)
 
     queries = part["queries"]
     rows = [

@@ -272,16 +272,19 @@ def test_nexmark_names_a_failure_of_flink_and_refuses_one_of_marbledb(bench, mon
         assert "q23 is not compared, because Flink failed in 1 of 3 rounds" in renewal.text
 
 
-def test_large_changes_need_no_rounds_and_each_size_has_its_own_table(bench, monkeypatch, tmp_path):
-    load, change = (changes.Sample(seconds, 0.5, 0, 0, [1 << 20], 0) for seconds in (10, 31))
+def test_large_changes_have_rounds_and_each_size_has_its_own_table(bench, monkeypatch, tmp_path):
+    load, change = (changes.Sample(seconds, 0.5, 0, 0, [1 << 20], 1 << 30) for seconds in (10, 31))
+    disturbed = changes.Sample(50, 2, 4, 1, [1 << 20], 1 << 30)
+    statements = iter([disturbed, *[change] * 5])
     monkeypatch.setattr(changes, "new_case", lambda _: nullcontext())
-    monkeypatch.setattr(changes, "measure_statement", lambda *_: [("load", load), ("change", change)])
+    monkeypatch.setattr(changes, "measure_statement", lambda *_: [("load", load), ("change", next(statements))])
     monkeypatch.setattr(changes, "measure_unique", lambda *_: [("change", change)])
     bench("changes --layouts keyed --gib 1 --rows 20000000")
     renewal = page.renew(marked("changes 1 GiB", "changes 5 GiB"), tmp_path)
     assert (renewal.generated, list(renewal.missing)) == (["changes 1 GiB"], ["changes 5 GiB"])
-    assert "| Merge, keyed, 1 GiB | 31.0 | 3.10×, **missed** | 0.50 | 0 |" in renewal.text
-    assert "*`changes --layouts keyed --gib 1 --rows 20000000`, one run;" in renewal.text
+    merge = "| 31.0 (31.0–50.0) | 3.10× (3.10–5.00), **missed** | 0.50 (0.50–2.00) | 1, **missed** | 4 | 1 | 1.0 |"
+    assert f"| Merge, keyed, 1 GiB {merge}" in renewal.text
+    assert "*`changes --layouts keyed --gib 1 --rows 20000000`, 3 rounds;" in renewal.text
 
 
 def test_transactions_have_goals_for_commits_and_aborts(tmp_path):
