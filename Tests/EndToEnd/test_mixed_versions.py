@@ -446,7 +446,7 @@ ADDITIONS = [
     action("write_tables", truncate=["notes"]),
     action("write_tables", positions=[{"name": "offset", "value": "1"}]),
 ]
-#: Steps 3 to 5 of docs/operations/downgrading.md.
+#: Steps 4 to 6 of docs/operations/downgrading.md.
 REMOVALS = [
     action("write_tables", positions=[{"name": "offset", "expected": "1", "remove": True}]),
     get(sql="drop materialized view total"),
