@@ -234,7 +234,7 @@ def table(parts: Parts) -> str:
             title,
             spread(seconds, places=1),
             verdict(factor(shares), RATIO_GOAL.is_reached(shares)) if shares else "",
-            verdict(spread(pauses, places=2), PAUSE_GOAL.is_reached(pauses)),
+            verdict(spread(pauses, places=2), PAUSE_GOAL.is_reached([max(pauses)])),
             verdict(str(elections), not elections),
             str(sum(each.failed_writes for each in samples)),
             spread((max(each.anonymous_bytes) / 2**20 for each in samples), places=0),
@@ -312,7 +312,7 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
             continue
         with new_case(options) as case:
             try:
-                phases = {}
+                phases: dict[str, dict[str, Any]] = {}
                 for phase, sample in measure(case, options):
                     phases[phase] = asdict(sample)
                     print(f"  {name}: {phase}: {sample.seconds:.1f} s", file=sys.stderr)

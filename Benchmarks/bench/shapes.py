@@ -27,8 +27,8 @@ from .cells import Goal, column, factor, markdown, measure_row, ratios, scaled
 from .results import Parts
 
 CPU_GOAL = Goal("≤", 2, "×")
-#: 5 million bytes.
-TRAFFIC_GOAL_KIB = Goal("<", 4883)
+#: 5 million bytes, rounded down.
+TRAFFIC_GOAL_KIB = Goal("<", 4882)
 CLUSTERS = {1: "one node", 5: "five nodes"}
 CUSTOMERS = 20_000
 #: A prime, which scatters consecutive orders among the customers.

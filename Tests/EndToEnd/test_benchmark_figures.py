@@ -282,7 +282,7 @@ def test_large_changes_have_rounds_and_each_size_has_its_own_table(bench, monkey
     bench("changes --layouts keyed --gib 1 --rows 20000000")
     renewal = page.renew(marked("changes 1 GiB", "changes 5 GiB"), tmp_path)
     assert (renewal.generated, list(renewal.missing)) == (["changes 1 GiB"], ["changes 5 GiB"])
-    merge = "| 31.0 (31.0–50.0) | 3.10× (3.10–5.00), **missed** | 0.50 (0.50–2.00) | 1, **missed** | 4 | 1 | 1.0 |"
+    merge = "| 31.0 (31.0–50.0) | 3.10× (3.10–5.00), **missed** | 0.50 (0.50–2.00), **missed** | 1, **missed** | 4 | 1 | 1.0 |"
     assert f"| Merge, keyed, 1 GiB {merge}" in renewal.text
     assert "*`changes --layouts keyed --gib 1 --rows 20000000`, 3 rounds;" in renewal.text
 
