@@ -8,12 +8,32 @@ import Testing
 
 @Suite("RaftServer", .serialized)
 struct RaftServerTests {
+    /// Commits a command through the current leader. `Tally` ignores the duplicates that retries cause.
+    private static func commit(
+        _ command: String, on servers: [RaftServer]
+    ) async throws -> ByteBuffer {
+        try await retrying("\(command) is committed") { () async throws -> ByteBuffer in
+            let leader = servers.first { $0.isLeader } ?? servers[0]
+            return try await leader.propose(ByteBuffer(string: command)).outcome
+        }
+    }
+
+    /// Waits until no running node can catch up a member from its log, whichever of them leads.
+    private func waitForCompaction(of cluster: TestCluster) async throws {
+        _ = try await eventually("the logs are compacted") { () async throws -> Bool? in
+            for server in cluster.servers.compactMap({ $0 }) {
+                guard try await server.status.firstIndex > 40 else { return nil }
+            }
+            return true
+        }
+    }
+
     @Test func `a single node commits by itself`() async throws {
         let cluster = try TestCluster(count: 1)
         try await cluster.startAll()
         let leader = try await cluster.leader()
-        let result = try await leader.propose(ByteBuffer(string: "one"))
-        #expect(String(buffer: result.outcome) == "1")
+        let outcome = try await Self.commit("one", on: [leader])
+        #expect(String(buffer: outcome) == "1")
         #expect(cluster.tallies[0].commands == ["one"])
         await cluster.stopAll()
     }
@@ -22,16 +42,15 @@ struct RaftServerTests {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
         let leader = try await cluster.allCount()
-        try await withThrowingTaskGroup { group in
+        let servers = cluster.servers.compactMap { $0 }
+        try await withThrowingTaskGroup(of: Void.self) { group in
             for number in 0..<200 {
-                group.addTask {
-                    _ = try await leader.propose(ByteBuffer(string: "command \(number)"))
-                }
+                group.addTask { _ = try await Self.commit("command \(number)", on: servers) }
             }
             try await group.waitForAll()
         }
-        for (node, server) in cluster.servers.enumerated() {
-            try await server?.readIndex()
+        for (node, server) in servers.enumerated() {
+            _ = try await retrying("node \(node) reads") { try await server.readIndex() }
             #expect(cluster.tallies[node].commands == cluster.tallies[0].commands)
             #expect(cluster.tallies[node].commands.count == 200)
         }
@@ -43,15 +62,26 @@ struct RaftServerTests {
     @Test func `a follower refuses a proposal and names the leader`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
-        let leader = try await cluster.allCount()
-        let follower = try await eventually("a follower that knows the leader") {
-            cluster.servers.compactMap { $0 }.first { !$0.isLeader && $0.leader != nil }
+        let (error, leader) = try await eventually("a refusal that names a leader") {
+            () async throws -> (RaftError, RaftServer)? in
+            let leader = try await cluster.allCount()
+            guard let follower = cluster.servers.compactMap({ $0 }).first(where: { $0 !== leader })
+            else { return nil }
+            let before = try await follower.status
+            guard before.leader?.endpoint == leader.transport.localEndpoint else { return nil }
+            var refusal: RaftError?
+            do {
+                _ = try await follower.propose(ByteBuffer(string: "misplaced"))
+            } catch let error as RaftError {
+                refusal = error
+            }
+            // A term has one leader, but a follower forgets it when its election timeout expires.
+            guard try await follower.status.term == before.term else { return nil }
+            let error: RaftError = try #require(refusal)
+            return error.leader == nil ? nil : (error, leader)
         }
-        let error = await #expect(throws: RaftError.self) {
-            _ = try await follower.propose(ByteBuffer(string: "misplaced"))
-        }
-        #expect(error?.code == .notLeader)
-        #expect(error?.leader == leader.transport.localEndpoint)
+        #expect(error.code == .notLeader)
+        #expect(error.leader == leader.transport.localEndpoint)
         await cluster.stopAll()
     }
 
@@ -73,13 +103,21 @@ struct RaftServerTests {
     @Test func `a stopping leader hands leadership over`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
-        let leader = try await cluster.allCount()
-        let position =
-            try #require(
-                cluster.config.nodeID(of: leader.transport.localEndpoint)) - 1
-        let others = cluster.servers.compactMap { $0 }.filter { $0 !== leader }
-        await cluster.stop(Int(position))
-        #expect(others.contains { $0.leader != nil && $0.leader?.nodeID != position + 1 })
+        // A stall of one election timeout aborts a transfer. Waiting for a successor instead would prove nothing,
+        // because the other nodes elect one anyway.
+        var isHandedOver = false
+        for _ in 0..<3 {
+            let leader = try await cluster.allCount()
+            let nodeID = try #require(cluster.config.nodeID(of: leader.transport.localEndpoint))
+            await cluster.stop(Int(nodeID) - 1)
+            for other in cluster.servers.compactMap({ $0 }) {
+                let known = try await other.status.leader
+                if let known, known.nodeID != nodeID { isHandedOver = true }
+            }
+            if isHandedOver { break }
+            try await cluster.start(Int(nodeID) - 1)
+        }
+        #expect(isHandedOver)
         await cluster.stopAll()
     }
 
@@ -113,11 +151,9 @@ struct RaftServerTests {
         }
         await cluster.stop(lagging)
         for number in 0..<100 { try await cluster.write("\(number)") }
-        let leader = try await cluster.leader()
-        _ = try await eventually("the log is compacted") {
-            try await leader.status.firstIndex > 40 ? true : nil
-        }
-        try await cluster.start(lagging)
+        try await waitForCompaction(of: cluster)
+        let firstTerm = try await cluster.leader().status.term
+        let server = try await cluster.start(lagging)
         _ = try await eventually("the member has everything") {
             cluster.tallies[lagging].commands.count == 101 ? true : nil
         }
@@ -126,7 +162,10 @@ struct RaftServerTests {
             let count = cluster.servers[lagging]?.metrics.counter("snapshots_installed")?.value
             return count == 0 ? nil : count
         }
-        #expect(installed == 1)
+        // One snapshot per leader: a new leader may have compacted its log beyond the previous leader's snapshot.
+        let lastTerm = try await server.status.term
+        let leaderCount = max(Int(lastTerm) - Int(firstTerm), 0) + 1
+        #expect(Int(installed) <= leaderCount)
         await cluster.stopAll()
     }
 
@@ -139,12 +178,7 @@ struct RaftServerTests {
         _ = try await cluster.allCount()
         await cluster.stop(2)
         for number in 0..<100 { try await cluster.write("\(number)") }
-        _ = try await eventually("the logs are compacted") {
-            for server in cluster.servers.compactMap(\.self) {
-                guard try await server.status.firstIndex > 40 else { return nil as Bool? }
-            }
-            return true
-        }
+        try await waitForCompaction(of: cluster)
         cluster.stateMachine = { _, tally in
             tally.refuseSnapshots(true)
             return tally
@@ -168,6 +202,8 @@ struct RaftServerTests {
     @Test func `a member whose directory was lost catches up but doesn't vote`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()
+        // Both remaining nodes must be voters, or they can't elect a leader after a stall.
+        _ = try await cluster.allCount()
         for number in 0..<10 { try await cluster.write("\(number)") }
         let wiped = try await eventually("a follower") {
             cluster.servers.firstIndex { $0?.isLeader == false }
@@ -178,10 +214,11 @@ struct RaftServerTests {
         _ = try await eventually("the member has everything") {
             cluster.tallies[wiped].commands.count == 10 ? true : nil
         }
-        let leader = try await cluster.leader()
         let kind = try await eventually("the leader knows the learner") {
-            try await leader.status.members[wiped].matchIndex ?? 0 > 0
-                ? try await leader.status.members[wiped].kind : nil
+            () async throws -> RaftStatus.MemberKind? in
+            let status = try await cluster.leader().status
+            let member = status.members[wiped]
+            return status.role == .leader && (member.matchIndex ?? 0) > 0 ? member.kind : nil
         }
         #expect(kind == .learner)
         await cluster.stopAll()

@@ -108,6 +108,18 @@ final class TestCluster {
     }
 }
 
+/// Repeats `body` while it fails with an error that a leader change or a stalled node causes.
+func retrying<T>(_ what: String, _ body: () async throws -> T) async throws -> T {
+    let temporary: [RaftError.Code] = [.notLeader, .outcomeUnknown, .superseded, .unavailable]
+    return try await eventually(what) { () async throws -> T? in
+        do {
+            return try await body()
+        } catch let error as RaftError where temporary.contains(error.code) {
+            return nil
+        }
+    }
+}
+
 struct DeadlineMissed: Error, CustomStringConvertible {
     var description: String
 }

@@ -10,7 +10,7 @@ import Testing
 struct ClientHealthTests {
     /// A listener that does with each connection what the test says.
     private func listener(
-        port: Int = 0, _ accepted: @escaping @Sendable (any Channel) -> Void
+        _ accepted: @escaping @Sendable (any Channel) -> Void
     ) async throws -> (any Channel, Int) {
         let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -18,7 +18,7 @@ struct ClientHealthTests {
                 channel.eventLoop.execute { accepted(channel) }
                 return channel.eventLoop.makeSucceededVoidFuture()
             }
-            .bind(host: "127.0.0.1", port: port).get()
+            .bind(host: "127.0.0.1", port: 0).get()
         return (listener, try #require(listener.localAddress?.port))
     }
 
@@ -64,23 +64,31 @@ struct ClientHealthTests {
         try await speaks.close()
     }
 
-    @Test
-    func `after failures in a row calls fail at once, until a call after the pause gets through`()
-        async throws
-    {
-        let (listener, port) = try await listener { _ in }
-        try await listener.close()
+    /// Returns a client whose circuit was opened by three refused connections.
+    private func clientAfterFailures(port: Int, pause: Duration) async -> FlightClient {
         var configuration = FlightClientConfiguration.patient(host: "127.0.0.1", port: port)
         configuration.reconnectBackoff = FlightBackoff(
-            pauseMin: .seconds(3), multiplier: 1, jitter: 0)
+            pauseMin: pause, pauseMax: pause, multiplier: 1, jitter: 0)
         let client = FlightClient(configuration: configuration)
         for _ in 0..<3 { _ = await flightError { _ = try await client.listActions() } }
+        return client
+    }
+
+    @Test func `after failures in a row calls fail at once`() async throws {
+        let port = try await unusedPort()
+        let client = await clientAfterFailures(port: port, pause: .seconds(3600))
         #expect(client.health.circuit == .open)
         let refused = await flightError { _ = try await client.listActions() }
         #expect(refused?.message.contains("connection refused") == true)
         #expect(refused?.message.contains("(3 attempts failed; the next call") == true)
         #expect(client.health.failureCount == 3)
+        await client.close()
+    }
 
+    @Test func `a call after the pause gets through and closes the circuit`() async throws {
+        let port = try await unusedPort()
+        let client = await clientAfterFailures(port: port, pause: .milliseconds(20))
+        #expect(client.health.failureCount == 3)
         let server = FlightServer(
             configuration: .init(host: "127.0.0.1", port: port), service: TestService())
         try await server.start()
@@ -94,8 +102,7 @@ struct ClientHealthTests {
     }
 
     @Test func `a call that waits for its server is answered when it comes`() async throws {
-        let (listener, port) = try await listener { _ in }
-        try await listener.close()
+        let port = try await unusedPort()
         let client = FlightClient(configuration: .patient(host: "127.0.0.1", port: port))
         let options = FlightCallOptions(waitsForReady: true)
         async let types = client.listActions(options: options)

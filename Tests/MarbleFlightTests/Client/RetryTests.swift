@@ -112,9 +112,9 @@ struct RetryTests {
     }
 
     @Test func `all attempts together have the call's time`() async throws {
-        try await withServer({ _, _ in .status(14, [("grpc-retry-pushback-ms", "60000")]) }) {
+        try await withServer({ _, _ in .status(14, [("grpc-retry-pushback-ms", "120000")]) }) {
             server, client in
-            let options = FlightCallOptions(timeout: .seconds(10))
+            let options = FlightCallOptions(timeout: .seconds(60))
             let error = await flightError { _ = try await client.listActions(options: options) }
             #expect(error?.code == .unavailable)
             #expect(server.received.count == 1)
@@ -127,7 +127,9 @@ struct RetryTests {
             let options = FlightCallOptions(hedging: .init(delay: .milliseconds(20)))
             #expect(try await client.listActions(options: options).isEmpty)
             #expect(server.received.count == 2)
-            #expect(server.received[1].first(name: "grpc-previous-rpc-attempts") == "1")
+            // The second attempt can overtake the first.
+            let attempts = server.received.map { $0.first(name: "grpc-previous-rpc-attempts") }
+            #expect(attempts == [nil, "1"] || attempts == ["1", nil])
             try await eventually("the slow attempt is cancelled") { client.health.callsOpen == 0 }
         }
     }

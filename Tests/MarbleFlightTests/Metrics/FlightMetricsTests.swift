@@ -13,7 +13,10 @@ struct FlightMetricsTests {
     {
         try await withServer(
             TestService(), clientConfiguration: { $0.metricsFactory = client },
-            serverConfiguration: { $0.metricsFactory = server }, body)
+            serverConfiguration: {
+                $0.metricsFactory = server
+                $0.handshakeTimeout = .seconds(600)
+            }, body)
     }
 
     /// The value of the samples that have these labels, summed up; of a histogram how many values it has.
@@ -116,9 +119,10 @@ struct FlightMetricsTests {
     }
 
     @Test func `only a connection in the place of one that ended is a reconnect`() async throws {
-        var server = FlightServer(configuration: .init(host: "127.0.0.1"), service: TestService())
+        let port = try await unusedPort()
+        var server = FlightServer(
+            configuration: .init(host: "127.0.0.1", port: port), service: TestService())
         try await server.start()
-        let port = try #require(server.boundPort)
         var configuration = FlightClientConfiguration.patient(host: "127.0.0.1", port: port)
         configuration.metricsFactory = client
         let flight = FlightClient(configuration: configuration)
@@ -185,31 +189,51 @@ struct FlightMetricsTests {
         let authority = try await TestAuthority()
         defer { authority.remove() }
         let identity = FlightTLSIdentity(try await authority.issue("server"))
+        // The handshake timeout must expire, but only after the server has read both requests. If it expires
+        // earlier, the attempt is repeated with a longer timeout.
+        var registry = server
+        for timeout: Duration in [.milliseconds(200), .seconds(2), .seconds(20)] {
+            registry = MetricsRegistry()
+            let refusedCount = try await sendPlaintext(
+                identity: identity, handshakeTimeout: timeout, registry: registry)
+            if refusedCount >= 2 { break }
+        }
+        #expect(value(registry, "flight_server_plaintext_refused_total") == 2)
+        #expect(value(registry, "flight_server_handshake_failures_total") == 0)
+    }
+
+    /// Sends two plaintext requests to a new TLS server, and waits until both connections are closed.
+    /// - Returns: The number of requests that the server read and refused.
+    private func sendPlaintext(
+        identity: FlightTLSIdentity, handshakeTimeout: Duration, registry: MetricsRegistry
+    ) async throws -> Int {
+        var refusedCount = 0
         try await withServer(
             TestService(),
             serverConfiguration: {
-                $0.metricsFactory = server
-                $0.handshakeTimeout = .seconds(2)
+                $0.metricsFactory = registry
+                $0.handshakeTimeout = handshakeTimeout
                 $0.tls = FlightServerTLS(identity: identity)
             }
         ) { server, client in
             // Not a client's, which might connect again after a refusal.
             let request = "GET /health HTTP/1.1\r\nHost: t\r\n\r\n"
             let other = try await RawPeer.connect(port: client.configuration.port)
-            try await other.send(request)
+            // These calls fail if the timeout has already closed the connection.
+            try? await other.send(request)
             let peer = try await RawPeer.connect(port: client.configuration.port)
-            // Without reading its answer it doesn't go: the server ends the connection.
-            try await peer.pauseReading()
-            try await peer.send(request)
-            try await eventually("the server has ended both connections") {
-                value(self.server, "flight_server_plaintext_refused_total") == 2
-                    && server.counters.connectionsOpen == 0
+            // This peer never reads the response, so only the timeout closes its connection.
+            try? await peer.pauseReading()
+            try? await peer.send(request)
+            try await eventually("the server has closed both connections") {
+                let counters = server.counters
+                return counters.connectionsAccepted == 2 && counters.connectionsOpen == 0
             }
+            refusedCount = server.counters.plaintextRefused
             try await peer.close()
             try await other.close()
         }
-        #expect(value(server, "flight_server_plaintext_refused_total") == 2)
-        #expect(value(server, "flight_server_handshake_failures_total") == 0)
+        return refusedCount
     }
 
     @Test func `plain HTTP requests are counted by status`() async throws {

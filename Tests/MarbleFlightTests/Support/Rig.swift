@@ -1,5 +1,6 @@
 import Logging
 import MarbleFlight
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import Testing
@@ -29,6 +30,30 @@ func withServer(
     }
     await client.close()
     await server.stop()
+}
+
+/// Below the ephemeral range, from which any other socket could get a port that a test has released.
+private let fixedPorts = 10_000..<11_000
+private let fixedPortTurn = NIOLockedValueBox(Int.random(in: 0..<1000))
+
+/// Returns a loopback port that stays free while the test's server is down.
+func unusedPort() async throws -> Int {
+    var attemptCount = 0
+    while true {
+        let port = fixedPortTurn.withLockedValue { (turn: inout Int) -> Int in
+            turn += 1
+            return fixedPorts.lowerBound + turn % fixedPorts.count
+        }
+        do {
+            let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .bind(host: "127.0.0.1", port: port).get()
+            try await listener.close()
+            return port
+        } catch {
+            attemptCount += 1
+            if attemptCount == fixedPorts.count { throw error }
+        }
+    }
 }
 
 /// Waits until the condition holds; a test that waits longer than the deadline fails.

@@ -14,24 +14,43 @@ extension ClusterTests {
 
         @Test func `tables are created and dropped through any node`() async throws {
             try await TestCluster.with { cluster in
-                let (leader, follower) = try await cluster.leaderAndFollower()
-                let body =
-                    "{\"table\": \"t\", \"schema\": \"\(Self.schemaText)\", \"primary_key\": [\"id\"]}"
-                let created = try await cluster.action("create_table", body, on: follower)
-                #expect(created.contains("\"table\":\"t\""))
-                let error = await #expect(throws: FlightError.self) {
+                // Each attempt uses a new table, because a failed create or drop may have taken effect.
+                var attemptCount = 0
+                try await cluster.retrying {
+                    attemptCount += 1
+                    try await Self.createAndDrop("t\(attemptCount)", in: cluster)
+                }
+            }
+        }
+
+        private static func createAndDrop(_ table: String, in cluster: TestCluster) async throws {
+            let (leader, follower) = try await cluster.leaderAndFollower()
+            let name = "{\"table\": \"\(table)\"}"
+            let body =
+                "{\"table\": \"\(table)\", \"schema\": \"\(schemaText)\", \"primary_key\": [\"id\"]}"
+            let created = try await cluster.action("create_table", body, on: follower)
+            #expect(created.contains("\"table\":\"\(table)\""))
+            let error = await #expect(throws: FlightError.self) {
+                try await cluster.retrying {
                     try await cluster.action("create_table", body, on: leader)
                 }
-                #expect(error?.code == .alreadyExists)
-                let info = try await cluster.clients[follower].getFlightInfo(.path(["t"]))
-                #expect(info.endpoints.first?.locations.count == 3)
-                _ = try await cluster.action("drop_table", "{\"table\": \"t\"}", on: follower)
-                let missing = await #expect(throws: FlightError.self) {
-                    _ = try await cluster.get("{\"table\": \"t\"}", on: follower)
-                }
-                #expect(missing?.code == .notFound)
-                #expect(missing?.message.contains("\"t\"") == true)
             }
+            #expect(error?.code == .alreadyExists)
+            // The locations omit a node while it is reported as stalled.
+            let client = cluster.clients[follower]
+            let deadline = ContinuousClock.now + .seconds(120)
+            var info = try await client.getFlightInfo(.path([table]))
+            while info.endpoints.first?.locations.count != 3, ContinuousClock.now < deadline {
+                try await Task.sleep(for: .milliseconds(20))
+                info = try await client.getFlightInfo(.path([table]))
+            }
+            #expect(info.endpoints.first?.locations.count == 3)
+            _ = try await cluster.action("drop_table", name, on: follower)
+            let missing = await #expect(throws: FlightError.self) {
+                _ = try await cluster.retrying { try await cluster.get(name, on: follower) }
+            }
+            #expect(missing?.code == .notFound)
+            #expect(missing?.message.contains("\"\(table)\"") == true)
         }
 
         @Test func `status has the documented keys`() async throws {
@@ -69,7 +88,7 @@ extension ClusterTests {
                     ("drop_table", "{", "JSON"),
                 ] {
                     let error = await #expect(throws: FlightError.self) {
-                        try await cluster.action(action, body, on: 0)
+                        try await cluster.retrying { try await cluster.action(action, body, on: 0) }
                     }
                     #expect(error?.code == .invalidArgument, "\(action) \(body)")
                     #expect(error?.message.contains(name) == true, "\(action) \(body)")
@@ -96,19 +115,25 @@ extension ClusterTests {
             try await TestCluster.with(nodeCount: 1) { cluster in
                 let client = cluster.clients[0]
                 _ = try await cluster.leaderAndFollower()
-                _ = try await cluster.put("t", [(TestCluster.batch([(1, "a")]), nil)], on: 0)
-                let info = try await client.getFlightInfo(.path(["t"]))
+                _ = try await cluster.retrying {
+                    try await cluster.put("t", [(TestCluster.batch([(1, "a")]), nil)], on: 0)
+                }
+                let info = try await cluster.retrying {
+                    try await client.getFlightInfo(.path(["t"]))
+                }
                 let endpoint = try #require(info.endpoints.first)
                 #expect(try await client.cancelFlightInfo(info) == .notCancellable)
                 #expect(try await client.renewFlightEndpoint(endpoint) == endpoint)
                 // What somebody has pinned outlives the flights that read it.
-                let pinned = try await cluster.action("pin", "{\"seconds\": 60}", on: 0)
+                let pinned = try await cluster.retrying {
+                    try await cluster.action("pin", "{\"seconds\": 600}", on: 0)
+                }
                 let index = try #require(pinned.firstMatch(of: /"index": ?(\d+)/)?.output.1)
                 let query = FlightDescriptor.command(
                     ByteBuffer(string: "{\"table\": \"t\", \"as_of\": \(index)}"))
-                let ofPinned = try await client.getFlightInfo(query)
+                let ofPinned = try await cluster.retrying { try await client.getFlightInfo(query) }
                 #expect(try await client.cancelFlightInfo(ofPinned) == .notCancellable)
-                _ = try await client.getFlightInfo(query)
+                _ = try await cluster.retrying { try await client.getFlightInfo(query) }
                 let error = await #expect(throws: FlightError.self) {
                     _ = try await client.renewFlightEndpoint(
                         FlightEndpoint(ticket: FlightTicket("of another server")))
@@ -122,14 +147,15 @@ extension ClusterTests {
 
         @Test func `leadership is handed to the node that is named`() async throws {
             try await TestCluster.with { cluster in
-                let (_, follower) = try await cluster.leaderAndFollower()
-                _ = try await cluster.action(
-                    "transfer_leadership", "{\"node_id\": \(follower + 1)}", on: follower)
-                let deadline = ContinuousClock.now + .seconds(120)
+                // A stall can cause another election during or just after a transfer.
                 var leads = false
-                while !leads, ContinuousClock.now < deadline {
-                    leads = try await cluster.action("status", on: follower)
-                        .contains("\"role\":\"leader\"")
+                for _ in 0..<3 where !leads {
+                    leads = try await cluster.retrying { () async throws -> Bool in
+                        let (_, follower) = try await cluster.leaderAndFollower()
+                        _ = try await cluster.action(
+                            "transfer_leadership", "{\"node_id\": \(follower + 1)}", on: follower)
+                        return try await cluster.leads(follower)
+                    }
                 }
                 #expect(leads)
             }

@@ -53,8 +53,10 @@ final class TestCluster: Sendable {
             nodes.append(try MarbleNode(configuration: configuration, logging: quiet))
         }
         for node in nodes { try await node.start() }
-        let clients = endpoints.map {
-            FlightClient(configuration: FlightClientConfiguration(host: $0.host, port: $0.port))
+        let clients = endpoints.map { endpoint -> FlightClient in
+            var configuration = FlightClientConfiguration(host: endpoint.host, port: endpoint.port)
+            configuration.connectTimeout = .seconds(60)
+            return FlightClient(configuration: configuration)
         }
         return TestCluster(nodes: nodes, clients: clients, directory: directory)
     }
@@ -72,14 +74,30 @@ final class TestCluster: Sendable {
         let deadline = ContinuousClock.now + .seconds(120)
         while ContinuousClock.now < deadline {
             for index in clients.indices {
-                let status = try await action("status", on: index)
-                if status.contains("\"role\":\"leader\"") {
-                    return (index, (index + 1) % clients.count)
-                }
+                if try await leads(index) { return (index, (index + 1) % clients.count) }
             }
             try await Task.sleep(for: .milliseconds(20))
         }
         throw TestFailure("no leader was elected")
+    }
+
+    /// Whether a node reports itself as the leader of the root group.
+    func leads(_ node: Int) async throws -> Bool {
+        try await action("status", on: node).contains("\"group\":1,\"role\":\"leader\"")
+    }
+
+    /// Repeats `body` while it fails with `UNAVAILABLE`, as calls do after a stall of the process. A failed attempt
+    /// may have taken effect.
+    func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+        let deadline = ContinuousClock.now + .seconds(120)
+        while true {
+            do {
+                return try await body()
+            } catch let error as FlightError where error.code == .unavailable {
+                guard ContinuousClock.now < deadline else { throw error }
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
     }
 
     func action(_ type: String, _ body: String = "", on node: Int) async throws -> String {
