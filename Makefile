@@ -23,10 +23,10 @@ build-all: ## also build the simulator, the load generator and the examples
 	$(RELEASE)
 
 test: ## run the linters, unit tests, simulator and end-to-end tests
-	@Scripts/test.sh
+	@Scripts/test.sh usual $(AREA)
 
-test-all: ## run `make test` and the slow tests
-	@Scripts/test.sh all
+test-all: ## run `make test` and the slow tests; AREA=views selects one area
+	@Scripts/test.sh all $(AREA)
 
 test-unit: ## run the unit tests that FILTER selects
 	@Scripts/test.sh unit '$(FILTER)'

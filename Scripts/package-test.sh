@@ -34,5 +34,5 @@ echo "package-test: testing ${archives[0]}"
 python=$PWD/.venv/bin/python
 cd Tests/EndToEnd
 # The ignored files test the Swift modules and the demo's build, which are not packaged.
-exec "$python" -m pytest --ignore test_swift_documentation.py --ignore test_demo_build.py \
+exec "$python" -m pytest --ignore test_swift_documentation.py --ignore project/test_demo_build.py \
     --numprocesses 3 --dist loadfile --no-loadscope-reorder "$@"

@@ -1,12 +1,14 @@
 """Adds up the JUnit files of a test run: summary.py FOLDER [FAILED STEP]...
 
-Prints each failed test with its message, one line for each runner, the steps that failed, and a
-closing line with all of them. Fails if any test or step did, or if no test ran at all.
+Prints each area's counts and time, each failed test with its message, one line for each runner, the
+steps that failed, and a closing line with all of them. Fails if any test or step did, or if no test ran at all.
 """
 
 import sys
 import xml.etree.ElementTree as ElementTree
 from pathlib import Path
+
+import areas
 
 MESSAGE_LENGTH = 500
 RUNNERS = {
@@ -49,6 +51,7 @@ def line(passed, failed, skipped):
 def main(folder, failed_steps):
     totals = [0, 0, 0]
     print("== summary")
+    print(*areas.table([Path(folder) / file for file in RUNNERS]), sep="\n")
     for file, runner in RUNNERS.items():
         path = Path(folder) / file
         if not path.exists():

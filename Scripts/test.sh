@@ -1,55 +1,53 @@
 #!/usr/bin/env bash
 # Builds and runs tests. The whole check continues after a failed step where the next is still meaningful, ends with a
-# summary, and fails if anything did.
+# summary, and fails if anything did. It prints a step's output only if the step fails; .build/test-results has all of it.
 #
-#   Scripts/test.sh                  linters, unit tests, simulator, end-to-end tests
-#   Scripts/test.sh all              also the slow tests, the trait Plaintext, and SQL with the oldest supported DuckDB
+#   Scripts/test.sh usual [AREA]     linters, unit tests, simulator, end-to-end tests; or those of an area of Tests/areas.toml
+#   Scripts/test.sh all [AREA]       also the slow tests, the trait Plaintext, and SQL with the oldest supported DuckDB
 #   Scripts/test.sh unit FILTER      the unit tests whose names match
 #   Scripts/test.sh e2e ARGUMENT…    pytest in Tests/EndToEnd
 set -uo pipefail
 cd "$(dirname "$0")/.."
 . Scripts/test-build.sh
 
-seeds=${MARBLE_SIM_SEEDS:-2000}
-workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-40}
 results=$PWD/.build/test-results
 export MARBLE_PYTHON=$PWD/.venv/bin/python
 # The set-up leaves it to Python to compile the packages, once.
 unset PYTHONDONTWRITEBYTECODE
 
 step() {
-    local name=$1 started=$SECONDS
+    local name=$1 started=$SECONDS log=$results/${1// /-}.log
     shift
-    echo "== $name"
-    if "$@"; then
+    if "$@" >"$log" 2>&1; then
         echo "== $name: ok, $((SECONDS - started)) s"
     else
-        echo "== $name: FAILED, $((SECONDS - started)) s"
+        # The lines about the build's progress and the unit tests that passed would bury the failure.
+        grep -avE '^\[[0-9]+/[0-9]+\] |^[^ ]+ +(Test|Suite) .* (started|passed after .*)\.$' "$log"
+        echo "== $name: FAILED, $((SECONDS - started)) s; the whole output is in $log"
         echo "$name" >>"$results/failed-steps"
         return 1
     fi
 }
 
-# beside FUNCTION runs it in the background; join waits for it and prints its output.
+# beside FUNCTION runs it in the background; join waits for it.
 beside() {
-    "$1" >"$results/$1.log" 2>&1 9>&- &
-    background=("$1" $!)
+    "$1" 9>&- &
+    background=$!
 }
 join() {
-    wait "${background[1]}"
+    wait "$background"
     local status=$?
-    cat "$results/${background[0]}.log"
-    background=()
+    background=
     return $status
 }
-background=()
+background=
 # Background jobs of a script ignore Ctrl-C.
 stop() {
     local child
     for child in $(pgrep -P "$1"); do stop "$child"; done
     kill "$1" 2>/dev/null
 }
-trap '[ ${#background[@]} -eq 0 ] || stop "${background[1]}"' EXIT
+trap '[ -z "$background" ] || stop "$background"' EXIT
 
 summary() {
     local failed_steps=() name
@@ -69,13 +67,28 @@ unit_tests() {
 
 end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-); }
 
+# includes AREA…: whether the run includes one of these areas.
+includes() { [ -z "$area" ] || [[ " $* " == *" $area "* ]]; }
+
 prepare() {
     step "setup" Scripts/setup.sh test || return
-    [ "$mode" != all ] || step "setup of the Python tools" Scripts/setup.sh engines
+    if [ "$mode" = all ] && includes python project; then
+        step "setup of the Python tools" Scripts/setup.sh engines
+    fi
+    [ -z "$area" ] || return 0
     step "format" Scripts/format.sh lint
     step "lint" .venv/bin/python Scripts/lint.py
     return 0
 }
+
+# unit_step REPORT NAME PATTERN [OPTION]… runs the area's unit tests whose names begin with a match, if it has any.
+unit_step() {
+    local report=$1 name=$2 filter="^$3$modules"
+    shift 3
+    [ -z "$area" ] || [ -n "$(unit_tests --list-tests 2>&1 | "$MARBLE_PYTHON" -c "$grep" "$filter")" ] || return 0
+    step "$name" unit_tests --filter "$filter" --xunit-output "$results/$report.xml" "$@"
+}
+grep='import re, sys; print(*filter(re.compile(sys.argv[1]).match, sys.stdin), end="")'
 
 # What only computes takes the processor time that the other tests leave while they wait for elections and timeouts.
 computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|Simulator|Store)Tests\.'
@@ -83,7 +96,8 @@ computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postg
 computing+='(?!RemoteRowsTests|MetricsRegistryTests|DatabaseFilesTests)'
 compute() {
     renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
-    step "unit tests that compute" unit_tests --filter "$computing" --xunit-output "$results/computing.xml"
+    unit_step computing "unit tests that compute" "(?=$computing)"
+    includes simulator || return 0
     step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
     step "simulated workload" "$MARBLE_BIN/marble-sim" --workload --seeds "$workload_seeds" --steps 20000
 }
@@ -94,11 +108,11 @@ with_oldest_duckdb() {
     local -x MARBLE_SQL_LIBRARY_PATH=$PWD/.build/duckdb-oldest/libduckdb.so
     # Values depend on the nodes' DuckDB, so these tests compare with that version in Python. The others compare with the
     # pinned one, because nodes implement MERGE, conflicts and the catalog themselves.
-    local values=(test_sql_{differential,parameter_values,prepared,time_zones}.py)
+    local values=(sql/test_sql_{differential,parameter_values,prepared,time_zones}.py)
     PYTHONPATH=$PWD/.build/python/duckdb-$version end_to_end_tests "${values[@]}" --numprocesses 3 --dist loadfile \
         --junitxml "$results/oldest-duckdb-values.xml" || status=1
-    end_to_end_tests -k 'test_sql or test_import or test_export' "${values[@]/#/--ignore=}" --numprocesses 3 --dist loadfile \
-        --junitxml "$results/oldest-duckdb.xml" || status=1
+    end_to_end_tests -k 'test_sql or test_import or test_export or (sql_file and single)' "${values[@]/#/--ignore=}" \
+        --numprocesses 3 --dist loadfile --junitxml "$results/oldest-duckdb.xml" || status=1
     return $status
 }
 
@@ -106,7 +120,7 @@ with_oldest_duckdb() {
 plaintext_build() {
     quick_build "$PWD/.build/plaintext" --product marble --traits Plaintext || return
     MARBLE_PLAINTEXT=$PWD/.build/plaintext/release/marble \
-        end_to_end_tests -m "" test_demo_build.py --junitxml "$results/plaintext.xml"
+        end_to_end_tests -m "" project/test_demo_build.py --junitxml "$results/plaintext.xml"
 }
 
 mode=${1:-usual}
@@ -126,14 +140,32 @@ e2e)
     Scripts/setup.sh test && build_for_tests && end_to_end_tests "$@"
     exit
     ;;
-usual) selection=(-m "not slow") ;;
-all) selection=(-m "") ;;
+usual)
+    selection=(-m "not slow")
+    seeds=${MARBLE_SIM_SEEDS:-300} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-8}
+    ;;
+all)
+    selection=(-m "")
+    seeds=${MARBLE_SIM_SEEDS:-2000} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-40}
+    export MARBLE_TEST_SLOW=1
+    ;;
 *)
     sed -n '5,8s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac
 
+area=${1:-} modules=
+if [ -n "$area" ]; then
+    python=$MARBLE_PYTHON
+    [ -x "$python" ] || python=${PYTHON:-python3}
+    paths=$("$python" Scripts/areas.py paths "$area") || exit 2
+    # shellcheck disable=SC2206
+    selection+=($paths)
+    modules="($("$python" Scripts/areas.py modules "$area" | tr ' ' '|'))\\."
+fi
+
+echo "The output of each step goes to ${results#"$PWD"/}. On two cores, the first build takes up to half an hour."
 beside prepare
 step "build" build_for_tests --build-tests
 built=$?
@@ -143,12 +175,12 @@ join || exit 1
 beside compute
 # One at a time: a test that computes or blocks holds one of Swift's few cooperative threads, and another test's
 # heartbeats and timeouts would wait for it.
-step "unit tests that talk" unit_tests --no-parallel --skip "$computing" --xunit-output "$results/talking.xml"
+unit_step talking "unit tests that talk" "(?!$computing)" --no-parallel
 step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --dist loadfile --no-loadscope-reorder \
     --junitxml "$results/end-to-end.xml"
 join
 if [ "$mode" = all ]; then
-    step "SQL with the oldest DuckDB" with_oldest_duckdb
-    step "the trait Plaintext" plaintext_build
+    ! includes sql || step "SQL with the oldest DuckDB" with_oldest_duckdb
+    ! includes project || step "the trait Plaintext" plaintext_build
 fi
 summary

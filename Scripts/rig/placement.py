@@ -28,6 +28,11 @@ def running(cluster: Cluster) -> list[Node]:
     return [node for node in cluster.nodes if node.running]
 
 
+def change_setting(cluster: Cluster, setting: str, value: object) -> None:
+    for node in running(cluster):
+        act(node, "change_setting", {"setting": setting, "value": value})
+
+
 def node_with_id(cluster: Cluster, node_id: int) -> Node:
     (node,) = (node for node in cluster.nodes if node.number == node_id)
     return node

@@ -11,9 +11,10 @@ import partitioning
 import pytest
 from rig import network, placement, regions
 from rig.cluster import Cluster
-from rig.processes import build_folder
+from rig.processes import Process, binary, build_folder
 from rig.wan import WanCluster
 
+pytest_plugins = ["browser_fixtures", "sql_files"]
 numbers = itertools.count(1)
 # The longest files, and then those of medium length whose names would put them last.
 LONGEST = [
@@ -65,14 +66,15 @@ def files_of_passed_tests(request, tmp_path_factory):
     earlier, failures = set(base.iterdir()), request.session.testsfailed
     yield
     if request.session.testsfailed == failures:
-        for folder in set(base.iterdir()) - earlier:
+        for folder in set(base.iterdir()) - earlier - set(base.glob("shared-*")):
             shutil.rmtree(folder, ignore_errors=True)
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    """Three healthy nodes that the tests of one file share; none of them harms it."""
-    with Cluster(tmp_path_factory.mktemp("cluster")) as running:
+def cluster(request, tmp_path_factory):
+    """Healthy nodes that the tests of one file share; none of them harms it. The file's mark `cluster` has the settings."""
+    mark = request.node.get_closest_marker("cluster")
+    with Cluster(tmp_path_factory.mktemp("cluster"), **(mark.kwargs if mark else {})) as running:
         yield running
 
 
@@ -117,13 +119,31 @@ def make_wan_cluster(tmp_path):
 
 
 @pytest.fixture
+def start(tmp_path):
+    """Starts `marble` with some arguments; ends it with the test."""
+    started = []
+
+    def begin(*arguments, environment=None):
+        log = tmp_path / f"process{len(started)}.log"
+        process = Process([binary("marble"), *arguments], log, environment)
+        started.append(process)
+        return process
+
+    yield begin
+    for process in started:
+        if process.alive:
+            process.kill()
+
+
+@pytest.fixture
 def table():
     """A table name that no other test uses."""
     return f"table_{next(numbers)}"
 
 
 def pytest_collection_modifyitems(items):
-    """The longest files start first, so that no worker is left with one at the end."""
+    """The longest files start first, so that no worker is left with one at the end. The SQL files share nodes, and come last."""
+    items.sort(key=lambda item: item.path.suffix == ".test")
     items.sort(key=lambda item: LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST))
 
 

@@ -2,19 +2,18 @@
 
 With `MARBLE_TEST_PARTITIONED=1`, every table that a test creates through pyarrow or with `CREATE TABLE` through ADBC is
 partitioned by its primary key, or by `*` if it has none. Tables that other programs create, such as `marble import`, and
-those of ADBC's bulk ingestion and of `CREATE TABLE … AS` remain ordinary.
+those of ADBC's bulk ingestion remain ordinary.
 """
 
 import base64
 import contextlib
 import json
 import os
-import re
 
 import pyarrow as pa
 from adbc_driver_manager import dbapi
 from pyarrow import flight
-from rig.shards import PARTITION_BY, partitioned
+from rig.shards import PARTITION_BY, partitioned, partitioned_statement
 
 IS_ON = os.environ.get("MARBLE_TEST_PARTITIONED") == "1"
 
@@ -49,26 +48,12 @@ NOT_APPLICABLE = {
     ],
 }
 
-CREATE_TABLE = re.compile(
-    r"""\s*create (or replace )?table (if not exists )?("[^"]*"|\S+)\s*\((?P<columns>.*)\)\s*""", re.I | re.S
-)
-TABLE_KEY = re.compile(r"primary key\s*\(([^)]*)\)", re.I)
-COLUMN_KEY = re.compile(r"""(?:^|,)\s*("[^"]*"|[^\W\d]\w*)\s(?:[^,(]|\([^)]*\))*primary key""", re.I)
-
 
 def reason_to_skip(file, function):
     for reason, names in NOT_APPLICABLE.items():
         if file in names or f"{file}::{function}" in names:
             return f"with partitioned tables: {reason}"
     return None
-
-
-def partitioned_statement(sql):
-    create = CREATE_TABLE.fullmatch(sql) if isinstance(sql, str) else None
-    if create is None:
-        return sql
-    key = TABLE_KEY.search(create["columns"]) or COLUMN_KEY.search(create["columns"])
-    return f"{sql} partitioned by ({key[1] if key else '*'})"
 
 
 def partitioned_request(body):
@@ -120,5 +105,7 @@ def install(monkeypatch):
     monkeypatch.setattr(
         dbapi.Cursor,
         "execute",
-        lambda self, sql, *more, **named: execute(self, partitioned_statement(sql), *more, **named),
+        lambda self, sql, *more, **named: execute(
+            self, partitioned_statement(sql) if isinstance(sql, str) else sql, *more, **named
+        ),
     )

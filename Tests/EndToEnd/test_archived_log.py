@@ -7,9 +7,10 @@ import subprocess
 from datetime import datetime, timedelta
 from time import sleep
 
-import sparse_files
 from data import EVENTS, events
+from rig import sparse_files
 from rig.client import act, create_table, read, write
+from rig.commits import last_archived
 from rig.processes import Process, binary, free_ports, wait_until
 
 
@@ -21,10 +22,6 @@ def marble(*arguments):
         text=True,
         timeout=120,
     ).stdout
-
-
-def last_archived(directory):
-    return max((int(path.name.split("-")[1]) for path in directory.glob("log/*")), default=0)
 
 
 def test_a_state_between_backups_is_restored_from_the_archived_log(make_cluster, tmp_path):

@@ -5,11 +5,7 @@ import json
 from data import events
 from pyarrow import flight
 from rig.client import act, connected, drop_table, write
-
-
-def lines(cluster, component, *texts):
-    found = [line for node in cluster.nodes for line in node.process.output().splitlines()]
-    return [line for line in found if component in line and all(text in line for text in texts)]
+from rig.monitoring import lines
 
 
 def test_a_change_of_tables_is_logged_once_with_what_was_asked(cluster, table):

@@ -6,12 +6,12 @@ import threading
 
 import pyarrow as pa
 import pytest
-from commits import last_index
 from data import EVENTS, events
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, read, write
+from rig.commits import last_index
 from rig.processes import Process, binary, wait_until
-from row_changes import sql
+from rig.sql import sql
 
 
 def ticket(table, **keys):

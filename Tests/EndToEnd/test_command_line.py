@@ -10,7 +10,8 @@ import pyarrow.flight as flight
 import pytest
 from data import EVENTS, events
 from rig.client import connected, create_table, read, status_of, write
-from rig.processes import Process, binary, free_ports, wait_until
+from rig.commands import consecutive_ports
+from rig.processes import binary, free_ports, wait_until
 
 
 def run(*arguments, environment=None, seconds=30):
@@ -36,23 +37,6 @@ def serve_flags(directory, endpoint, nodes=None, cluster_id="alone"):
 @pytest.fixture
 def endpoint():
     return f"127.0.0.1:{free_ports(1)[0]}"
-
-
-@pytest.fixture
-def start(tmp_path):
-    """Starts `marble` with some arguments; ends it with the test."""
-    started = []
-
-    def begin(*arguments, environment=None):
-        log = tmp_path / f"process{len(started)}.log"
-        process = Process([binary("marble"), *arguments], log, environment)
-        started.append(process)
-        return process
-
-    yield begin
-    for process in started:
-        if process.alive:
-            process.kill()
 
 
 def assert_refused(done, *named):
@@ -296,22 +280,6 @@ def test_status_names_the_node_that_a_new_cluster_lacks(make_cluster):
 
 def test_status_of_nothing_says_that_nobody_answers(endpoint):
     assert_refused(run("status", "--endpoint", endpoint), endpoint, "refused")
-
-
-def consecutive_ports(count):
-    """The first of some ports in a row that are free."""
-
-    def free(port):
-        try:
-            socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            return False
-        return True
-
-    first = free_ports(1)[0]
-    while not all(free(first + i) for i in range(count)):
-        first += count
-    return first
 
 
 @pytest.mark.parametrize("size", [3, 5])

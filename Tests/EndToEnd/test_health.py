@@ -2,25 +2,15 @@
 
 import json
 import subprocess
-import urllib.error
-import urllib.request
 
 import pytest
 from data import events
 from rig.client import act, read, status_of, write
+from rig.members import Foreigner
+from rig.monitoring import readiness
 from rig.processes import binary, wait_until
-from test_membership import Foreigner
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
-
-
-def readiness(node):
-    """The status and the answer of `/health/ready`."""
-    try:
-        with urllib.request.urlopen(f"http://{node.endpoint}/health/ready", timeout=30) as answer:
-            return answer.status, json.load(answer)
-    except urllib.error.HTTPError as error:
-        return error.code, json.load(error)
 
 
 def is_ready(node):

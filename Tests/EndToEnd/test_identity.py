@@ -4,8 +4,8 @@ import shutil
 import subprocess
 
 import pytest
-import sparse_files
 from data import events
+from rig import sparse_files
 from rig.client import read, status_of, write
 from rig.processes import Process, free_ports, wait_until
 

@@ -9,7 +9,7 @@ from data import events
 from pyarrow import flight
 from rig.client import act, connected, write
 from rig.processes import ROOT, binary
-from test_source_monitoring import report
+from rig.source_reports import report
 
 CODE = re.compile(r"`([^`]+)`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")

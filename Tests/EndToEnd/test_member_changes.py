@@ -7,43 +7,21 @@ import time
 
 import pytest
 from data import events
+from event_rows import fill, ids
 from load import check_rows, start_writers, wait_for_progress
 from pyarrow import flight
 from rig.client import act, read, status_of, write
+from rig.members import FAST, SNAPSHOTS, command, recover, replace
 from rig.processes import binary, free_ports, wait_until
-
-FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
-SNAPSHOTS = [*FAST, "--snapshot-distance", "200"]
 
 
 def members(node):
     return {each["node_id"]: each["kind"] for each in act(node, "members")["members"]}
 
 
-def command(node, *arguments):
-    """`marble members` as an operator types it."""
-    return subprocess.run(
-        [binary("marble"), "members", *map(str, arguments), "--endpoint", node.endpoint],
-        capture_output=True,
-        check=False,
-        text=True,
-        timeout=90,
-    )
-
-
 def status(node):
     return subprocess.run(
         [binary("marble"), "status", "--endpoint", node.endpoint],
-        capture_output=True,
-        check=False,
-        text=True,
-        timeout=60,
-    )
-
-
-def recover(node, *flags):
-    return subprocess.run(
-        [binary("marble"), "recover", node.data_directory, *flags],
         capture_output=True,
         check=False,
         text=True,
@@ -68,27 +46,6 @@ def begin_without_one(make_cluster):
     begin(*cluster.nodes[:2])
     write(cluster.nodes[0], "rows", events(0, 5))
     return cluster, *cluster.nodes
-
-
-def replace(cluster, gone, new, asked=None):
-    """Has `new` take the place of `gone`, as soon as it has caught up."""
-    asked = asked or new
-
-    def done():
-        result = command(asked, "replace", gone.number, new.number)
-        assert result.returncode == 0 or "lacks" in result.stderr, result.stderr
-        return result.returncode == 0
-
-    wait_until(done, 60, f"node {new.number} takes the place of node {gone.number}")
-    cluster.nodes.remove(gone)
-
-
-def ids(node, **scan):
-    return sorted(read(node, "rows", **scan).column("id").to_pylist())
-
-
-def fill(node, first, count):
-    write(node, "rows", [events(i, 1) for i in range(first, first + count)])
 
 
 def test_a_dead_node_is_replaced(make_cluster):

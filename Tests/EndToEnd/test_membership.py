@@ -4,7 +4,7 @@ import pyarrow.flight as flight
 import pytest
 from data import EVENTS, by_id, events
 from rig.client import create_table, read, status_of, write
-from rig.cluster import Cluster
+from rig.members import Foreigner
 from rig.processes import wait_until
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
@@ -122,15 +122,6 @@ def test_a_wiped_node_is_caught_up_by_snapshot_where_the_log_is_short(make_clust
     wait_until(lambda: group_of(wiped)["applied_index"] >= index, 60, "the wiped node caught up")
     expected = by_id(read(cluster.leader(), "rows"))
     assert by_id(read(wiped, "rows", consistency="stale")).equals(expected)
-
-
-class Foreigner(Cluster):
-    """A cluster of one running process, whose node list names the nodes of another cluster too."""
-
-    def __init__(self, directory, other, cluster_id):
-        super().__init__(directory, size=1, flags=FAST, cluster_id=cluster_id)
-        self.own = self.nodes[0]
-        self.nodes = [self.own, *other.nodes]
 
 
 @pytest.mark.parametrize("cluster_id", ["another-cluster", None])

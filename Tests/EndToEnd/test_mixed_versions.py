@@ -5,35 +5,28 @@ upgrade` builds them. A cluster can be taken back to 0.2.0 or 0.3.0.
 """
 
 import json
-import os
 import subprocess
-from pathlib import Path
 
 import ledgers
 import pyarrow as pa
 import pytest
-import row_changes
 from data import EVENTS, events
 from load import Client, Writing, check_rows, start_writers, wait_for_calls, wait_for_progress
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, keyed, read, status_of, write
+from rig.commands import at, marble
 from rig.placement import wait_settled
 from rig.processes import binary, wait_until
+from rig.reasons import action, get, put, reason_of
+from rig.releases import EARLIER, name
 from rig.shards import partitioned, shards_of, wait_balanced
-from test_distributed_operations import at, marble
-from test_error_reasons import action, get, put, reason_of
-from test_evolving import sql
+from rig.sql import begin, sql
 
-EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":") if each]
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
 
 pytestmark = pytest.mark.skipif(
     not EARLIER, reason="MARBLE_EARLIER isn't set; make upgrade does it"
 )
-
-
-def name(program):
-    return program.parent.name
 
 
 each_release = pytest.mark.parametrize("earlier", EARLIER, ids=name)
@@ -397,9 +390,9 @@ def test_large_changes_positions_and_views_need_all_nodes_upgraded(make_cluster,
         assert ids(old) == ids(new) == list(range(count))
 
     def commit_20_mb():
-        transaction = row_changes.begin(new)
+        transaction = begin(new)
         for statement in ("insert into large select range, repeat('x', 10000) from range(2000)", "commit"):
-            row_changes.sql(new, statement, transaction=transaction)
+            sql(new, statement, transaction=transaction)
 
     for leader in (old, new):
         make_leader(cluster, leader)
@@ -526,9 +519,9 @@ def test_a_distributed_cluster_gains_the_new_commands_with_its_last_node_and_can
     call_all(cluster.leader(), ADDITIONS)
     sql(first, "alter table rows add unique (tenant, b)")
     sql(first, "create table large as select range as id, repeat('x', 10000) as body from range(2000)")
-    transaction = row_changes.begin(first)
+    transaction = begin(first)
     for statement in ("insert into large select id + 2000, body from large", "commit"):
-        row_changes.sql(first, statement, transaction=transaction)
+        sql(first, statement, transaction=transaction)
     insert_and_read()
     sql(first, "refresh materialized view total")
     assert read(last, "total").to_pylist() == [{"n": count}]

@@ -10,8 +10,8 @@ import pytest
 from data import events
 from pyarrow import flight
 from rig.client import OPTIONS, act, connected, read, write
+from rig.monitoring import metrics_of, value
 from rig.processes import wait_until
-from test_prometheus import metrics_of, value
 
 pytestmark = pytest.mark.skipif(shutil.which("prlimit") is None, reason="needs prlimit")
 

@@ -1,157 +1,15 @@
 """The page that nodes serve at `/`, in a real browser."""
 
 import itertools
-import json
-import os
 import re
-import shutil
 import subprocess
-from urllib.parse import urlsplit
 
 import pyarrow as pa
-import pytest
 from rig import placement
 from rig.client import Access, act, read, read_system, write
+from rig.page import HOSTILE
 from rig.processes import binary, wait_until
-from selenium import webdriver
 from selenium.webdriver.common.keys import Keys
-
-CHROMIUM, DRIVER = shutil.which("chromium"), shutil.which("chromedriver")
-pytestmark = pytest.mark.skipif(not (CHROMIUM and DRIVER), reason="needs Chromium and its driver")
-
-#: Text that would run, if the page took it for markup.
-HOSTILE = """<img src=x onerror="document.title='harmed'">"""
-
-
-def address(node):
-    return f"http://{node.endpoint}/"
-
-
-@pytest.fixture(scope="module")
-def browser(tmp_path_factory):
-    options = webdriver.ChromeOptions()
-    options.binary_location = CHROMIUM
-    for argument in ("--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu"):
-        options.add_argument(argument)
-    options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
-    # Chromium leaves files behind.
-    environment = {**os.environ, "TMPDIR": str(tmp_path_factory.mktemp("browser"))}
-    service = webdriver.ChromeService(DRIVER, env=environment)
-    running = webdriver.Chrome(options=options, service=service)
-    yield running
-    running.quit()
-
-
-class Page:
-    """What a person does with the page, and sees of it."""
-
-    def __init__(self, browser, node):
-        self.browser = browser
-        self.address = address(node)
-        browser.get(self.address)
-
-    def texts(self, selector):
-        """The texts of all elements that can be seen, read at one moment."""
-        return self.browser.execute_script(
-            "return [...document.querySelectorAll(arguments[0])]"
-            ".filter((each) => each.checkVisibility()).map((each) => each.innerText ?? each.textContent)",
-            selector,
-        )
-
-    def text(self, selector):
-        return "\n".join(self.texts(selector))
-
-    def wait(self, condition, what):
-        return wait_until(condition, 20, f"the page shows {what}")
-
-    def element(self, selector):
-        return self.browser.find_element("css selector", selector)
-
-    def click(self, selector):
-        self.element(selector).click()
-
-    def wait_done(self):
-        self.wait(lambda: not self.texts("[aria-busy]"), "the statement's end")
-
-    def run(self, statement):
-        """Enters a statement and runs it; returns what the page says of it."""
-        editor = self.element("#editor")
-        # Each key takes several round trips to the browser, so only the last one is typed.
-        self.browser.execute_script("arguments[0].value = arguments[1]", editor, statement[:-1])
-        editor.send_keys(statement[-1], Keys.CONTROL, Keys.ENTER)
-        self.wait_done()
-        return self.text("#summary")
-
-    def rows(self):
-        return self.browser.execute_script(
-            "return [...document.querySelectorAll('#rows tbody tr')]"
-            ".map((row) => [...row.cells].map((cell) => cell.innerText))"
-        )
-
-    def table(self, selector):
-        """The rows of a table, each as a dictionary from a column's heading to the first line of its cell."""
-        heads, *rows = self.browser.execute_script(
-            "return [...document.querySelector(arguments[0]).rows]"
-            ".map((row) => [...row.cells].map((cell) => cell.innerText.split('\\n')[0]))",
-            selector,
-        )
-        return [dict(zip(heads, row, strict=True)) for row in rows]
-
-    def nodes(self, column):
-        """A column of the table of nodes, by node ID."""
-        return {int(row["Node"].split()[0]): row.get(column) for row in self.table("#members")}
-
-    def rates(self):
-        lines = [each.split("\n") for each in self.texts("#rates div")]
-        return {line[0]: line[1] for line in lines}
-
-    def mock(self, **responses):
-        """Replaces the node's responses to some actions. With None, the action never responds."""
-        self.browser.execute_script(
-            """
-            const responses = JSON.parse(arguments[0]);
-            const real = (window.realFetch ??= window.fetch);
-            window.fetch = async (address, options) => {
-                const body = responses[JSON.parse(options.body).type];
-                if (body === undefined) return real(address, options);
-                return body === null ? new Promise(() => {}) : Response.json([{ body }]);
-            };
-            return import("./modules/monitor.js").then(({ refresh }) => refresh());
-            """,
-            json.dumps(responses),
-        )
-
-    def requested(self):
-        """The addresses that were asked for since the last time."""
-        entries = self.browser.get_log("performance")
-        messages = [json.loads(entry["message"])["message"] for entry in entries]
-        return [
-            each["params"]["request"]["url"]
-            for each in messages
-            if each["method"] == "Network.requestWillBeSent"
-        ]
-
-
-@pytest.fixture
-def open_page(browser):
-    """Opens nodes' pages. In the end, none has asked anybody but its node, nor tried what its policy forbids."""
-    pages = []
-
-    def opened(node):
-        pages.append(Page(browser, node))
-        return pages[-1]
-
-    for log in ("performance", "browser"):
-        browser.get_log(log)
-    yield opened
-    # So that it asks for nothing while the next test begins.
-    browser.get("about:blank")
-    requested = [urlsplit(each) for each in pages[0].requested()]
-    own = {urlsplit(page.address).netloc for page in pages}
-    assert {each.netloc for each in requested if each.scheme not in ("data", "about")} == own
-    messages = [entry["message"] for entry in browser.get_log("browser")]
-    faults = ("Content Security Policy", "Uncaught")
-    assert not [each for each in messages if any(fault in each for fault in faults)]
 
 
 def test_statements_run_on_a_follower(cluster, open_page, table):

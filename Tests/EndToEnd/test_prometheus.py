@@ -10,31 +10,12 @@ import urllib.request
 import pytest
 from data import events
 from rig.client import act, read_system, write
+from rig.monitoring import fetch, metrics_of, value
 from rig.processes import ROOT, Process, binary, free_ports, wait_until
 
 needs_prometheus = pytest.mark.skipif(
     shutil.which("prometheus") is None, reason="needs Debian's prometheus"
 )
-
-
-def fetch(url):
-    with urllib.request.urlopen(url, timeout=30) as answer:
-        return answer.headers, answer.read().decode()
-
-
-def metrics_of(node):
-    return fetch(f"http://{node.endpoint}/metrics")[1]
-
-
-def value(text, name, **labels):
-    """The value of one sample; None where it isn't there."""
-    for line in text.splitlines():
-        found = re.fullmatch(r"(\w+)(?:\{(.*)\})? (\S+)", line)
-        if found and found[1] == name:
-            own = dict(re.findall(r'(\w+)="([^"]*)"', found[2] or ""))
-            if own == labels:
-                return float(found[3])
-    return None
 
 
 def test_writes_and_calls_are_counted(cluster, table):

@@ -9,23 +9,19 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
-import sparse_files
 from data import events
 from pyarrow import flight
+from rig import sparse_files
 from rig.client import TIMEOUT, connected, read, write
 from rig.processes import binary
+from rig.releases import rows_as_json
 
 RELEASED = sorted((Path(__file__).parent / "released").glob("*.tar.xz"))
 
 
-def rows(node, table):
-    """The rows as JSON has them; what JSON doesn't have, as Python shows it."""
-    return json.loads(json.dumps(read(node, table).to_pylist(), default=repr))
-
-
 def check_tables(node, expected):
     for table, wanted in expected.items():
-        assert rows(node, table) == wanted
+        assert rows_as_json(node, table) == wanted
 
 
 def check_shop(node, expected):

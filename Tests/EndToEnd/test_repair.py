@@ -8,37 +8,18 @@ import subprocess
 import pyarrow as pa
 import pytest
 from pyarrow import flight
-from rig.client import act, connected, create_table, read, read_system, status_of, write
+from rig.client import act, connected, create_table, read, read_system, write
 from rig.cluster import Cluster
 from rig.processes import binary, wait_until
+from rig.repair import SCHEMA, damage, group, ids, kind, last_words
 
 FLAGS = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100", "--snapshot-distance", "5"]
-SCHEMA = pa.schema([("id", pa.int64())])
 ROWS = 20_000
-
-
-def ids(first, end):
-    return pa.table({"id": range(first, end)}, schema=SCHEMA)
 
 
 def marble(*arguments):
     command = [binary("marble"), *arguments]
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
-
-
-def last_words(node):
-    wait_until(lambda: not node.running, 60, "the node ends")
-    assert node.process.child.returncode == 1
-    return node.process.output()
-
-
-def group(node):
-    return status_of(node)["groups"][0]
-
-
-def kind(cluster, node):
-    members = group(cluster.leader())["members"]
-    return next(each["kind"] for each in members if each["node_id"] == node.number)
 
 
 def fill(cluster, schema=SCHEMA):
@@ -58,23 +39,6 @@ def fill(cluster, schema=SCHEMA):
 
     wait_until(is_covered, 60, "snapshots")
     cluster.wait_applied()
-
-
-def damage(node, pattern, offset=None):
-    damaged = 0
-    for path in node.data_directory.glob(pattern):
-        try:
-            file = path.open("r+b")
-        except FileNotFoundError:
-            # A node that runs removes its older snapshots.
-            continue
-        with file:
-            place = file.seek(offset or file.seek(0, 2) // 2)
-            byte = file.read(1)[0]
-            file.seek(place)
-            file.write(bytes([byte ^ 1]))
-        damaged += 1
-    assert damaged
 
 
 def wait_for_rows(node):

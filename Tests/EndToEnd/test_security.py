@@ -1,60 +1,20 @@
 """Three nodes with TLS and credentials: who may do what, and files that change while they run."""
 
 import base64
-import functools
 import json
 import os
 import socket
 import subprocess
-import tempfile
 import threading
 import time
-from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.flight as flight
 import pytest
 from data import events
 from rig.client import TIMEOUT, Access, act, connected, read, write
-from rig.cluster import Cluster
 from rig.processes import binary, free_ports, wait_until
-
-
-class Authority:
-    """A certificate authority of OpenSSL in a directory."""
-
-    def __init__(self, directory):
-        self.directory = directory
-        directory.mkdir(exist_ok=True)
-        self.root = directory / "root.pem"
-        self._request(
-            "root", "authority", "-addext", "basicConstraints=critical,CA:TRUE",
-            "-addext", "keyUsage=critical,keyCertSign",
-        )  # fmt: skip
-
-    def _request(self, file, name, *more):
-        subprocess.run(
-            [
-                "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
-                "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2", "-subj", f"/CN={name}",
-                "-out", self.directory / f"{file}.new.pem",
-                "-keyout", self.directory / f"{file}.new.key", *more,
-            ],
-            check=True,
-            capture_output=True,
-        )  # fmt: skip
-        for kind in ("pem", "key"):
-            new = self.directory / f"{file}.new.{kind}"
-            os.replace(new, self.directory / f"{file}.{kind}")
-        return self.directory / f"{file}.pem", self.directory / f"{file}.key"
-
-    def issue(self, file, name="node", names="DNS:localhost,IP:127.0.0.1"):
-        """Makes the certificate and key `file`, in place of those that were there."""
-        return self._request(
-            file, name, "-CA", self.root, "-CAkey", self.directory / "root.key",
-            "-addext", "basicConstraints=critical,CA:FALSE",
-            "-addext", f"subjectAltName={names}",
-        )  # fmt: skip
+from rig.security import Authority, SecureCluster
 
 
 class Issuer:
@@ -115,50 +75,6 @@ def marble(*arguments, **more):
         [binary("marble"), *map(str, arguments)],
         capture_output=True, text=True, timeout=60, **more,
     )  # fmt: skip
-
-
-def add_token(path, role, name):
-    done = marble("token", name, "--role", role, "--file", path)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
-
-
-@functools.cache
-def first_tokens():
-    """A token for each role, and their access list. All clusters of a process begin with these."""
-    with tempfile.TemporaryDirectory() as directory:
-        path = Path(directory, "access-list")
-        tokens = {role: add_token(path, role, role) for role in ("reader", "writer", "admin", "peer")}
-        return tokens, path.read_bytes()
-
-
-class SecureCluster(Cluster):
-    scheme = "grpc+tls"
-
-    def __init__(self, directory, size=3):
-        super().__init__(directory, size)
-        self.directory.mkdir(parents=True, exist_ok=True)
-        self.authority = Authority(self.directory / "authority")
-        self.certificate, self.key = self.authority.issue("node")
-        self.list = self.directory / "access-list"
-        tokens, listed = first_tokens()
-        self.tokens = dict(tokens)
-        self.list.touch(0o600)
-        self.list.write_bytes(listed)
-        peer = self.directory / "peer-token"
-        peer.write_text(self.tokens["peer"] + "\n")
-        self.access = self.access_of("admin")
-        self.flags = [
-            "--enable-ssl", "--tls-cert-path", self.certificate, "--tls-key-path", self.key,
-            "--tls-root-certs-path", self.authority.root, "--auth-tokens-path", self.list,
-            "--auth-peer-token-path", peer,
-        ]  # fmt: skip
-
-    def token(self, role, name=None):
-        return add_token(self.list, role, name or role)
-
-    def access_of(self, role):
-        return Access(self.authority.root.read_bytes(), self.tokens.get(role, role))
 
 
 @pytest.fixture(scope="module")

@@ -24,6 +24,7 @@ from rig.client import (
 )
 from rig.cluster import Cluster
 from rig.processes import binary, wait_until
+from rig.table_files import compact, name_files_in_snapshots, newest_snapshot, wait_written
 
 # So many bytes of rows are sealed and written to files.
 SEALED_BYTES = 64 << 20
@@ -47,51 +48,6 @@ def rows(first, version, filler=None):
 
 def files(node):
     return sorted(pathlib.Path(node.data_directory, "tables").glob("*.arrow"))
-
-
-def newest_snapshot(node):
-    names = pathlib.Path(node.data_directory, "snapshots").glob("snapshot-*-*[0-9]")
-    return max((int(path.name.split("-")[1]) for path in names), default=0)
-
-
-def wait_written(cluster):
-    """Waits until every node has finished the flushes and merges of all committed writes."""
-
-    def is_done(node):
-        return set(read_system(node, "compactions")["state"].to_pylist()) <= {"done"}
-
-    cluster.wait_applied()
-    wait_until(lambda: all(map(is_done, cluster.nodes)), 60, "all files are written")
-
-
-def compact(cluster, table, row_count):
-    """Moves all rows of a table to files, on every node."""
-
-    def is_done(node):
-        listed = read_system(node, "sstables").filter(pc.field("table") == table)
-        return sum(listed["live_rows"].to_pylist()) == row_count
-
-    act(cluster.nodes[0], "compact", {"table": table})
-    wait_until(lambda: all(map(is_done, cluster.nodes)), 60, f"the rows of {table} are in files")
-    wait_written(cluster)
-
-
-def name_files_in_snapshots(cluster):
-    """Writes until each node has made two more snapshots: the second one was begun after this was called."""
-    create_table(cluster.nodes[0], "others", SCHEMA)
-    row = rows(0, 3).slice(0, 1)
-    # A lagging node's next snapshots could end before the last rows.
-    cluster.wait_applied()
-    for _ in range(2):
-        before = [newest_snapshot(node) for node in cluster.nodes]
-
-        def all_made(before=before):
-            # Only a snapshot with more than 1 MiB of rows would wait for more bytes.
-            write(cluster.nodes[0], "others", row)
-            now = [newest_snapshot(node) for node in cluster.nodes]
-            return all(new > old for new, old in zip(now, before, strict=True))
-
-        wait_until(all_made, 60, "a snapshot on each node")
 
 
 @pytest.fixture

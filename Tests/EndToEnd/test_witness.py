@@ -5,12 +5,13 @@ import subprocess
 
 import pytest
 from data import events
+from event_rows import fill, ids
 from load import check_rows, start_writers, wait_for_progress
 from pyarrow import flight
 from rig.client import act, connected, read, read_system, status_of, write
+from rig.members import SNAPSHOTS, command, replace
 from rig.processes import Process, binary, wait_until
-from test_member_changes import SNAPSHOTS, command, fill, ids, replace
-from test_source_monitoring import report, store
+from rig.source_reports import report, store
 
 
 def start(make_cluster):

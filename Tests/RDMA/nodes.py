@@ -8,7 +8,8 @@ import image
 import pyarrow.flight as flight
 from machines import NETWORK, PORT, Machine, Switch
 from rig.client import Access, act, status_of
-from test_security import Authority, marble
+from rig.commands import try_marble
+from rig.security import Authority
 
 SIZE = 3
 #: Emulation is slow, and the host may be busy.
@@ -99,7 +100,7 @@ class Cluster:
         # The stranger's token is only in an access list of its own.
         for name, role, listed in [("admin", "admin", "peer"), ("peer", "peer", "peer"), ("stranger", "peer", "stranger")]:
             files[f"{listed}-list"] = self.directory / f"{listed}-list"
-            done = marble("token", name, "--role", role, "--file", files[f"{listed}-list"])
+            done = try_marble("token", name, "--role", role, "--file", files[f"{listed}-list"])
             assert done.returncode == 0, done.stderr
             tokens[name] = done.stdout.strip()
             files[f"{name}-token"] = tokens[name].encode()

@@ -1,0 +1,1 @@
+"""Runs SQL tests in the sqllogictest format, which docs/internals/sql-tests.md describes."""

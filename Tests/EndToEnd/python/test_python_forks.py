@@ -1,0 +1,27 @@
+"""A forked worker works, or fails at once, and never harms its parent. python_forks.py has the scenarios."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from rig.processes import ROOT
+
+pytestmark = [pytest.mark.cluster(size=1), pytest.mark.skipif(sys.platform != "linux", reason="forked workers can connect only on Linux")]
+RARE = ["busy_threads", "own_flight_client", "other_grpc", "older_pyarrow", "without_handlers"]
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    ["pool", "retained_errors", "parent_state", "open_streams", *(pytest.param(x, marks=pytest.mark.slow) for x in RARE)],
+)
+def test_a_program_forks(cluster, table, scenario):
+    done = subprocess.run(
+        [sys.executable, Path(__file__).with_name("python_forks.py"), scenario, cluster.endpoints, table],
+        env={**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")},
+        capture_output=True,
+        text=True,
+        timeout=300,
+    )
+    assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr

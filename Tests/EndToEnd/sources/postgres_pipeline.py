@@ -1,0 +1,170 @@
+"""Fixtures for `marble ingest postgres`: an upstream database, its schema in MarbleDB, and the commands between them."""
+
+import contextlib
+import itertools
+import re
+
+import psycopg
+import pytest
+from rig.client import act, read_system
+from rig.cluster import Cluster
+from rig.ingest import Ingest
+from rig.postgres import Postgres
+from rig.processes import wait_until
+from rig.sql import REFUSED, sql
+
+TABLE = "create table t (id int primary key, v text); insert into t values (1, 'one'), (2, 'two')"
+_numbers = itertools.count(1)
+
+
+def quoted(name):
+    return '"' + name.replace('"', '""') + '"'
+
+
+def literal(text):
+    return "null" if text is None else "'" + text.replace("'", "''") + "'"
+
+
+class Pipeline:
+    """The source, the upstream database and the target schema have the same name. The publication is `p`."""
+
+    def __init__(self, cluster, server, options=""):
+        self.cluster, self.server, self.name = cluster, server, f"source{next(_numbers)}"
+        self.database = server.create_database(self.name, options)
+        self.upstream = self.database.sql
+        self.url, self.publication, self.schema = self.database.url, "p", self.name
+        self.options, self.environment, self.commands = [], {}, []
+        #: The command copies a table if it can't apply a change, which would hide a bug from most tests.
+        self.may_fall_back = False
+        self.upstream("create table marker (n int primary key); insert into marker values (0)")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for command in self.commands:
+            command.kill()
+            print(command.log.read_text(errors="replace"))
+
+    @property
+    def node(self):
+        return next(each for each in self.cluster.nodes if each.running)
+
+    @property
+    def command(self):
+        return self.commands[-1]
+
+    def publish(self, *statements, tables=None, options=""):
+        members = "all tables" if tables is None else f"table marker, {tables}"
+        self.upstream(*statements, f"create publication {quoted(self.publication)} for {members} {options}")
+
+    def start(self, *options):
+        schema = ["--schema", self.schema] if self.schema else []
+        arguments = [self.url, "--publication", self.publication, *schema, *self.options, *options]
+        self.commands.append(Ingest(self.cluster, self.name, "postgres", *arguments, environment=self.environment))
+        return self.command
+
+    def follow(self, *statements, **publication):
+        """Publishes the tables that the statements create, and waits for their snapshot."""
+        self.publish(*statements, **publication)
+        self.start()
+        self.catch_up()
+
+    @contextlib.contextmanager
+    def stopped(self):
+        """The command finds the changes of the block as a backlog."""
+        self.command.stop()
+        yield
+        self.start()
+
+    def target(self, table):
+        return f"{quoted(self.schema or 'main')}.{quoted(table)}"
+
+    def sql(self, statement):
+        return sql(self.node, statement)
+
+    def rows(self, table="t", columns="*"):
+        """None if the table or a column doesn't exist yet, or if the node is unavailable."""
+        with contextlib.suppress(*REFUSED):
+            return self.sql(f"select {columns} from {self.target(table)}")
+
+    def catch_up(self, seconds=60):
+        """Waits until all earlier upstream transactions are visible."""
+        marker = self.upstream(f"update marker set n = {next(_numbers)} returning n")
+        self.command.wait_until(lambda: self.rows("marker") == marker, "the source has caught up", seconds)
+        assert self.may_fall_back or "copied again" not in self.command.output()
+
+    def expected(self, table, columns="*"):
+        return sorted(self.upstream(f"select {columns} from {quoted(table)}"), key=repr)
+
+    def check(self, *tables, columns="*", seconds=60):
+        """The tables, by default `t`, equal the upstream's as soon as a later transaction is visible."""
+        self.catch_up(seconds)
+        for table in tables or ["t"]:
+            assert self.rows(table, columns) == self.expected(table, columns), table
+
+    def wait_rows(self, rows=None, table="t"):
+        """For changes that only the catalog shows. By default, it waits for the upstream's rows."""
+        rows = self.expected(table) if rows is None else rows
+        with contextlib.suppress(TimeoutError):
+            self.command.wait_until(lambda: self.rows(table) == rows, f"{table} is copied")
+        self.catch_up()
+        assert self.rows(table) == rows
+
+    def fails(self, *words):
+        output = self.command.wait_exit(1)
+        assert [each for each in words if each not in output] == [], output
+        return output
+
+    def apply_remedy(self, *words):
+        """Runs the statements that the failed command has printed, and starts it again."""
+        statements = re.findall(r"(?:ALTER|CREATE OR REPLACE|DROP) TABLE [^;]*", self.fails(*words).splitlines()[-1])
+        assert statements
+        for statement in statements:
+            self.sql(statement)
+        self.start()
+
+    def key(self, table):
+        (found,) = (each for each in act(self.node, "tables")["tables"] if each["name"] == f"{self.schema}.{table}")
+        return found["primary_key"]
+
+    def report(self):
+        return next((row for row in read_system(self.node, "sources").to_pylist() if row["source"] == self.name), {})
+
+    def slots(self, condition="true"):
+        query = f"select slot_name from pg_replication_slots where database = current_database() and {condition}"
+        return [name for (name,) in self.upstream(query)]
+
+    def idle_slot(self):
+        wait_until(lambda: not self.slots("active"), 60, "the slot is released")
+        (slot,) = self.slots()
+        return slot
+
+
+@pytest.fixture(scope="module", name="cluster")
+def single_node(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as running:
+        yield running
+
+
+@pytest.fixture(scope="module", name="server")
+def shared_server(tmp_path_factory):
+    settings = {"fsync": "off", "autovacuum": "off", "max_replication_slots": 200, "max_prepared_transactions": 2}
+    with Postgres(tmp_path_factory.mktemp("postgres"), **settings) as running:
+        yield running
+
+
+@pytest.fixture(name="pipeline")
+def shared_pipeline(cluster, server):
+    with Pipeline(cluster, server) as pipeline:
+        yield pipeline
+    # Deleting its files takes much longer once they have reached the disk.
+    with contextlib.suppress(psycopg.errors.ObjectInUse):
+        server.database.sql(f"drop database {pipeline.name} with (force)")
+
+
+@pytest.fixture(name="isolated")
+def isolated_pipeline(cluster, tmp_path):
+    """A pipeline whose PostgreSQL server the test may damage."""
+    with Postgres(tmp_path, fsync="off") as server, Pipeline(cluster, server) as pipeline:
+        yield pipeline

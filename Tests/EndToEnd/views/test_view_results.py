@@ -1,0 +1,164 @@
+"""A materialized view equals its query at its position, for listed and generated queries under random writes."""
+
+import contextlib
+import os
+import re
+from collections import Counter
+from random import Random
+
+import duckdb
+import pytest
+from rig import placement
+from rig.processes import wait_until
+from rig.sql import REFUSED, changes
+from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, write
+from view_queries import REFUSED as UNSUPPORTED
+from view_session import RARELY, in_new_schema, session
+
+pytestmark = pytest.mark.cluster(size=1)
+SEED = int(os.environ.get("MARBLE_VIEW_SEED", "0"))
+
+
+@pytest.fixture
+def db(cluster, table):
+    with in_new_schema(cluster.nodes[0], table) as own:
+        yield own
+
+
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+def bag(rows):
+    """An average may differ in its last digits, and either zero may represent a group."""
+    return Counter(repr([round(each, 9) + 0.0 if isinstance(each, float) else each for each in row]) for row in rows)
+
+
+def fill(db, random, is_partitioned=False, options=""):
+    db.run(*definitions(is_partitioned, options), *(insertion(random, each, 10) for each in TABLES))
+
+
+def compare(db):
+    for name, query in db.queries.items():
+        assert bag(db.refreshed(name)) == bag(db.sql(query)), query
+    assert [each["query"] for each in db.statuses() if each["builds"] != 1] == []
+
+
+def follow_random_writes(db, queries, random, is_partitioned):
+    fill(db, random, is_partitioned)
+    for number, query in enumerate(queries):
+        db.create(f"v{number}", query, f"{'partitioned by (*)' * is_partitioned} {RARELY}")
+    compare(db)
+    for writes in rounds(random, 3):
+        db.run(*writes)
+        compare(db)
+
+
+@pytest.mark.parametrize("is_partitioned", [False, slow(True)], ids=["ordinary", "partitioned"])
+@pytest.mark.parametrize("kind", LISTED)
+def test_listed_views_follow_random_writes(db, kind, is_partitioned):
+    follow_random_writes(db, LISTED[kind], Random(SEED), is_partitioned)
+
+
+@pytest.mark.parametrize("seed", [0, *map(slow, range(1, 12))])
+def test_generated_views_follow_random_writes(db, seed):
+    random = Random(SEED + seed)
+    follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(6)], random, seed % 3 == 0)
+
+
+def test_other_queries_are_refused_by_name_and_can_be_recomputed(db):
+    random = Random(SEED)
+    fill(db, random)
+    for number, (construct, query) in enumerate(UNSUPPORTED.items()):
+        db.refuses(f"create materialized view v as {query}", f"{re.escape(construct)}.*refresh = .*full")
+        db.create(f"v{number}", query, "with (refresh = 'full', refresh_interval = '1 day')")
+    db.run(insertion(random, "a", 8))
+    db.check()
+
+
+def observe(db, seen):
+    """Records the rows of the views whose positions don't change while they are read."""
+    before = {each["view"]: each["position"] for each in db.statuses()}
+    rows = {name: db.sql(f"from {name}") for name in before}
+    for status in db.statuses():
+        name, position = status["view"], status["position"]
+        assert position >= max([before[name], *(index for index, view, _ in seen if view == name)])
+        if position == before[name]:
+            seen.append((position, name, rows[name]))
+
+
+def compare_with_history(db, seen):
+    """A separate DuckDB evaluates each query on the sources' changes up to the view's position."""
+    feeds = {name: [tuple(row.values()) for row in changes(db.node, name).to_pylist()] for name in TABLES}
+    with duckdb.connect() as oracle:
+        oracle.execute(";".join(definitions()))
+        for position, view, rows in sorted(seen, key=lambda each: each[0]):
+            for name, feed in feeds.items():
+                while feed and feed[0][-1] <= position:
+                    identity = feed[0][: 3 if name == "c" else 1]
+                    *row, operation, _ = feed.pop(0)
+                    if name != "c" or operation == "delete":
+                        same = " and ".join(f"{each} is not distinct from ?" for each in ("id", "k", "v")[: len(identity)])
+                        oracle.execute(f"delete from {name} where rowid = (select min(rowid) from {name} where {same})", identity)
+                    if operation != "delete":
+                        oracle.execute(f"insert into {name} (id, k, v) values (?, ?, ?)", row[:3])
+            assert bag(rows) == bag(oracle.execute(db.queries[view]).fetchall()), (position, db.queries[view])
+
+
+@pytest.mark.parametrize(("size", "kill_count"), [(3, 2), slow(3, 6), slow(5, 6)])
+def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(make_cluster, size, kill_count):
+    random, seen = Random(SEED + size * kill_count), []
+    cluster = make_cluster(flags=placement.FLAGS)
+    if size > 3:
+        placement.distribute(cluster, size)
+    with session(cluster.leader()) as db:
+        fill(db, random, is_partitioned=True, options="with (keep_changes = '1 hour')")
+        for number in range(size + 1):
+            layout = "partitioned by (*)" * (number % 2)
+            db.create(f"v{number}", generated(random, 1 + number // 2 % 2), f"{layout} with (refresh_interval = '100 ms')")
+
+    def work():
+        with db.on(cluster.leader()) as own:
+            for step in range(8):
+                # The feeds show whether a write with an unknown outcome has committed.
+                with contextlib.suppress(*REFUSED):
+                    observe(own, seen)
+                    if step == 4:
+                        own.refreshed(random.choice(list(db.queries)))
+                    own.run(write(random), insertion(random, random.choice(TABLES), 2))
+
+    for kill in range(kill_count):
+        work()
+        victim = random.choice(cluster.followers()) if kill % 2 else cluster.leader()
+        victim.kill()
+        work()
+        wait_until(victim.start().is_serving, 60, "the node serves again")
+    with db.on(cluster.leader()) as own:
+        own.wait_equal()
+        observe(own, seen)
+        compare(own)
+        compare_with_history(own, seen)
+    assert len({each[:2] for each in seen}) > len(db.queries)
+
+
+@pytest.mark.parametrize(("key", "layout"), [("", ""), ("primary key", "partitioned by (id)")])
+def test_large_appends_are_read_from_the_journal_in_place(db, key, layout):
+    db.run(f"create table t (id int {key}, index int, time uuid, e enum ('b', 'a')) {layout}")
+    db.create("v", "select index, min(e), max(time), count(*) from t group by all", RARELY)
+    db.create("counted", "select count(*) from t", RARELY)
+    rows = "insert into t select range, range % 7, md5((range % 9)::text)::uuid, 'ab'[(range & 1) + 1] from range({}, {})"
+    db.hold(rows.format(0, 1))
+    # The journal of the second range is in files.
+    ranges = [(1, 100_000, []), (100_000, 1_200_000, []), (-100_000, 0, ["update t set index = 9 where id = 5"])]
+    for start, end, others in ranges:
+        db.run(rows.format(start, end), *others)
+        compare(db)
+
+
+def test_previous_rows_whose_keys_begin_alike_are_found_in_files(db):
+    db.run("create table t (k varchar, n int, v int, primary key (k, n))")
+    db.run("insert into t select 'customer-' || range // 2, range % 2, 1 from range(300000)")
+    db.flush("t")
+    db.create("v", "select n, count(*), sum(v) from t group by n", RARELY)
+    db.run("insert or replace into t select 'customer-' || range // 3, range % 3, 2 from range(450000)")
+    assert db.refreshed() == [(n, 150_000, 300_000) for n in range(3)]
