@@ -4,7 +4,9 @@ import datetime
 import decimal
 import random
 
+import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
 EVENTS = pa.schema(
     [
@@ -25,14 +27,19 @@ def events(first, count):
 
 
 def events_with_ids(ids):
+    keys = pa.array(ids, pa.int64())
+    numbers = keys.to_numpy()
+
+    def with_nulls(values, period):
+        is_null = numbers % period == 0
+        return pa.array(np.where(is_null, values.dtype.type(0), values), mask=is_null)
+
     columns = [
-        pa.array(ids, pa.int64()),
-        pa.array([None if i % 7 == 0 else f"name {i}" for i in ids], pa.utf8()),
-        pa.array([None if i % 11 == 0 else i / 4 for i in ids], pa.float64()),
-        pa.array([1_700_000_000_000_000 + i for i in ids], pa.int64()).cast(
-            EVENTS.field("at").type
-        ),
-        pa.array([None if i % 5 == 0 else i % 2 == 0 for i in ids], pa.bool_()),
+        keys,
+        pc.binary_join_element_wise("name", with_nulls(numbers, 7).cast(pa.utf8()), " "),
+        with_nulls(numbers / 4, 11),
+        pa.array(numbers + 1_700_000_000_000_000, EVENTS.field("at").type),
+        with_nulls(numbers % 2 == 0, 5),
     ]
     return pa.RecordBatch.from_arrays(columns, schema=EVENTS)
 
