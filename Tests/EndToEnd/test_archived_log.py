@@ -7,6 +7,7 @@ import subprocess
 from datetime import datetime, timedelta
 from time import sleep
 
+import pytest
 from data import EVENTS, events
 from rig import sparse_files
 from rig.client import act, create_table, read, write
@@ -134,7 +135,8 @@ def test_an_archive_waits_for_its_node(make_cluster, tmp_path):
     assert process.wait(30) == 0, process.output()
 
 
-def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_path):
+@pytest.mark.parametrize("count", [2, pytest.param(3, marks=pytest.mark.slow)])
+def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_path, count):
     node = make_cluster(size=1, cluster_id="archived").nodes[0]
     directory, away = tmp_path / "backups", tmp_path / "away"
     create_table(node, "events", EVENTS)
@@ -146,9 +148,11 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
     marble("backup", directory, *at_node)
     process.wait_for_line("archiving the log")
 
-    def is_archived():
+    def wait_archived(what):
         index = act(node, "status")["groups"][0]["commit_index"]
-        return any(int(path.name.split("-")[1]) >= index for path in directory.glob("log/*.arrow"))
+        wait_until(
+            lambda: any(int(path.name.split("-")[1]) >= index for path in directory.glob("log/*.arrow")), 30, what
+        )
 
     def nothing():
         pass
@@ -159,9 +163,9 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
     def another_place():
         marble("backup", directory, *at_node)
 
-    for number, replace in enumerate([nothing, another_file, another_place]):
+    for number, replace in enumerate([nothing, another_place, another_file][:count]):
         write(node, "events", events(number * 30, 10))
-        wait_until(is_archived, 30, "entries are archived")
+        wait_archived("entries are archived")
         directory.rename(away)
         replace()
         write(node, "events", events(number * 30 + 10, 10))
@@ -176,8 +180,8 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
         if directory.exists():
             directory.rename(tmp_path / f"replaced {number}")
         away.rename(directory)
-        wait_until(is_archived, 30, "what came meanwhile is archived")
-    assert process.output().count("retrying") == 4
+        wait_archived("what came meanwhile is archived")
+    assert process.output().count("retrying") == count + 1
 
     # One that was killed while the directory was away, and started again before it was back.
     directory.rename(away)
@@ -186,7 +190,7 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
     process = Process(archive, tmp_path / "second archive.log")
     process.wait_for_line("the location has no backups")
     away.rename(directory)
-    wait_until(is_archived, 30, "the rest is archived")
+    wait_archived("the rest is archived")
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()
     listed = marble("backup", directory, "--list")

@@ -24,10 +24,12 @@ from rig.client import (
     read_system,
     write,
 )
+from rig.cluster import Cluster
 from rig.processes import Process, binary, free_ports, wait_until
+from rig.table_files import compact
 
-# So many bytes of rows are sealed and written to files.
-SEALED_BYTES = 64 << 20
+# Each has one file. A backup requests a file of more than 1 MiB only after it has copied the previous one.
+TABLES_IN_FILES = ("rows", "more rows", "last rows")
 SCHEMA = pa.schema(
     [
         pa.field("id", pa.int64(), metadata={"unit": "one"}),
@@ -37,8 +39,6 @@ SCHEMA = pa.schema(
     metadata={"source": "a test"},
 )
 ROWS = 500
-# What is sealed at once.
-BATCHES = 4
 
 
 def marble(*arguments, check=True):
@@ -53,13 +53,12 @@ def marble(*arguments, check=True):
     return done
 
 
-def rows(first, version):
+def rows(first, version, byte_count=ROWS):
     ids = range(first, first + ROWS)
     # Incompressible, because tests depend on the size of the files.
-    filler = random.Random(version).randbytes(SEALED_BYTES // ROWS // BATCHES)
-    return pa.table(
-        [list(ids), [f"row {id} of {version}" for id in ids], [filler] * ROWS], schema=SCHEMA
-    )
+    source = random.Random(version)
+    fillers = [source.randbytes(byte_count // ROWS) for _ in ids]
+    return pa.table([list(ids), [f"row {id} of {version}" for id in ids], fillers], schema=SCHEMA)
 
 
 def back_up(cluster, directory, *flags, node=0):
@@ -101,25 +100,37 @@ class Counter(threading.Thread):
                 writer.close()
 
 
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(5 << 18, id="small"), pytest.param(40 << 20, id="large", marks=pytest.mark.slow)],
+)
+def file_bytes(request):
+    """The size of each table file."""
+    return request.param
+
+
+@pytest.fixture
+def slowly(file_bytes):
+    """The flags with which a file takes more than a second."""
+    return ["--rate", str(file_bytes * 4 // 5 >> 20)]
+
+
 @pytest.fixture(scope="module")
-def filled(cluster):
+def filled(file_bytes, tmp_path_factory):
     """Tables with rows in files, of which some were overwritten, and with all types in memory."""
-    node = cluster.nodes[0]
-    create_table(node, "rows", SCHEMA, ["id"])
-    create_table(node, "types", all_types().schema, ["id"])
-    create_table(node, "empty", keyed(EVENTS, "name", "id"), ["name", "id"])
-    for name in ("counted first", "counted second"):
-        create_table(node, name, EVENTS)
-    for number in range(2 * BATCHES):
-        # The second run begins with rows of the first one.
-        version = 1 + number // BATCHES
-        write(node, "rows", rows((number + 1 - version) * ROWS, version))
-    write(node, "types", all_types())
-    for each in cluster.nodes:
-        wait_until(
-            lambda each=each: read_system(each, "sstables").num_rows > 1, 60, "files of the tables"
-        )
-    return cluster
+    with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
+        node = cluster.nodes[0]
+        create_table(node, "types", all_types().schema, ["id"])
+        create_table(node, "empty", keyed(EVENTS, "name", "id"), ["name", "id"])
+        for name in ("counted first", "counted second"):
+            create_table(node, name, EVENTS)
+        for name in TABLES_IN_FILES:
+            create_table(node, name, SCHEMA, ["id"])
+            write(node, name, rows(0, 1, file_bytes))
+            compact(cluster, name, ROWS)
+        write(node, "rows", rows(ROWS - 10, 2))
+        write(node, "types", all_types())
+        yield cluster
 
 
 @pytest.fixture(scope="module")
@@ -167,7 +178,7 @@ def test_a_cluster_under_writes_is_backed_up_and_a_new_one_made_of_it(
     counts = {}
     for each in restored.nodes:
         assert described(each).equals(described(node))
-        for table in ("rows", "types", "empty", "once"):
+        for table in (*TABLES_IN_FILES, "types", "empty", "once"):
             assert read(each, table).equals(read(node, table), check_metadata=True)
         for table in ("counted first", "counted second"):
             ids = read(each, table)["id"].to_pylist()
@@ -189,12 +200,12 @@ def test_a_cluster_under_writes_is_backed_up_and_a_new_one_made_of_it(
         writer.close()
     assert read(restored.nodes[0], "once").num_rows == 3
     write(restored.nodes[0], "rows", rows(0, 3))
-    assert read(restored.nodes[1], "rows").num_rows == (2 * BATCHES - 1) * ROWS
+    assert read(restored.nodes[1], "rows").num_rows == 2 * ROWS - 10
 
 
-def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, tmp_path):
+def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, file_bytes, slowly, tmp_path):
     directory = tmp_path / "backups"
-    slow = ["backup", directory, "--endpoint", filled.nodes[0].endpoint, "--rate", "40"]
+    slow = ["backup", directory, "--endpoint", filled.nodes[0].endpoint, *slowly]
     process = Process([binary("marble"), *slow], tmp_path / "backup.log")
     wait_until(lambda: files(directory), 60, "a file is copied")
     process.kill()
@@ -211,7 +222,7 @@ def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, tmp
     assert files(directory) == before
     new = directory / second / f"snapshot-{manifest(directory, second)['index']}"
     size = next(new.parent.glob(new.name + "-*")).stat().st_size
-    assert size < SEALED_BYTES
+    assert size < file_bytes
     assert re.search(r"of which [\d.]+ (B|KiB|MiB) are new$", said, re.MULTILINE)
     listed = marble("backup", directory, "--list").stdout.splitlines()
     assert [line.split()[0] for line in listed] == ["BACKUP", first, second]
@@ -223,9 +234,9 @@ def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, tmp
     assert not files(directory)
 
 
-def test_a_backup_fails_when_its_directory_goes_away(filled, tmp_path):
+def test_a_backup_fails_when_its_directory_goes_away(filled, slowly, tmp_path):
     directory, away = tmp_path / "backups", tmp_path / "away"
-    slow = ["backup", directory, "--endpoint", filled.nodes[0].endpoint, "--rate", "40"]
+    slow = ["backup", directory, "--endpoint", filled.nodes[0].endpoint, *slowly]
     process = Process([binary("marble"), *slow], tmp_path / "backup.log")
     wait_until(lambda: files(directory), 60, "a file is copied")
     directory.rename(away)
@@ -241,7 +252,12 @@ def test_a_backup_fails_when_its_directory_goes_away(filled, tmp_path):
 
 def test_damage_is_found_refused_and_mended_by_the_next_backup(filled, backups, tmp_path):
     (name,) = (path.parent.name for path in backups.glob("*/manifest.json"))
-    flipped, missing = sorted((backups / "tables").glob("*.arrow"))[:2]
+    paths = {
+        table["name"]: backups / "tables" / file["name"]
+        for table in manifest(backups, name)["tables"]
+        for file in table["files"]
+    }
+    flipped, missing = paths["rows"], paths["more rows"]
     content = bytearray(flipped.read_bytes())
     content[len(content) // 3] ^= 4
     flipped.unlink()
@@ -253,7 +269,7 @@ def test_damage_is_found_refused_and_mended_by_the_next_backup(filled, backups, 
         f"tables/{flipped.name} is corrupt; tables: rows; backups: {name}"
         in verified.stdout
     )
-    assert f"tables/{missing.name} is missing; tables: rows; backups: {name}" in verified.stdout
+    assert f"tables/{missing.name} is missing; tables: more rows; backups: {name}" in verified.stdout
     data = tmp_path / "data"
     refused = marble(
         "restore", backups, "--data-dir", data, "--cluster-id", "restored", check=False
@@ -311,11 +327,11 @@ def test_a_restored_node_does_not_mix_with_the_old_cluster(filled, kept, tmp_pat
     assert "bootstraps a new cluster" in marble(*joining, check=False).stderr
 
 
-def test_a_full_disk_is_named_and_the_copied_files_stay(filled, tmp_path):
+def test_a_full_disk_is_named_and_the_copied_files_stay(filled, file_bytes, tmp_path):
     directory = tmp_path / "backups"
     directory.mkdir()
     script = (
-        'mount -t tmpfs -o size=100m tmpfs "$1" || exit 77; '
+        f'mount -t tmpfs -o size={2 * file_bytes} tmpfs "$1" || exit 77; '
         '"$0" backup "$1" --endpoint "$2"; code=$?; ls "$1/tables"; exit $code'
     )
     done = subprocess.run(
@@ -333,9 +349,9 @@ def test_a_full_disk_is_named_and_the_copied_files_stay(filled, tmp_path):
     assert ".arrow" in done.stdout
 
 
-def test_a_backup_survives_the_node_that_it_is_copied_from(filled, tmp_path):
+def test_a_backup_survives_the_node_that_it_is_copied_from(filled, slowly, tmp_path):
     directory = tmp_path / "backups"
-    slow = ["backup", directory, "--endpoint", filled.nodes[2].endpoint, "--rate", "60"]
+    slow = ["backup", directory, "--endpoint", filled.nodes[2].endpoint, *slowly]
     process = Process([binary("marble"), *slow], tmp_path / "backup.log")
     wait_until(lambda: files(directory), 60, "a file is copied")
     filled.nodes[2].process.signal(signal.SIGKILL)

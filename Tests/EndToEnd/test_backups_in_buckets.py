@@ -11,10 +11,12 @@ import urllib.request
 
 import pyarrow as pa
 import pytest
-from moto.server import DomainDispatcherApplication, create_backend_app
 from rig.client import create_table, read, write
 from rig.processes import Process, binary, free_ports
 from werkzeug.serving import make_server
+
+# This store is a second implementation. The quick tests of buckets are in backups/test_object_stores.py.
+pytestmark = pytest.mark.slow
 
 SCHEMA = pa.schema([("id", pa.int64()), ("filler", pa.binary())])
 PLACE = "s3://backups/daily"
@@ -26,6 +28,9 @@ outage = threading.Event()
 @pytest.fixture(scope="module")
 def store():
     """The address of a store with a bucket `backups`."""
+    # At the top, this large import would slow down every collection.
+    from moto.server import DomainDispatcherApplication, create_backend_app
+
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     application = DomainDispatcherApplication(create_backend_app)
     numbers = itertools.count(1)

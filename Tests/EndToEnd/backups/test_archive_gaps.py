@@ -9,7 +9,7 @@ from rig.client import act, create_table, read, write
 from rig.commands import try_marble
 from rig.processes import Process, binary, wait_until
 
-SNAPSHOTS = ["--snapshot-distance", "50"]
+SNAPSHOTS = ["--snapshot-distance", "10"]
 
 
 def group(node):
@@ -35,6 +35,7 @@ def archiving(cluster, directory):
     command = [binary("marble"), "archive", directory, *at_node, "--every", "1"]
     process = Process(command, directory.parent / "archive.log")
     try:
+        process.wait_for_line("archiving the log")
         wait_until(
             lambda: all(metric(each, "archive_lag_seconds") is not None for each in cluster.nodes),
             30,
@@ -45,14 +46,14 @@ def archiving(cluster, directory):
         process.kill()
 
 
-@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("size", [pytest.param(1, marks=pytest.mark.slow), 3])
 def test_a_burst_is_retained_until_the_archiver_has_it(make_cluster, tmp_path, size):
     cluster, directory = make_cluster(size=size, flags=SNAPSHOTS), tmp_path / "backups"
     node = cluster.nodes[-1]
     with archiving(cluster, directory) as archiver:
         archiver.signal(signal.SIGSTOP)
-        for first in range(0, 1000, 100):
-            write(node, "events", [events(id, 1) for id in range(first, first + 100)])
+        for first in range(0, 200, 20):
+            write(node, "events", [events(id, 1) for id in range(first, first + 20)])
         cluster.wait_applied()
         last = group(node)["commit_index"]
         wait_until(lambda: metric(node, "raft_snapshots_made_total") > 1, 30, "snapshots")
@@ -61,7 +62,7 @@ def test_a_burst_is_retained_until_the_archiver_has_it(make_cluster, tmp_path, s
             cluster.nodes[0].kill()
         archiver.signal(signal.SIGCONT)
         wait_until(lambda: archived(directory) >= last, 60, "the burst is archived")
-        wait_until(lambda: group(node)["first_index"] > 500, 30, "the log is trimmed again")
+        wait_until(lambda: group(node)["first_index"] > 100, 30, "the log is trimmed again")
         assert archiver.terminate() == 0, archiver.output()
     assert try_marble("verify", directory).returncode == 0
 
@@ -69,7 +70,7 @@ def test_a_burst_is_retained_until_the_archiver_has_it(make_cluster, tmp_path, s
     target = ["--data-dir", restored.nodes[0].data_directory, "--cluster-id", "new"]
     assert try_marble("restore", directory, "--at-index", last, *target).returncode == 0
     restored.start()
-    assert read(restored.nodes[0], "events").to_pylist() == events(0, 1000).to_pylist()
+    assert read(restored.nodes[0], "events").to_pylist() == events(0, 200).to_pylist()
 
 
 def test_a_gap_beyond_the_limit_is_reported_until_a_backup_closes_it(make_cluster, tmp_path):
@@ -81,7 +82,7 @@ def test_a_gap_beyond_the_limit_is_reported_until_a_backup_closes_it(make_cluste
         start = group(node)["commit_index"]
 
         def is_trimmed():
-            write(node, "rewritten", [events(0, 200)] * 100)
+            write(node, "rewritten", [events(0, 2000)] * 15)
             return group(node)["first_index"] > start + 10
 
         wait_until(is_trimmed, 60, "the node discards entries beyond the limit")
@@ -90,6 +91,7 @@ def test_a_gap_beyond_the_limit_is_reported_until_a_backup_closes_it(make_cluste
         archiver.signal(signal.SIGSTOP)
         overflow()
         archiver.signal(signal.SIGCONT)
+        archiver.wait_for_line("are missing from the archive")
         wait_until(lambda: metric(node, "archive_missing_entries") > 0, 30, "the gap is reported")
         verified = try_marble("verify", directory, "--allow-closed-gaps")
         assert verified.returncode == 1
@@ -130,8 +132,8 @@ def test_a_lease_and_its_metrics_survive_a_restart_of_the_node(make_cluster, tmp
         node.terminate()
         node.start()
         assert metric(node, "archive_lag_seconds") > 0
-        for first in range(0, 500, 100):
-            write(node, "events", [events(id, 1) for id in range(first, first + 100)])
+        for first in range(0, 100, 20):
+            write(node, "events", [events(id, 1) for id in range(first, first + 20)])
         wait_until(lambda: metric(node, "raft_snapshots_made_total") > 1, 30, "snapshots")
         last = group(node)["commit_index"]
         archiver.signal(signal.SIGCONT)

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta, timezone
 import pyarrow as pa
 import pytest
 from data import EVENTS, events
+from rig import sparse_files
 from rig.client import Access, act, create_table, read, write
 from rig.cluster import Cluster
 from rig.processes import Process, binary, wait_until
@@ -183,7 +184,7 @@ def test_endpoints_of_different_clusters_are_rejected(node, make_cluster, tmp_pa
     assert "specify nodes of one cluster" in output
 
 
-@pytest.mark.parametrize("has_archive", [False, True])
+@pytest.mark.parametrize("has_archive", [pytest.param(False, marks=pytest.mark.slow), True])
 def test_a_backup_is_not_continued_by_the_log_of_a_rolled_back_cluster(
     make_cluster, tmp_path, has_archive
 ):
@@ -193,7 +194,7 @@ def test_a_backup_is_not_continued_by_the_log_of_a_rolled_back_cluster(
         back_up(node, directory)
         archive(node, directory)
     node.terminate()
-    shutil.copytree(node.data_directory, tmp_path / "copy", ignore=shutil.ignore_patterns("reserve"))
+    sparse_files.copy_tree(node.data_directory, tmp_path / "copy")
     node.start()
     write(node, "events", events(0, 1))
     name = back_up(node, directory)
@@ -237,12 +238,13 @@ def test_an_archiver_whose_token_is_revoked_exits(make_cluster, tmp_path):
 def test_a_replay_onto_a_full_disk_fails(make_cluster, tmp_path):
     node, directory = make_cluster(size=1).nodes[0], tmp_path / "backups"
     back_up(node, directory)
-    # Enough rows for a table file.
-    write(node, "large", [pa.record_batch({"value": [os.urandom(1 << 20)]})] * 70)
+    write(node, "large", pa.record_batch({"value": [os.urandom(2 << 20)]}))
+    # The replay of this entry writes a table file.
+    act(node, "compact", {"table": "large"})
     index = archive(node, directory)
     disk = tmp_path / "disk"
     disk.mkdir()
-    script = 'mount -t tmpfs -o size=20m tmpfs "$0" && exec "$@"'
+    script = 'mount -t tmpfs -o size=1m tmpfs "$0" && exec "$@"'
     restore = [binary("marble"), "restore", directory, "--at-index", str(index), *into(disk)]
     command = [*UNSHARE, "sh", "-c", script, disk, *restore]
     done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=50)

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, connected, create_table, read, read_system, write
+from rig.client import act, connected, create_table, drop_table, read, read_system, write
 from rig.processes import Process, binary, wait_until
 from rig.security import SecureCluster
 from rig.shards import partitioned
@@ -115,6 +115,89 @@ def read_log(node, first, last):
         return client.do_get(flight.Ticket(json.dumps(request)), flight.FlightCallOptions(timeout=60)).read_all()
 
 
+def start_with_single_replicas(make_cluster):
+    """Three nodes with the table `rows`. The first keeps its log, and the others soon discard theirs."""
+    cluster = make_cluster(start=False, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    for node in cluster.nodes[1:]:
+        node.flags = ["--snapshot-distance", "10"]
+    placement.distribute(cluster.start(), 3)
+    create_table(cluster.nodes[0], "rows", KEYED, ["id"])
+    return cluster
+
+
+def write_until_released(node, model):
+    """Writes until the first pieces may be discarded, and returns the indexes of the batches."""
+    indexes = []
+
+    def is_released():
+        indexes.append(put(node, "rows", model, range(200), f"batch {len(indexes)}"))
+        release_count = indexes[-1] - indexes[0] + 1 - len(indexes)
+        return release_count >= 3 and len(indexes) >= 60
+
+    wait_until(is_released, 60, "the pieces are released")
+    return indexes
+
+
+def test_a_lease_on_one_node_retains_the_pieces_on_all_and_lost_pieces_are_a_gap(make_cluster, tmp_path):
+    first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
+    back_up(directory, first)
+    act(first, "retain_log", {"archive": "only-one-node", "index": placement.applied_index(first)})
+    start, *_, end = write_until_released(first, model)
+    assert read_log(first, start, end)["index"].to_pylist() == list(range(start, end + 1))
+    act(first, "retain_log", {"archive": "only-one-node", "index": end})
+
+    def is_discarded():
+        # Nodes discard released pieces only when they trim their logs.
+        put(first, "rows", model, range(200), "later")
+        return start not in read_log(first, start, start)["index"].to_pylist()
+
+    wait_until(is_discarded, 60, "the first pieces are discarded")
+    end = put(first, "rows", model, range(200), "last")
+    assert act(first, "status")["groups"][0]["first_index"] <= start
+    archive = Process(archive_command(directory, first), tmp_path / "archive.log")
+    try:
+        wait_until(lambda: last_archived(directory) >= end, 60, "the archive continues after the gap")
+        assert archive.terminate() != 0
+    finally:
+        archive.kill()
+    assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()
+
+
+def test_nodes_fetch_shards_with_their_own_credentials(make_cluster, tmp_path):
+    cluster, directory, model = SecureCluster(tmp_path / "secure"), tmp_path / "backups", {}
+    cluster.flags += [*placement.FLAGS, "--shard-replicas", "1"]
+    with cluster:
+        placement.distribute(cluster, 3)
+        first = cluster.nodes[0]
+        create_table(first, "rows", KEYED, ["id"])
+        index = put(first, "rows", model, range(1000), "secret")
+        compact(cluster, "rows")
+        assert read_log(first, index, index)["payload"][0].as_py().count(b"secret") == 1000
+        with connected(first, cluster.access_of("reader")) as client:
+            changes = client.do_get(flight.Ticket('{"changes": "rows", "after": 0, "follow": false}')).read_all()
+            assert sorted(changes["id"].to_pylist()) == list(range(1000))
+            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role admin"):
+                client.do_get(flight.Ticket(f"raft.file/1/0/{min(files_on(cluster.nodes[1]))}")).read_all()
+        with connected(first, cluster.access_of("admin")) as client:
+            for ticket in ("marble.changes/", "marble.backup_sections/", "marble.pieces/"):
+                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                    client.do_get(flight.Ticket(ticket)).read_all()
+            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                list(client.do_action(flight.Action("marble.hold_changes", b"")))
+        flags = ["--endpoint", first.endpoint, "--tls-root", cluster.authority.root]
+        marble("backup", directory, *flags, MARBLE_TOKEN=cluster.tokens["admin"])
+    assert_rows(restore(make_cluster, directory, "restored").nodes, model)
+
+
+@pytest.fixture
+def empty_cluster(distributed_cluster):
+    """The shared cluster, without the tables of other tests."""
+    leader = distributed_cluster.leader()
+    for table in act(leader, "tables")["tables"]:
+        drop_table(leader, table["name"])
+    return distributed_cluster
+
+
 def test_a_backup_through_any_node_is_complete_and_incremental(distributed_cluster, make_cluster, tmp_path):
     nodes, directory, model = distributed_cluster.nodes, tmp_path / "backups", {}
     create_table(nodes[0], "keyed", KEYED, ["id"])
@@ -149,10 +232,8 @@ def memtable_scale(node):
     return next(each["value"] for each in act(node, "metrics")["metrics"] if each["name"] == "table_memtable_scale")
 
 
-def test_a_restored_cluster_without_partitioned_tables_resets_the_memtable_scale(make_cluster, tmp_path):
-    cluster = make_cluster(flags=placement.FLAGS)
-    placement.distribute(cluster, 5)
-    node, directory = cluster.nodes[0], tmp_path / "backups"
+def test_a_restored_cluster_without_partitioned_tables_resets_the_memtable_scale(empty_cluster, make_cluster, tmp_path):
+    node, directory = empty_cluster.nodes[0], tmp_path / "backups"
     wait_until(lambda: memtable_scale(node) > 1, 90, "the memtables are scaled")
     assert back_up(directory, node)["tables"] == []
     restored = restore(make_cluster, directory, "restored").nodes[0]
@@ -204,6 +285,7 @@ def test_a_table_that_was_partitioned_online_is_backed_up(distributed_cluster, m
     assert_rows(restore(make_cluster, directory, "replayed", "--at-index", index).nodes, at_index)
 
 
+@pytest.mark.slow
 def test_a_backup_of_three_nodes_is_restored_into_five(make_cluster, tmp_path):
     old, directory, model = make_cluster(), tmp_path / "backups", {}
     create_table(old.nodes[0], "rows", KEYED, ["id"])
@@ -222,6 +304,7 @@ def test_a_backup_of_three_nodes_is_restored_into_five(make_cluster, tmp_path):
     assert_rows(restored.nodes, model)
 
 
+@pytest.mark.slow
 def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, tmp_path):
     cluster = make_cluster(flags=[*placement.FLAGS, "--snapshot-distance", "50"])
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
@@ -266,9 +349,8 @@ def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, 
     assert_rows(restored.nodes, model)
 
 
-def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_path):
-    cluster = make_cluster(flags=placement.FLAGS)
-    placement.distribute(cluster, 5)
+def test_a_backup_continues_when_nodes_that_supply_it_fail(empty_cluster, make_cluster, tmp_path):
+    cluster = empty_cluster
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
     # Uncompressed, so that the backup takes several seconds.
     create_table(first, "rows", KEYED.with_metadata({**KEYED.metadata, b"marble.compression": b"none"}), ["id"])
@@ -283,84 +365,8 @@ def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_pat
         assert backup.wait(120) == 0, backup.output()
     finally:
         backup.kill()
-    cluster.stop()
+        for node in cluster.nodes:
+            if not node.running:
+                wait_until(node.start().is_serving, 60, "the node serves again")
     assert "are intact" in marble("verify", directory)
-    assert_rows(restore(make_cluster, directory, "restored").nodes, model)
-
-
-def start_with_single_replicas(make_cluster):
-    """Three nodes with the table `rows`. The first keeps its log, and the others soon discard theirs."""
-    cluster = make_cluster(start=False, flags=[*placement.FLAGS, "--shard-replicas", "1"])
-    for node in cluster.nodes[1:]:
-        node.flags = ["--snapshot-distance", "10"]
-    placement.distribute(cluster.start(), 3)
-    create_table(cluster.nodes[0], "rows", KEYED, ["id"])
-    return cluster
-
-
-def write_until_released(node, model):
-    """Writes until the first pieces may be discarded, and returns the indexes of the batches."""
-    indexes = []
-
-    def is_released():
-        indexes.append(put(node, "rows", model, range(200), f"batch {len(indexes)}"))
-        release_count = indexes[-1] - indexes[0] + 1 - len(indexes)
-        return release_count >= 3 and len(indexes) >= 60
-
-    wait_until(is_released, 60, "the pieces are released")
-    return indexes
-
-
-def test_a_lease_on_one_node_retains_the_pieces_on_all(make_cluster):
-    first = start_with_single_replicas(make_cluster).nodes[0]
-    act(first, "retain_log", {"archive": "only-one-node", "index": placement.applied_index(first)})
-    start, *_, end = write_until_released(first, {})
-    assert read_log(first, start, end)["index"].to_pylist() == list(range(start, end + 1))
-
-
-def test_pieces_that_no_node_retains_are_a_gap_in_the_archive(make_cluster, tmp_path):
-    first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
-    back_up(directory, first)
-    start, *_ = write_until_released(first, model)
-
-    def is_discarded():
-        # Nodes discard released pieces only when they trim their logs.
-        put(first, "rows", model, range(200), "later")
-        return start not in read_log(first, start, start)["index"].to_pylist()
-
-    wait_until(is_discarded, 60, "the first pieces are discarded")
-    end = put(first, "rows", model, range(200), "last")
-    assert act(first, "status")["groups"][0]["first_index"] <= start
-    archive = Process(archive_command(directory, first), tmp_path / "archive.log")
-    try:
-        wait_until(lambda: last_archived(directory) >= end, 60, "the archive continues after the gap")
-        assert archive.terminate() != 0
-    finally:
-        archive.kill()
-    assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()
-
-
-def test_nodes_fetch_shards_with_their_own_credentials(make_cluster, tmp_path):
-    cluster, directory, model = SecureCluster(tmp_path / "secure"), tmp_path / "backups", {}
-    cluster.flags += [*placement.FLAGS, "--shard-replicas", "1"]
-    with cluster:
-        placement.distribute(cluster, 3)
-        first = cluster.nodes[0]
-        create_table(first, "rows", KEYED, ["id"])
-        index = put(first, "rows", model, range(1000), "secret")
-        compact(cluster, "rows")
-        assert read_log(first, index, index)["payload"][0].as_py().count(b"secret") == 1000
-        with connected(first, cluster.access_of("reader")) as client:
-            changes = client.do_get(flight.Ticket('{"changes": "rows", "after": 0, "follow": false}')).read_all()
-            assert sorted(changes["id"].to_pylist()) == list(range(1000))
-            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role admin"):
-                client.do_get(flight.Ticket(f"raft.file/1/0/{min(files_on(cluster.nodes[1]))}")).read_all()
-        with connected(first, cluster.access_of("admin")) as client:
-            for ticket in ("marble.changes/", "marble.backup_sections/", "marble.pieces/"):
-                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
-                    client.do_get(flight.Ticket(ticket)).read_all()
-            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
-                list(client.do_action(flight.Action("marble.hold_changes", b"")))
-        flags = ["--endpoint", first.endpoint, "--tls-root", cluster.authority.root]
-        marble("backup", directory, *flags, MARBLE_TOKEN=cluster.tokens["admin"])
     assert_rows(restore(make_cluster, directory, "restored").nodes, model)

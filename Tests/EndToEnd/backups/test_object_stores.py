@@ -1,5 +1,6 @@
 """Backups in object stores that differ from Amazon S3, or fail in the ways that its API reference describes."""
 
+import contextlib
 import json
 import os
 import re
@@ -12,23 +13,37 @@ import pytest
 from object_store import ObjectStore, error
 from rig.client import act, create_table, read, read_system, write
 from rig.cluster import Cluster
-from rig.processes import binary, wait_until
+from rig.commands import marble
+from rig.processes import binary, free_ports, wait_until
 
 PREFIX = "d'été&co"
 PLACE = f"s3://bucket/{PREFIX}"
 SCHEMA = pa.schema([("id", pa.int64()), ("filler", pa.binary())])
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory):
-    """A node with a table file that needs a multipart upload."""
-    with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as cluster:
+@contextlib.contextmanager
+def node_with_file(directory, filler_bytes):
+    with Cluster(directory, size=1) as cluster:
         (node,) = cluster.nodes
         create_table(node, "rows", SCHEMA, ["id"])
-        write(node, "rows", pa.table([range(90), [os.urandom(100_000)] * 90], schema=SCHEMA))
+        write(node, "rows", pa.table([range(90), [os.urandom(filler_bytes)] * 90], schema=SCHEMA))
         act(node, "compact", {"table": "rows"})
         wait_until(lambda: len(read_system(node, "sstables")), 60, "the table has a file")
         yield node
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """A node with a small table file."""
+    with node_with_file(tmp_path_factory.mktemp("cluster"), 10) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def large_node(tmp_path_factory):
+    """A node with a table file that needs a multipart upload."""
+    with node_with_file(tmp_path_factory.mktemp("cluster"), 100_000) as running:
+        yield running
 
 
 @pytest.fixture
@@ -69,10 +84,12 @@ def is_manifest_write(request):
     return request.method == "PUT" and request.key.endswith("manifest.json")
 
 
-@pytest.mark.parametrize("has_tokens, has_ranges", [(True, True), (False, False)])
-def test_a_backup_is_restored_through_paged_listings(
-    node, store, make_cluster, has_tokens, has_ranges
-):
+@pytest.mark.parametrize(
+    "source, has_tokens, has_ranges",
+    [("large_node", True, True), ("node", False, False), pytest.param("large_node", False, False, marks=pytest.mark.slow)],
+)
+def test_a_backup_is_restored_through_paged_listings(request, store, make_cluster, source, has_tokens, has_ranges):
+    node = request.getfixturevalue(source)
     store.page_size, store.has_tokens, store.has_ranges = 1, has_tokens, has_ranges
     succeed(store, "backup", "--endpoint", node.endpoint)
     succeed(store, "verify")
@@ -83,7 +100,7 @@ def test_a_backup_is_restored_through_paged_listings(
     assert not [key for key in store.objects if "LOCK" in key]
 
 
-@pytest.mark.parametrize("refusal", [None, error(501, "NotImplemented")])
+@pytest.mark.parametrize("refusal", [None, pytest.param(error(501, "NotImplemented"), marks=pytest.mark.slow)])
 def test_backups_exclude_each_other_without_conditional_writes(node, store, refusal):
     succeed(store, "backup", "--endpoint", node.endpoint)
     count = 3
@@ -128,7 +145,7 @@ def test_an_expired_lock_and_claim_are_taken_over(node, store):
 
 def test_a_backup_that_lost_its_lock_commits_nothing(node, store):
     def hook(request):
-        if "partNumber" in request.query:
+        if request.method == "PUT" and "tables/" in request.key:
             store.objects[f"{PREFIX}/LOCK"] = (b"successor", time.time())
 
     store.hook = hook
@@ -138,7 +155,7 @@ def test_a_backup_that_lost_its_lock_commits_nothing(node, store):
     assert store.objects[f"{PREFIX}/LOCK"][0] == b"successor"
 
 
-def test_transient_errors_are_retried_also_with_status_200(node, store):
+def test_transient_errors_are_retried_also_with_status_200(large_node, store):
     def is_completion(request):
         return request.method == "POST" and "uploadId" in request.query
 
@@ -160,7 +177,7 @@ def test_transient_errors_are_retried_also_with_status_200(node, store):
         return failures.pop(0)[1](request) if failures and failures[0][0](request) else None
 
     store.hook = hook
-    succeed(store, "backup", "--endpoint", node.endpoint)
+    succeed(store, "backup", "--endpoint", large_node.endpoint)
     assert failures == []
     succeed(store, "verify")
 
@@ -181,6 +198,17 @@ def test_an_unusable_listing_is_not_taken_for_an_empty_bucket(node, store, page,
     code, output = finish(start(store, "backup", "--endpoint", node.endpoint))
     assert (code, message in output) == (1, True), output
     assert store.objects == {}
+
+
+def test_a_missing_bucket_an_unreachable_store_and_missing_credentials_are_named(store, tmp_path):
+    def refusal(url, key_id="id"):
+        environment = {"AWS_ENDPOINT_URL": url, "AWS_ACCESS_KEY_ID": key_id, "AWS_SECRET_ACCESS_KEY": "secret"}
+        return marble("verify", PLACE, code=1, env={**os.environ, **environment, "HOME": str(tmp_path)}).stderr
+
+    store.hook = lambda request: error(404, "NoSuchBucket")
+    assert re.search("NoSuchBucket.*create the bucket", refusal(store.url))
+    assert "is unreachable" in refusal(f"http://127.0.0.1:{free_ports(1)[0]}")
+    assert "set AWS_ACCESS_KEY_ID" in refusal(store.url, key_id="")
 
 
 def crc32c(data):
