@@ -40,6 +40,10 @@ def write(path, batches, kind="file", **options):
     return path
 
 
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
 def batches(count=3, rows=5):
     names = ["plain", "grüße", None, "a\nline", "x" * 100]
     return [
@@ -83,7 +87,7 @@ def test_cat_takes_all_types(tmp_path):
     assert [row["decimal128"] for row in rows] == values
 
 
-@pytest.mark.parametrize("limit", [0, 1, 5, 7, 100])
+@pytest.mark.parametrize("limit", [0, slow(1), slow(5), 7, slow(100)])
 def test_a_limit_counts_rows(tmp_path, limit):
     path = write(tmp_path / "a.arrow", batches())
     assert len(done("cat", "--json", "--limit", limit, path).splitlines()) == min(limit, 15)
@@ -111,8 +115,13 @@ def test_schema_shows_columns_and_metadata(tmp_path):
     assert shown["metadata"] == [["origin", "größe"]]
 
 
-@pytest.mark.parametrize("compression", ["none", "lz4", "zstd", "zstd:19"])
-@pytest.mark.parametrize("target", ["b.arrow", "b.arrows"])
+@pytest.mark.parametrize(
+    ("target", "compression"),
+    [
+        ("b.arrow", "none"), slow("b.arrow", "lz4"), ("b.arrow", "zstd"), slow("b.arrow", "zstd:19"),
+        slow("b.arrows", "none"), ("b.arrows", "lz4"), slow("b.arrows", "zstd"), slow("b.arrows", "zstd:19"),
+    ],
+)  # fmt: skip
 def test_convert_keeps_every_value(tmp_path, target, compression):
     batch = all_types()
     source = write(tmp_path / "a.arrow", [batch, batch.slice(1, 2)], metadata={"made": "here"})
@@ -187,7 +196,8 @@ def test_an_output_that_is_no_file_stays_what_it_is(tmp_path):
     assert result.returncode == 1 and "directory" in result.stderr.lower()
 
 
-def test_what_people_take_for_arrow_is_named(tmp_path):
+@pytest.mark.parametrize("is_piped", [False, slow(True)])
+def test_what_people_take_for_arrow_is_named(tmp_path, is_piped):
     table = pa.Table.from_batches(batches())
     parquet.write_table(table, tmp_path / "Parquet")
     (tmp_path / "Feather file of version 1").write_bytes(b"FEA1" + bytes(100) + b"FEA1")
@@ -207,10 +217,10 @@ def test_what_people_take_for_arrow_is_named(tmp_path):
         (tmp_path / f"pickle{protocol}").write_bytes(pickle.dumps(table, protocol))
     for path in tmp_path.iterdir():
         name = "text" if path.name == "UTF-16" else path.name.rstrip("45")
-        for given in (None, path.read_bytes()):
-            result = marble("cat", "-" if given else path, standard_input=given, text=False)
-            assert result.returncode == 1, path
-            assert f"{name}".encode() in result.stderr.partition(b": this is ")[2], result.stderr
+        given = path.read_bytes() if is_piped else None
+        result = marble("cat", "-" if given else path, standard_input=given, text=False)
+        assert result.returncode == 1, path
+        assert f"{name}".encode() in result.stderr.partition(b": this is ")[2], result.stderr
 
 
 def test_what_nobody_knows_is_not_called_text(tmp_path):
@@ -275,10 +285,10 @@ def test_numbers_that_json_lacks_are_null(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "arguments", [["cat"], ["cat", "--json"], ["schema"], ["schema", "--json"], ["convert"]]
+    "arguments", [["cat"], slow(["cat", "--json"]), ["schema"], slow(["schema", "--json"]), ["convert"]]
 )
 def test_an_output_that_takes_nothing_is_an_error_and_one_that_closes_is_none(tmp_path, arguments):
-    source = write(tmp_path / "a.arrow", batches(count=300, rows=100))
+    source = write(tmp_path / "a.arrow", batches(count=30, rows=300))
     command = [binary("marble"), "arrow", *arguments, source]
     command += ["-"] if arguments == ["convert"] else []
     with open("/dev/full", "wb") as full:

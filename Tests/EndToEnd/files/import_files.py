@@ -4,8 +4,14 @@ import subprocess
 
 import pyarrow as pa
 import pyarrow.parquet as pq
+import pytest
 from rig.client import act, read, read_system
 from rig.processes import binary
+
+
+def slow(*values):
+    """A case that only varies a quick one."""
+    return pytest.param(*values, marks=pytest.mark.slow)
 
 
 class Files:

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from import_files import Files
+from import_files import Files, slow
 from rig.client import act
 from rig.cluster import Cluster
 
@@ -31,7 +31,7 @@ def options(files):
     return next(t for t in act(files.node, "tables", {})["tables"] if t["name"] == files.table).get("options", {})
 
 
-@pytest.mark.parametrize("partitioning", ["", "partitioned by (id)"])
+@pytest.mark.parametrize("partitioning", ["", slow("partitioned by (id)")])
 def test_a_new_table_keeps_the_exported_definition(files, partitioning):
     files.sql(
         "create table TABLE (id uuid primary key, e enum('z', 'a'), mail varchar, n int not null default 1"
@@ -85,7 +85,7 @@ def test_a_null_does_not_get_the_default(files):
     assert "is NOT NULL" in files.refuse(files.add("a.jsonl", '{"a": 1, "n": 1}\n{"a": 2}\n'))
 
 
-@pytest.mark.parametrize("key", ["primary key (id))", "primary key (a, id)) partitioned by (id)"])
+@pytest.mark.parametrize("key", ["primary key (id))", slow("primary key (a, id)) partitioned by (id)")])
 def test_an_omitted_key_gets_its_default_once(files, key):
     files.sql(f"create table TABLE (id uuid default uuid(), a int, {key}")
     report = files.load(files.add("a.csv", "a\n7\n7\n"))

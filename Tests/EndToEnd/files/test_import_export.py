@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 from data import KEYLESS, TYPES, column_with_nulls, keyless_column
-from import_files import Files
+from import_files import Files, slow
 from pyarrow import flight
 from rig.client import act, connected, create_table, read_system, write
 from rig.cluster import Cluster
@@ -181,54 +181,63 @@ def test_a_partitioned_folder_is_imported_as_it_grows(files):
 
 CLEAN = "id,name,price\n1,café – €,1.5\n2,,1234.25\n"
 ROWS = {"id": [1, 2], "name": ["café – €", None], "price": [1.5, 1234.25]}
+# A form of the file, and a part of its report.
+FORMS = [
+    (CLEAN, 'UTF-8, delimiter ",", header in line 1'),
+    (CLEAN.encode("utf-8-sig"), "UTF-8"),
+    (CLEAN.encode("cp1252"), "read as Windows-1252"),
+    (CLEAN.encode("utf-16"), "UTF-16LE"),
+    (CLEAN.encode("utf-16-be"), "UTF-16BE"),
+    (gzipped(CLEAN[:20].encode()) + gzipped(CLEAN[20:].encode()), "CSV"),
+    (pa.compress(CLEAN.encode(), "zstd", asbytes=True), "CSV"),
+    (CLEAN.replace("\n", "\r\n", 1).replace("5\n", "5\r", 1) + "\n  ", "CSV"),
+    ("Sales,,\n,,\n" + CLEAN, "the first 2 lines are skipped"),
+    (CLEAN.replace(",", ", "), "and a space"),
+    (CLEAN.replace("\n", ",\n"), "skipped 1 column"),
+    (CLEAN.replace("price", "price,"), "CSV"),
+    ("Item,Details,\n" + CLEAN, "skipped as a title"),
+    (CLEAN.encode("utf-8-sig"), "header in line 1"),
+    ('"id","name","price"\n"1","café – €","1.5"\n"2","","1234.25"', "CSV"),
+]
+# The files of one command share the notation of a column.
+NOTATIONS = [
+    (CLEAN.replace(",", ";").replace(".", ",").replace("1234", "1.234"), "1.234,5"),
+    (CLEAN.replace("1234.25", '"1,234.25"'), "thousands separators"),
+]
 
 
-@pytest.mark.parametrize(
-    ("content", "reported"),
-    [
-        (CLEAN, 'UTF-8, delimiter ",", header in line 1'),
-        (CLEAN.encode("utf-8-sig"), "UTF-8"),
-        (CLEAN.encode("cp1252"), "read as Windows-1252"),
-        (CLEAN.encode("utf-16"), "UTF-16LE"),
-        (CLEAN.encode("utf-16-be"), "UTF-16BE"),
-        (gzipped(CLEAN[:20].encode()) + gzipped(CLEAN[20:].encode()), "CSV"),
-        (pa.compress(CLEAN.encode(), "zstd", asbytes=True), "CSV"),
-        (CLEAN.replace("\n", "\r\n", 1).replace("5\n", "5\r", 1) + "\n  ", "CSV"),
-        ("Sales,,\n,,\n" + CLEAN, "the first 2 lines are skipped"),
-        (CLEAN.replace(",", ", "), "and a space"),
-        (CLEAN.replace("\n", ",\n"), "skipped 1 column"),
-        (CLEAN.replace("price", "price,"), "CSV"),
-        ("Item,Details,\n" + CLEAN, "skipped as a title"),
-        (CLEAN.encode("utf-8-sig"), "header in line 1"),
-        (CLEAN.replace(",", ";").replace(".", ",").replace("1234", "1.234"), "1.234,5"),
-        (CLEAN.replace("1234.25", '"1,234.25"'), "thousands separators"),
-        ('"id","name","price"\n"1","café – €","1.5"\n"2","","1234.25"', "CSV"),
-    ],
-)
+@pytest.mark.parametrize(("content", "reported"), [*(slow(*form) for form in FORMS), *NOTATIONS])
 def test_an_ordinary_file_gives_the_same_table_as_a_clean_one(files, content, reported):
     assert reported in files.load(files.add("a.csv", content))
     assert files.rows().to_pydict() == ROWS
 
 
+def test_ordinary_files_give_the_same_rows_as_a_clean_one(files):
+    names = [files.add(f"form{number}.csv", content) for number, (content, _) in enumerate(FORMS)]
+    report = files.load(*names)
+    assert [reported for _, reported in FORMS if reported not in report] == []
+    assert files.rows().to_pydict() == {name: values * len(FORMS) for name, values in ROWS.items()}
+
+
 @pytest.mark.parametrize(
     ("name", "content", "rows"),
     [
-        ("a.csv", "land,2020,2021\nNorth,1.5,2\n", {"land": ["North"], "2020": [1.5], "2021": [2]}),
+        slow("a.csv", "land,2020,2021\nNorth,1.5,2\n", {"land": ["North"], "2020": [1.5], "2021": [2]}),
         ("a.csv", "A,,B,\nx,y,x,y\n1,2,3,4\n", {"A x": [1], "A y": [2], "B x": [3], "B y": [4]}),
-        ("a.csv", "n,Cost,\n,air,rail\nx,£1,£2\n", {"n": ["x"], "Cost air": ["£1"], "Cost rail": ["£2"]}),
+        slow("a.csv", "n,Cost,\n,air,rail\nx,£1,£2\n", {"n": ["x"], "Cost air": ["£1"], "Cost rail": ["£2"]}),
         ("a.csv", "n,m,\nx,ill,why\ny,5,\n", {"n": ["x", "y"], "m": ["ill", "5"], "column2": ["why", None]}),
         ("a.csv", 'a,b\n5" nail,3"\n', {"a": ['5" nail'], "b": ['3"']}),
         ("a.csv", "a,b\n12E3,1e3\n7,2.5e-1\n", {"a": ["12E3", "7"], "b": [1000.0, 0.25]}),
-        ("a.csv", "1,a\n2,b\n", {"column0": [1, 2], "column1": ["a", "b"]}),
+        slow("a.csv", "1,a\n2,b\n", {"column0": [1, 2], "column1": ["a", "b"]}),
         ("a.tsv", "name\nNorth, upper\nSouth, lower\n", {"name": ["North, upper", "South, lower"]}),
         ("a.txt", 'a|b\n1|"say \\"hi\\""\n', {"a": [1], "b": ['say "hi"']}),
-        ("a.csv", "ip\n192.168.100.200\n10.100.100.100\n", {"ip": ["192.168.100.200", "10.100.100.100"]}),
-        ("a.csv", "v\n10.2.13\n12.10.11\n", {"v": ["10.2.13", "12.10.11"]}),
-        ("a.csv", "n\n1234567890123456.789\n", {"n": [Decimal("1234567890123456.789")]}),
+        slow("a.csv", "ip\n192.168.100.200\n10.100.100.100\n", {"ip": ["192.168.100.200", "10.100.100.100"]}),
+        slow("a.csv", "v\n10.2.13\n12.10.11\n", {"v": ["10.2.13", "12.10.11"]}),
+        slow("a.csv", "n\n1234567890123456.789\n", {"n": [Decimal("1234567890123456.789")]}),
         ("a.csv", "a,b\n02/03/2024,02/13/2024\n", {"a": [dt.date(2024, 2, 3)], "b": [dt.date(2024, 2, 13)]}),
         ("a.json", '[{"n": 89440000000000000001},\n {"n": 2}]', {"n": [89440000000000000001, 2]}),
         ("a.json", '{"p": {"c": 1}}\n{"p": {"c": "K"}}', {"p": [{"c": "1"}, {"c": "K"}]}),
-        ("a.json", json.dumps({f"k{n}": n for n in range(250)}), {f"k{n}": [n] for n in range(250)}),
+        slow("a.json", json.dumps({f"k{n}": n for n in range(250)}), {f"k{n}": [n] for n in range(250)}),
         ("a.json", json.dumps({"m": {str(n): n for n in range(250)}}), {"m": [[(str(n), n) for n in range(250)]]}),
     ],
 )
@@ -242,17 +251,17 @@ def test_a_new_table_holds_what_the_file_says(files, name, content, rows):
     [
         ("a.csv", "id,name,note\n1,a,x\n2,Bolts, Ltd,\n3,c,\n", "a.csv, line 3: the row has 4 fields"),
         ("a.csv", 'a;b\n"x\ny";1\nz\nw;2\n', "a.csv, line 4: the row has 1 field"),
-        ("a.csv", "name\nNorth, upper\nSouth, lower\n", "single column"),
+        slow("a.csv", "name\nNorth, upper\nSouth, lower\n", "single column"),
         ("a.csv", 'a,b\n1,x\n2,"y\n3,z\n', "a.csv, line 3: the quoted value that starts here is never closed"),
         ("a.csv", "a,b\nx,y\na,b\nz,w\n", "line 3: the header is repeated"),
-        ("a.csv", "\ufeffa,b\n1,2\n" * 2, "line 3: the header is repeated"),
-        ("a.csv", 'a,b\n1,2\n3\n4,5\n"6"x,7\n', "line 3: the row has 1 field"),
-        ("a.csv", "ab,c\n1,2,\n3,4,\n", "line 2: the row has 3 fields"),
+        slow("a.csv", "\ufeffa,b\n1,2\n" * 2, "line 3: the header is repeated"),
+        slow("a.csv", 'a,b\n1,2\n3\n4,5\n"6"x,7\n', "line 3: the row has 1 field"),
+        slow("a.csv", "ab,c\n1,2,\n3,4,\n", "line 2: the row has 3 fields"),
         ("a.csv", 'a,b\n1,"x, y"\n2"x, y"\n', "line 3: a quoted value begins inside the field"),
         ("a.csv", "a,b\nr1,none,1\nr2,2,3\nr3,4,5\n", "row_names=true"),
         ("a.csv", "d\n01.02.24\n", "a.csv, line 2: the dates"),
         pytest.param("a.csv", "a," * 20_000 + "\n", "more than 16384 fields", id="wide"),
-        ("a.csv", "a\né\n".encode() + b"\xe9\n", "line 3: the text is not valid UTF-8"),
+        slow("a.csv", "a\né\n".encode() + b"\xe9\n", "line 3: the text is not valid UTF-8"),
         ("a.csv", "a\nПривет\n".encode("cp1251"), "--encoding"),
         ("a.csv.gz", gzipped(b"a\n1\n")[:-4], "damaged or incomplete"),
         ("a.jsonl", '{"a": 1}\n{"a": 1, "a": 2}\n', 'line 2: column "a" occurs twice'),
@@ -296,7 +305,7 @@ def test_rows_and_lines_are_counted_across_chunks(files):
         ("y,x\n1,NA\n", ["--csv", "nullstr=['NA', '']"], None),
         ("y,x\n1\n", ["--csv", "null_padding=true"], None),
         ("y,x\nr1,6,7\n", ["--csv", "row_names=true"], 7),
-        ("y,x\n6,7,8\n", ["--csv", "null_padding=true"], 7),
+        slow("y,x\n6,7,8\n", ["--csv", "null_padding=true"], 7),
         (",y\nx,m\n6,7\n", ["--csv", "header_rows=2"], 6),
         ("7\n", ["--csv", "header=false, names=['x']"], 7),
         ("x\n# note\n7\n", ["--csv", "comment='#'"], 7),
@@ -355,12 +364,12 @@ def test_the_files_of_a_command_decide_the_types_together(files):
     [
         ("int", "a.csv", "x\n01\n", 1),
         ("timestamptz", "a.csv", "x\n1700000000000\n", dt.datetime(2023, 11, 14, 22, 13, 20, tzinfo=UTC)),
-        ("date", "a.csv", "x\n20240131\n", dt.date(2024, 1, 31)),
+        slow("date", "a.csv", "x\n20240131\n", dt.date(2024, 1, 31)),
         ("decimal(10, 2)", "a.tsv", "x\n1,5\n", Decimal("1.50")),
         ("bigint[]", "a.csv", 'x\n"[1, 2]"\n', [1, 2]),
-        ("bigint[]", "a.jsonl", '{"x": []}', []),
+        slow("bigint[]", "a.jsonl", '{"x": []}', []),
         ("struct(note varchar)", "a.jsonl", '{"x": {"note": "2024-01-31"}}', {"note": "2024-01-31"}),
-        ("map(varchar, bigint)", "a.jsonl", '{"x": {"a": 1}}', [("a", 1)]),
+        slow("map(varchar, bigint)", "a.jsonl", '{"x": {"a": 1}}', [("a", 1)]),
         ("map(varchar, date)", "a.jsonl", '{"x": {"a": "02/13/2024"}}', [("a", dt.date(2024, 2, 13))]),
         ("varchar", "a.jsonl", '{"x": 1.10}', "1.10"),
         ("date", "a.parquet", pa.table({"x": ["2024-01-31"]}), dt.date(2024, 1, 31)),
@@ -376,12 +385,12 @@ def test_an_existing_table_decides_the_types(files, kind, name, content, value):
     ("kind", "name", "content"),
     [
         ("decimal(10, 2)", "a.jsonl", '{"x": "1"}\n{"x": "1.239"}'),
-        ("decimal(20, 2)", "a.csv", "x\n1234567890123456.789\n"),
+        slow("decimal(20, 2)", "a.csv", "x\n1234567890123456.789\n"),
         ("float", "a.csv", "x\n1e60\n"),
-        ("double", "a.csv", "x\n9007199254740993\n"),
+        slow("double", "a.csv", "x\n9007199254740993\n"),
         ("timestamp", "a.csv", "x\n2024-01-01 00:00:00.123456789\n"),
-        ("timestamp", "a.csv", "x\n45322\n"),
-        ("boolean", "a.jsonl", '{"x": true}\n{"x": 2.5}'),
+        slow("timestamp", "a.csv", "x\n45322\n"),
+        slow("boolean", "a.jsonl", '{"x": true}\n{"x": 2.5}'),
         ("int[]", "a.jsonl", '{"x": [1]}\n{"x": [2.5]}'),
         ("int primary key", "a.jsonl", '{"x": 1}\n{"x": null}'),
         ("int", "a.parquet", pa.table({"x": [1, 2**40]})),
@@ -406,9 +415,8 @@ def test_numbers_and_timestamps_of_every_length_are_exact(files):
     assert files.rows().to_pydict() == rows
 
 
-@pytest.mark.parametrize(
-    ("usual", "last", "kind"),
-    [
+def test_a_value_after_many_usual_ones_decides_the_type(files):
+    columns = [
         ("1", "9007199254740993", "int64"),
         ("1", "9223372036854775808", "decimal128(38, 0)"),
         ("1", "-0.5", "double"),
@@ -420,11 +428,11 @@ def test_numbers_and_timestamps_of_every_length_are_exact(files):
         ("2024-01-31 10:00:00", "2024-01-31 10:00:00.0000001", "timestamp[ns]"),
         ("2024-01-31 10:00:00", "2023-02-29 10:00:00", "string"),
         ("2024-01-31 10:00:00", "2024-01-31 24:00:00", "string"),
-    ],
-)
-def test_a_value_after_many_usual_ones_decides_the_type(files, usual, last, kind):
-    files.load(files.add("a.csv", "x\n" + f"{usual}\n" * 30 + last))
-    assert str(files.rows()["x"].type) == kind
+    ]
+    usual, last, kinds = zip(*columns, strict=True)
+    names = [f"x{number}" for number in range(len(columns))]
+    files.load(files.add("a.csv", "\n".join(map(",".join, [names, *[usual] * 30, last]))))
+    assert tuple(map(str, files.rows().schema.types)) == kinds
 
 
 def test_floats_are_rounded_on_request(files):
@@ -433,7 +441,7 @@ def test_floats_are_rounded_on_request(files):
     assert files.column("x") == [16777216]
 
 
-@pytest.mark.parametrize("kind", ["csv", "jsonl", "parquet"])
+@pytest.mark.parametrize("kind", ["csv", slow("jsonl"), "parquet"])
 def test_keys_that_differ_in_nanoseconds_stay_apart(files, kind):
     texts = ["1970-01-01T00:00:00.000000001Z", "1970-01-01T00:00:00.000000002Z"]
     expected = pa.table({"x": pa.array([1, 2], pa.timestamp("ns", "UTC"))})
@@ -473,7 +481,7 @@ def round_trip(files, rows, name):
     return files.rows()
 
 
-@pytest.mark.parametrize("name", ["a.csv", "a.tsv.gz", "a.json", "a.jsonl.zst", "a.parquet", "a.arrow"])
+@pytest.mark.parametrize("name", [slow("a.csv"), "a.tsv.gz", slow("a.json"), "a.jsonl.zst", "a.parquet", "a.arrow"])
 def test_all_types_survive_a_round_trip(files, name):
     columns = {kind: column_with_nulls(kind) for kind in TYPES}
     for kind in KEYLESS:
@@ -487,7 +495,9 @@ def test_all_types_survive_a_round_trip(files, name):
     assert [column for column in rows.column_names if column != "null" and found[column] != rows[column]] == []
 
 
-@pytest.mark.parametrize("column", [pa.array([1_001_000_000], pa.duration("ns")), pa.array([2**30], pa.duration("ms"))])
+@pytest.mark.parametrize(
+    "column", [pa.array([1_001_000_000], pa.duration("ns")), slow(pa.array([2**30], pa.duration("ms")))]
+)
 def test_parquet_keeps_a_duration_of_whole_milliseconds(files, column):
     rows = pa.table({"x": column})
     assert round_trip(files, rows, "a.parquet") == rows

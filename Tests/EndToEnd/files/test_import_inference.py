@@ -6,7 +6,7 @@ import math
 import subprocess
 
 import pytest
-from import_files import Files
+from import_files import Files, slow
 from rig.cluster import Cluster
 from rig.processes import binary
 
@@ -33,15 +33,15 @@ def files(node, table, tmp_path):
     ("name", "content", "options"),
     [
         ("a.csv", "d\n4/1/2026\n", []),
-        ("a.csv", "d\n01.04.2026\nNA\n", []),
-        ("a.csv", "d\n2026-03-31 10:00\n04-01-2026 10:00\n", []),
-        ("a.csv", "d\n4/1/26\n", []),
-        ("a.csv", "d\n31.3.2026\n4/1/2026\n", []),
-        ("a.csv", "a,d\n31.3.2026,4/1/2026\n", []),
+        slow("a.csv", "d\n01.04.2026\nNA\n", []),
+        slow("a.csv", "d\n2026-03-31 10:00\n04-01-2026 10:00\n", []),
+        slow("a.csv", "d\n4/1/26\n", []),
+        slow("a.csv", "d\n31.3.2026\n4/1/2026\n", []),
+        slow("a.csv", "a,d\n31.3.2026,4/1/2026\n", []),
         ("a.csv", "a,b,d\n31/3/2026,3/31/2026,4/1/2026\n", []),
-        ("a.json", '{"d": "4/1/2026"}', []),
+        slow("a.json", '{"d": "4/1/2026"}', []),
         ("a.json", '{"d": [{"on": "4/1/2026"}]}', []),
-        ("a.csv", "n,d\n1,4/1/2026\n", ["--csv", COMMENT + ", all_varchar=false"]),
+        slow("a.csv", "n,d\n1,4/1/2026\n", ["--csv", COMMENT + ", all_varchar=false"]),
         ("a.csv", "n,d\n1,4/1/2026\n", ["--csv", COMMENT + ", types={'d': 'DATE'}"]),
     ],
 )
@@ -51,7 +51,7 @@ def test_an_undecided_order_of_day_and_month_is_refused(files, name, content, op
     assert "--date-format '%d" in report
 
 
-@pytest.mark.parametrize("options", [[], ["--csv", COMMENT]])
+@pytest.mark.parametrize("options", [[], slow(["--csv", COMMENT])])
 def test_the_next_daily_file_is_not_read_in_another_order(files, options):
     files.load("-", *options, stdin=b"n,d\n1,3/31/2026\n")
     code, report = files.run("import", files.table, "-", *options, stdin=b"n,d\n2,4/1/2026\n")
@@ -151,14 +151,14 @@ def test_the_json_report_counts_the_markers_of_all_files(files):
     "content",
     [
         "1,?,oak\n2,5,elm\n",
-        "NA\n1\n2\n",
-        "?,.\n1,2\n",
+        slow("NA\n1\n2\n"),
+        slow("?,.\n1,2\n"),
         "oak,?\nelm,5\nash,?\n",
-        "oak,1999\noak,2500\n",
+        slow("oak,1999\noak,2500\n"),
         "low,y,n\nhigh,y,y\nlow,n,n\nlow,y,y\n",
         "A-1,$5.20\nA-2,$17\nA-3,$1\nA-4,$2\n",
-        "0.5 -1.5\n2.5 3.5\n1 2\n3 4\n",
-        "0,1,2\n3,4,5\n",
+        slow("0.5 -1.5\n2.5 3.5\n1 2\n3 4\n"),
+        slow("0,1,2\n3,4,5\n"),
         "1,a\n2,b\n3,c\n4,d\n5,e\ntotal,f\n",
     ],
 )
@@ -172,14 +172,14 @@ def test_a_first_row_of_data_is_kept(files, content):
     [
         ("NA,EU\n1,2\n", ["NA", "EU"]),
         (",0,1\n0,5,7\n1,6,2\n", ["column0", "0", "1"]),
-        ("0,1\noak,5\nelm,7\n", ["0", "1"]),
-        ("year,25,50,75\n2020,3,9,11\n", ["year", "25", "50", "75"]),
-        ("land,1800,1801,1802\nAruba,4.5,1950,\n", ["land", "1800", "1801", "1802"]),
+        slow("0,1\noak,5\nelm,7\n", ["0", "1"]),
+        slow("year,25,50,75\n2020,3,9,11\n", ["year", "25", "50", "75"]),
+        slow("land,1800,1801,1802\nAruba,4.5,1950,\n", ["land", "1800", "1801", "1802"]),
         ("land,2020,2021\nAruba,4.5,\n", ["land", "2020", "2021"]),
-        ("day,0.25,0.5\n2026-01-01,1.2,3.4\n", ["day", "0.25", "0.5"]),
+        slow("day,0.25,0.5\n2026-01-01,1.2,3.4\n", ["day", "0.25", "0.5"]),
         ("name,type,note\nid,int,a\nname,text,b\n", ["name", "type", "note"]),
-        ("word,count\nthe,9\nword,5\n", ["word", "count"]),
-        ("name,city\nAnn,Oslo\n", ["name", "city"]),
+        slow("word,count\nthe,9\nword,5\n", ["word", "count"]),
+        slow("name,city\nAnn,Oslo\n", ["name", "city"]),
     ],
 )
 def test_a_header_is_not_stored_as_data(files, content, names):
@@ -191,18 +191,18 @@ def test_a_header_is_not_stored_as_data(files, content, names):
     "content",
     [
         "1,unknown,2.5\n2,7,3.5\n",
-        "a,missing,unknown,3\nb,1,2,4\n",
-        "1,x\nA,y\n2,z\n",
-        "NA\nNO\n",
-        "x,#DIV/0!\ny,2\n",
+        slow("a,missing,unknown,3\nb,1,2,4\n"),
+        slow("1,x\nA,y\n2,z\n"),
+        slow("NA\nNO\n"),
+        slow("x,#DIV/0!\ny,2\n"),
         "source,target\nsource,a\na,target\n",
-        "Q1,Q2\nQ3,Q4\nQ2,Q1\n",
-        "oak,NA\nelm,5\n",
-        "oak,\nelm,5\n",
+        slow("Q1,Q2\nQ3,Q4\nQ2,Q1\n"),
+        slow("oak,NA\nelm,5\n"),
+        slow("oak,\nelm,5\n"),
         "oak,1999\nelm,2500\n",
-        "Ann,Oslo\nBob,Oslo\n",
+        slow("Ann,Oslo\nBob,Oslo\n"),
         "0,1,2\n0.5,0.25,7\n",
-        "name,1,2,3\nAnn,7,2,9\n",
+        slow("name,1,2,3\nAnn,7,2,9\n"),
     ],
 )
 def test_a_row_that_can_be_a_header_or_data_is_refused(files, content):
@@ -226,9 +226,18 @@ def test_duckdb_does_not_take_a_marker_for_a_name(files):
 
 # The machine
 
+WITH_DUCKDB = ["--csv", COMMENT + ", types={'t': 'TIMESTAMPTZ'}"]
 
-@pytest.mark.parametrize(("zone", "locale"), [("America/New_York", "de_DE.UTF-8"), ("Asia/Bangkok", "th_TH.UTF-8")])
-@pytest.mark.parametrize("options", [[], ["--csv", COMMENT + ", types={'t': 'TIMESTAMPTZ'}"]])
+
+@pytest.mark.parametrize(
+    ("zone", "locale", "options"),
+    [
+        ("America/New_York", "de_DE.UTF-8", []),
+        slow("America/New_York", "de_DE.UTF-8", WITH_DUCKDB),
+        slow("Asia/Bangkok", "th_TH.UTF-8", []),
+        ("Asia/Bangkok", "th_TH.UTF-8", WITH_DUCKDB),
+    ],
+)
 def test_the_zone_and_locale_of_the_machine_change_no_value(files, monkeypatch, zone, locale, options):
     monkeypatch.setenv("TZ", zone)
     monkeypatch.setenv("LC_ALL", locale)
