@@ -1,4 +1,4 @@
-"""A million rows in batches of many sizes, and readers and writers that are slow."""
+"""Up to a million rows in batches of many sizes, and readers and writers that are slow."""
 
 import json
 
@@ -15,9 +15,10 @@ MEBIBYTE = 1 << 20
 SMALL_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 1 << 16)]
 
 
-@pytest.fixture(scope="module")
-def million():
-    return events(0, MILLION)
+# Even the smaller size is more than one batch of a read.
+@pytest.fixture(params=[70_000, pytest.param(MILLION, marks=pytest.mark.slow)])
+def rows(request):
+    return events(0, request.param)
 
 
 def batches_of(rows, seed):
@@ -27,29 +28,29 @@ def batches_of(rows, seed):
         first += size
 
 
-def test_a_million_rows_are_read_back_from_each_node(cluster, table, million):
-    batches = list(batches_of(million, seed=1))
+def test_many_rows_are_read_back_from_each_node(cluster, table, rows):
+    batches = list(batches_of(rows, seed=1))
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
     third = len(batches) // 3 + 1
     for position, node in enumerate(cluster.nodes):
         part = batches[position * third : (position + 1) * third]
         results = write(node, table, part, timeout=300)
         assert [each["rows"] for each in results] == [batch.num_rows for batch in part]
-    expected = pa.table(million)
+    expected = pa.table(rows)
     for node in cluster.nodes:
         assert by_id(read(node, table)).equals(expected)
 
 
-def test_a_million_rows_without_a_key_come_in_log_order(cluster, table, million):
-    batches = list(batches_of(million, seed=2))
+def test_many_rows_without_a_key_come_in_log_order(cluster, table, rows):
+    batches = list(batches_of(rows, seed=2))
     write(cluster.nodes[0], table, batches, timeout=300)
     for node in cluster.nodes:
         result = read(node, table).replace_schema_metadata(None)
-        assert result.equals(pa.table(million))
+        assert result.equals(pa.table(rows))
 
 
-def test_readers_that_stop_reading_do_not_make_the_node_hold_their_rows(cluster, table):
-    node = cluster.nodes[0]
+def test_readers_that_stop_reading_do_not_make_the_node_hold_their_rows(make_cluster, table):
+    (node,) = make_cluster(size=1).nodes
     blob = pa.RecordBatch.from_arrays([pa.array([bytes(MEBIBYTE)] * 2)], names=["blob"])
     write(node, table, [blob] * 32, timeout=300)
     ticket = flight.Ticket(json.dumps({"table": table}).encode())
@@ -68,12 +69,14 @@ def test_readers_that_stop_reading_do_not_make_the_node_hold_their_rows(cluster,
     assert read(node, table).num_rows == 64
 
 
-def test_a_writer_that_reads_no_results_gets_them_later(cluster, table, million):
-    node, count = cluster.followers()[0], 20_000
+# About 1,500 results fill the window.
+@pytest.mark.parametrize("count", [4000, pytest.param(20_000, marks=pytest.mark.slow)])
+def test_a_writer_that_reads_no_results_gets_them_later(cluster, table, count):
+    node, rows = cluster.followers()[0], pa.table(events(0, count))
     create_table(node, table, EVENTS)
     with flight.connect(node.location, generic_options=SMALL_WINDOW) as client:
         writer, reader = client.do_put(flight.FlightDescriptor.for_path(table), EVENTS, TIMEOUT)
-        writer.write_table(pa.table(million.slice(0, count)), max_chunksize=1)
+        writer.write_table(rows, max_chunksize=1)
         wait_until(lambda: read(node, table, offset=count - 1).num_rows, 60, "unread results hold up no batch")
         writer.done_writing()
         results = [json.loads(reader.read().to_pybytes()) for _ in range(count)]
@@ -82,7 +85,7 @@ def test_a_writer_that_reads_no_results_gets_them_later(cluster, table, million)
     indexes = [each["index"] for each in results]
     assert [each["rows"] for each in results] == [1] * count
     assert indexes == sorted(indexes)
-    assert read(node, table).equals(pa.table(million.slice(0, count)))
+    assert read(node, table).equals(rows)
 
 
 @pytest.mark.slow

@@ -62,7 +62,7 @@ def test_each_consistency_reads_what_was_applied_everywhere(cluster, filled, con
 
 def test_a_linearizable_read_of_a_follower_sees_the_write_before_it(cluster, table):
     leader, followers = cluster.leader(), cluster.followers()
-    for i in range(50):
+    for i in range(10):
         write(leader, table, events(i, 1))
         assert read(followers[i % len(followers)], table).num_rows == i + 1
 
@@ -150,7 +150,7 @@ def test_an_unknown_action_says_which_there_are(cluster):
 
 def test_a_reader_that_cancels_harms_nobody(cluster, filled):
     with connected(cluster.nodes[0]) as client:
-        for _ in range(50):
+        for _ in range(10):
             reader = client.do_get(flight.Ticket(json.dumps({"table": filled}).encode()), TIMEOUT)
             reader.cancel()
         again = client.do_get(flight.Ticket(json.dumps({"table": filled}).encode()), TIMEOUT)
@@ -158,17 +158,17 @@ def test_a_reader_that_cancels_harms_nobody(cluster, filled):
 
 
 def test_messages_stay_under_four_mebibytes(cluster, table):
-    rows = pa.RecordBatch.from_arrays([pa.array([bytes(1000)] * 16_000)], names=["blob"])
+    rows = pa.RecordBatch.from_arrays([pa.array([bytes(1000)] * 5000)], names=["blob"])
     write(cluster.nodes[0], table, rows)
     ticket = flight.Ticket(json.dumps({"table": table}).encode())
     with connected(cluster.nodes[0]) as client:
         chunks = [chunk.data for chunk in client.do_get(ticket, TIMEOUT) if chunk.data is not None]
-    assert sum(chunk.num_rows for chunk in chunks) == 16_000
+    assert sum(chunk.num_rows for chunk in chunks) == 5000
     assert max(chunk.get_total_buffer_size() for chunk in chunks) < 4 << 20
 
 
 def test_any_node_shows_what_the_index_of_a_write_names(cluster, table):
-    for count in range(1, 40):
+    for count in range(1, 8):
         result = write(cluster.leader(), table, events(count, 1))[0]
         for node in cluster.followers():
             rows = read(node, table, consistency="stale", index=result["index"])

@@ -83,7 +83,12 @@ def expected():
     ]
 
 
-@pytest.mark.parametrize(("first", "second"), itertools.permutations(TOOLS, 2))
+# Each tool creates one table, and writes into that of another.
+NEIGHBORS = list(itertools.pairwise([*TOOLS, "pyarrow"]))
+PAIRS = [pytest.param(*pair, marks=() if pair in NEIGHBORS else pytest.mark.slow) for pair in itertools.permutations(TOOLS, 2)]
+
+
+@pytest.mark.parametrize(("first", "second"), PAIRS)
 def test_rows_of_one_tool_go_into_the_table_of_another(cluster, table, first, second):
     write(cluster.nodes[0], table, with_key(TOOLS[first]()).to_batches())
     assert rows(cluster.nodes[1], table) == expected()

@@ -13,7 +13,11 @@ from rig.processes import wait_until
 REFUSED = (flight.FlightError, pa.ArrowException)
 IDS = keyed(pa.schema([("id", pa.int64())]), "id")
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
-MEBIBYTE = 1 << 20
+# With this limit, a log entry holds 48 KiB, so a batch of `blobs(1, width=NARROW)` is written in parts.
+SMALL_MESSAGES = ["--max-message-bytes", "65536"]
+NARROW = 3500
+
+pytestmark = pytest.mark.cluster(flags=SMALL_MESSAGES)
 
 
 def send(node, table, ids, duplicate=None):
@@ -41,29 +45,30 @@ def wait_for_id(node, table, least):
 
 def test_nothing_behind_a_refused_batch_is_written(cluster, table):
     write(cluster.nodes[0], table, pa.record_batch([pa.array([-1])], schema=IDS))
-    for turn in range(30):
+    for turn in range(9):
         first = 10 * turn
         batches = [first, first + 1, -1, first + 2, first + 3, first + 4]
         error = send(cluster.nodes[turn % 3], table, batches, duplicate=-1)
         assert "batch 2" in error and "no later batch was written" in error
-    expected = [-1, *(10 * turn + each for turn in range(30) for each in range(2))]
+    expected = [-1, *(10 * turn + each for turn in range(9) for each in range(2))]
     assert ids_of(cluster.nodes[0], table) == expected
 
 
-def test_nothing_behind_a_refused_batch_is_written_when_the_leader_changes(make_cluster):
+@pytest.mark.parametrize(("turns", "count", "length"), [(1, 3, 1500), pytest.param(3, 6, 3000, marks=pytest.mark.slow)])
+def test_nothing_behind_a_refused_batch_is_written_when_the_leader_changes(make_cluster, turns, count, length):
     cluster = make_cluster(flags=FAST)
     write(cluster.nodes[0], "rows", pa.record_batch([pa.array([-1])], schema=IDS))
-    length, refused = 3000, 1500
-    with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        for turn in range(3):
+    refused = length // 2
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        for turn in range(turns):
             leader = cluster.leader()
             streams = []
-            for number in range(6):
-                first = (turn * 6 + number) * length
+            for number in range(count):
+                first = (turn * count + number) * length
                 ids = [*range(first, first + refused), -1, *range(first + refused, first + length)]
                 node = cluster.nodes[number % 3]
                 streams.append(pool.submit(send, node, "rows", ids, duplicate=-1))
-            wait_for_id(leader, "rows", turn * 6 * length + 200)
+            wait_for_id(leader, "rows", turn * count * length + length // 15)
             leader.kill()
             assert all(stream.result() for stream in streams)
             leader.start()
@@ -75,7 +80,7 @@ def test_nothing_behind_a_refused_batch_is_written_when_the_leader_changes(make_
 
 def test_members_of_the_first_release_get_nothing_that_they_cannot_read(make_cluster):
     """Such a member is known by what the others remember of it: nothing."""
-    cluster = make_cluster(flags=FAST)
+    cluster = make_cluster(flags=[*FAST, *SMALL_MESSAGES])
     write(cluster.nodes[0], "rows", pa.record_batch([pa.array([-1])], schema=IDS))
     for node in cluster.nodes:
         node.kill()
@@ -94,29 +99,39 @@ def test_members_of_the_first_release_get_nothing_that_they_cannot_read(make_clu
         send(upgraded[turn % 2], "rows", [first, -1, first + 1, first + 2], duplicate=-1)
     assert ids_of(upgraded[0], "rows") == [-1, *range(0, 100, 10)]
     with pytest.raises(REFUSED, match="max_chunksize"):
-        write(upgraded[0], "large", blobs(61))
+        write(upgraded[0], "large", blobs(1, width=NARROW))
     old.start()
 
     def taken():
         try:
-            return write(upgraded[0], "large", blobs(61))
+            return write(upgraded[0], "large", blobs(1, width=NARROW))
         except REFUSED:
             return None
 
     wait_until(taken, 60, "all members are known to read large batches")
-    assert read(old, "large").num_rows == 61 * 16
+    assert read(old, "large").num_rows == 16
 
 
-def blobs(count, first=0):
-    """A batch of `count` MiB in rows of 64 KiB."""
+def blobs(count, first=0, width=65536):
+    """A batch of 16 rows per `count`, which is 1 MiB with the default width."""
     rows = 16 * count
-    column = pa.array([bytes([each % 251]) * 65536 for each in range(rows)], pa.binary())
+    column = pa.array([bytes([each % 251]) * width for each in range(rows)], pa.binary())
     ids = pa.array(range(first, first + rows), pa.int64())
     return pa.record_batch([ids, column], names=["id", "blob"])
 
 
-def test_a_table_of_three_million_rows_is_written_as_one_batch(cluster, table):
-    rows = 3_000_000
+@pytest.fixture(params=["small limit", pytest.param("default limit", marks=pytest.mark.slow)])
+def in_parts(request, make_cluster):
+    """A cluster, and the size of `blobs` that it writes in parts."""
+    if request.param == "small limit":
+        return request.getfixturevalue("cluster"), {"count": 1, "width": NARROW}
+    # A batch of more than 16 MiB is written in parts. Three of these fill a memtable.
+    return make_cluster(), {"count": 24}
+
+
+@pytest.mark.slow
+def test_a_table_of_three_million_rows_is_written_as_one_batch(make_cluster, table):
+    cluster, rows = make_cluster(), 3_000_000
     data = pa.table({"id": np.arange(rows), "price": pa.repeat(1.5, rows), "symbol": pa.repeat("ABCDEFGH", rows)})
     assert [result["rows"] for result in write(cluster.nodes[0], table, data)] == [rows]
     for node in cluster.nodes:
@@ -124,19 +139,19 @@ def test_a_table_of_three_million_rows_is_written_as_one_batch(cluster, table):
 
 
 @pytest.mark.parametrize("key", [[], ["id"]], ids=["append-only", "keyed"])
-def test_a_large_batch_is_seen_whole_or_not_at_all(cluster, table, key):
-    # A batch of more than 16 MiB is written in parts. The three together fill a memtable.
-    batch = blobs(24)
+def test_a_large_batch_is_seen_whole_or_not_at_all(in_parts, table, key):
+    cluster, size = in_parts
+    batch = blobs(**size)
     create_table(cluster.nodes[0], table, batch.schema, key)
     seen = set()
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
-        writers = [pool.submit(write, node, table, blobs(24, i << 20))
+        writers = [pool.submit(write, node, table, blobs(first=i << 20, **size))
                    for i, node in enumerate(cluster.nodes)]  # fmt: skip
         while not all(writer.done() for writer in writers):
             for node in cluster.nodes:
                 seen.add(read(node, table, columns=["id"]).num_rows)
             # Others write meanwhile.
-            write(cluster.nodes[0], f"{table}_small", blobs(1).slice(0, 1))
+            write(cluster.nodes[0], f"{table}_small", batch.slice(0, 1))
         indices = {writer.result()[0]["index"] for writer in writers}
     assert len(indices) == 3
     assert seen <= {0, batch.num_rows, 2 * batch.num_rows, 3 * batch.num_rows}
@@ -144,8 +159,9 @@ def test_a_large_batch_is_seen_whole_or_not_at_all(cluster, table, key):
         assert read(node, table).num_rows == 3 * batch.num_rows
 
 
-def test_a_refusal_directly_after_a_large_batch_is_reported(cluster, table):
-    large = blobs(18)
+def test_a_refusal_directly_after_a_large_batch_is_reported(in_parts, table):
+    cluster, size = in_parts
+    large = blobs(**size)
     create_table(cluster.leader(), table, large.schema, ["id"])
     # The last part of the large batch and the insert are usually applied together.
     for _ in range(4):
@@ -166,14 +182,15 @@ def kill_at(node, index, writer):
     node.kill()
 
 
-def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster):
+@pytest.mark.parametrize(("turns", "size"), [(1, 17), pytest.param(3, 40, marks=pytest.mark.slow)])
+def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster, turns, size):
     cluster = make_cluster(flags=[*FAST, "--snapshot-distance", "20"])
     create_table(cluster.nodes[0], "rows", blobs(1).schema, ["id"])
     written = 0
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        for turn in range(3):
+        for turn in range(turns):
             leader = cluster.leader()
-            batch = blobs(40, first=turn << 20)
+            batch = blobs(size, first=turn << 20)
             # Each part is an entry of about 2 MiB.
             start = last_index(leader)
             writer = pool.submit(write, cluster.nodes[turn % 3], "rows", batch)
@@ -193,18 +210,19 @@ def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster):
         assert len(ids_of(node, "rows")) == written
 
 
-def test_a_batch_past_the_limit_is_refused_with_what_to_do(make_cluster):
-    cluster = make_cluster(flags=["--max-message-bytes", str(20 * MEBIBYTE)])
-    for node, size in zip([cluster.leader(), *cluster.followers()], (21, 21, 300), strict=True):
+@pytest.mark.parametrize("largest", [8, pytest.param(300, marks=pytest.mark.slow)])
+def test_a_batch_past_the_limit_is_refused_with_what_to_do(cluster, table, largest):
+    batches = [blobs(1, width=4200)] * 2 + [blobs(largest)]
+    for node, batch in zip([cluster.leader(), *cluster.followers()], batches, strict=True):
         with pytest.raises(REFUSED, match="max_chunksize"):
-            write(node, "rows", blobs(size))
-    write(cluster.nodes[0], "rows", blobs(19))
-    assert read(cluster.nodes[1], "rows").num_rows == 19 * 16
+            write(node, table, batch)
+    write(cluster.nodes[0], table, blobs(1, width=3900))
+    assert read(cluster.nodes[1], table).num_rows == 16
 
 
-def test_a_small_message_limit_stops_neither_replication_nor_a_stream_that_creates_its_table(make_cluster):
-    cluster = make_cluster(flags=["--max-message-bytes", "65536"])
-    batches = [pa.record_batch([range(first, first + 500)], schema=IDS) for first in range(0, 500_000, 500)]
-    assert len(write(cluster.leader(), "rows", batches)) == len(batches)
+@pytest.mark.parametrize("count", [50_000, pytest.param(500_000, marks=pytest.mark.slow)])
+def test_a_small_message_limit_stops_neither_replication_nor_a_stream_that_creates_its_table(cluster, table, count):
+    batches = [pa.record_batch([range(first, first + 500)], schema=IDS) for first in range(0, count, 500)]
+    assert len(write(cluster.leader(), table, batches)) == len(batches)
     for node in cluster.nodes:
-        assert read(node, "rows").num_rows == 500_000
+        assert read(node, table).num_rows == count

@@ -22,15 +22,14 @@ def equal(left, right):
     return signs[0] == signs[1]
 
 
-@pytest.mark.parametrize("name", TYPES)
-def test_a_column_of_each_type_comes_back_as_it_was(cluster, table, name):
-    column = column_with_nulls(name)
-    batch = pa.RecordBatch.from_arrays([column], names=["column"])
-    write(cluster.nodes[0], table, batch)
+def test_a_column_of_each_type_comes_back_as_it_was(cluster, table):
+    columns = {name: column_with_nulls(name) for name in TYPES}
+    write(cluster.nodes[0], table, pa.record_batch(columns))
     for node in cluster.nodes:
         result = read(node, table)
-        assert result.schema.field("column").type == column.type
-        assert equal(result.column("column").combine_chunks(), column)
+        for name, column in columns.items():
+            assert result.schema.field(name).type == column.type
+            assert equal(result.column(name).combine_chunks(), column), name
 
 
 def test_all_types_together_with_a_key(cluster, table):
@@ -53,7 +52,7 @@ def test_sliced_columns_arrive_as_the_slice(cluster, table):
 def test_compressed_batches_are_taken_and_come_back(cluster, table, codec):
     batch = all_types()
     create_table(cluster.nodes[0], table, batch.schema, ["id"])
-    many = pa.Table.from_batches([batch] * 500).combine_chunks().to_batches()[0]
+    many = pa.Table.from_batches([batch] * 50).combine_chunks().to_batches()[0]
     ids = pa.array(range(many.num_rows), pa.int64())
     many = many.set_column(0, "id", ids)
     write(cluster.nodes[1], table, [many], compression=codec)

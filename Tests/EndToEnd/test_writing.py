@@ -228,11 +228,12 @@ def test_a_stream_answers_while_it_is_still_being_written(cluster, table):
     assert read(cluster.nodes[1], table).num_rows == 20
 
 
-def test_two_hundred_streams_at_once_lose_nothing(cluster, table):
+@pytest.mark.parametrize("count", [30, pytest.param(200, marks=pytest.mark.slow)])
+def test_many_streams_at_once_lose_nothing(cluster, table, count):
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
     streams = []
     with connected(cluster.nodes[0]) as client:
-        for i in range(200):
+        for i in range(count):
             descriptor = flight.FlightDescriptor.for_path(table)
             writer, reader = client.do_put(descriptor, EVENTS, TIMEOUT)
             writer.write_batch(events(10 * i, 10))
@@ -241,7 +242,7 @@ def test_two_hundred_streams_at_once_lose_nothing(cluster, table):
             writer.done_writing()
             assert reader.read() is not None
             writer.close()
-    assert by_id(read(cluster.nodes[1], table)).equals(by_id(pa.table(events(0, 2000))))
+    assert by_id(read(cluster.nodes[1], table)).equals(by_id(pa.table(events(0, 10 * count))))
 
 
 def put(node, table, batch, **metadata):

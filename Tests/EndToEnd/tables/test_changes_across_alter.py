@@ -7,6 +7,8 @@ import pytest
 from pyarrow import flight
 from rig.client import act, connected
 
+pytestmark = pytest.mark.cluster(size=1)
+
 SOURCES = pytest.mark.parametrize("is_journaled", [False, True], ids=["memory", "journal"])
 
 

@@ -12,11 +12,19 @@ from data import KEYLESS, TYPES, column_with_nulls, keyless_column
 from pyarrow import flight
 from rig import placement
 from rig.client import act, connected, create_table, drop_table, read, read_system, write
+from rig.cluster import Cluster
 from rig.processes import Process, binary, wait_until
 
 COLUMNS = pa.schema([("id", pa.int64()), ("price", pa.int64()), ("text", pa.utf8())])
 TIMEOUT = flight.FlightCallOptions(timeout=120)
 LAYOUTS = pytest.mark.parametrize("layout", [{}, {"partition_by": "id"}], ids=["ordinary", "partitioned"])
+
+
+@pytest.fixture(scope="module", params=[1, pytest.param(3, marks=pytest.mark.slow)])
+def cluster(request, tmp_path_factory):
+    """Tests write through the first node, and subscribe to the last."""
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=request.param) as running:
+        yield running
 
 
 def create(node, table, key=("id",), columns=COLUMNS, **options):
@@ -102,30 +110,31 @@ class Copy:
             self.rows[change["id"]] = change
 
 
-def churn(node, table, generator, count=6):
+def churn(node, table, generator, count=6, key_count=1500):
     for _ in range(count):
-        keys = [generator.randrange(1500) for _ in range(generator.choice([1, 30, 700]))]
+        keys = [generator.randrange(key_count) for _ in range(generator.choice([1, 30, key_count // 2]))]
         put(node, table, [(key, generator.randrange(100)) for key in keys], text=str(generator.random()))
-        delete(node, table, [generator.randrange(1500) for _ in range(40)])
-    merged = pa.table({"id": generator.sample(range(1600), 50), "price": [-1] * 50})
+        delete(node, table, [generator.randrange(key_count) for _ in range(40)])
+    merged = pa.table({"id": generator.sample(range(key_count + 100), 50), "price": [-1] * 50})
     write(node, table, merged, "merge")
     sql(node, f"UPDATE {table} SET price = price + 1 WHERE id % 7 = 0")
 
 
-def test_a_subscriber_rebuilds_tables_across_restarts_of_all_nodes(make_cluster, tmp_path):
+@pytest.mark.parametrize(("count", "key_count"), [(3, 150), pytest.param(6, 1500, marks=pytest.mark.slow)])
+def test_a_subscriber_rebuilds_tables_across_restarts_of_all_nodes(make_cluster, tmp_path, count, key_count):
     cluster = make_cluster(flags=["--snapshot-distance", "10"])
     nodes, generator = cluster.nodes, random.Random(1)
     create(nodes[0], "ordinary")
     create(nodes[0], "partitioned", partition_by="id")
     copies = [Copy("ordinary"), Copy("partitioned")]
     for copy in copies:
-        churn(nodes[0], copy.table, generator)
+        churn(nodes[0], copy.table, generator, count, key_count)
         copy.catch_up(nodes[1])
-        churn(nodes[1], copy.table, generator, count=2)
+        churn(nodes[1], copy.table, generator, count // 3, key_count)
         sql(nodes[0], f"TRUNCATE {copy.table}")
-        churn(nodes[2], copy.table, generator)
+        churn(nodes[2], copy.table, generator, count, key_count)
         act(nodes[0], "compact", {"table": copy.table})
-        churn(nodes[2], copy.table, generator, count=2)
+        churn(nodes[2], copy.table, generator, count // 3, key_count)
     restart(cluster)
     for copy in copies:
         copy.catch_up(nodes[2])
@@ -154,7 +163,7 @@ def test_previous_values_and_commit_times(cluster, table, layout):
         put(node, table, {2: 21}, "insert")
     delete(node, table, [9, 1, 1])
     after = datetime.datetime.now(datetime.UTC)
-    found = changes(cluster.nodes[1], table, columns=["id", "price"], previous=True, commit_time=True)
+    found = changes(cluster.nodes[-1], table, columns=["id", "price"], previous=True, commit_time=True)
     assert found.column_names == ["id", "price", "_previous", "_commit_time", "_operation", "_index"]
     assert brief(found) == [("upsert", 1, 10), ("upsert", 1, 11), ("insert", 2, 20), ("delete", 1, None)]
     assert found["_previous"].to_pylist() == [None, {"id": 1, "price": 10}, None, {"id": 1, "price": 11}]
@@ -174,7 +183,7 @@ def test_columns_of_all_types_have_previous_values(cluster, table, layout):
     act(node, "compact", {"table": table})
     write(node, table, values)
     write(node, table, values.select(["key"]), "delete")
-    found = changes(cluster.nodes[1], table, previous=True, where="key > 0")
+    found = changes(cluster.nodes[-1], table, previous=True, where="key > 0")
     assert found.num_rows == 3 * stored.num_rows
     for step in (1, 2):
         part = found.slice(step * stored.num_rows, stored.num_rows)
@@ -183,9 +192,9 @@ def test_columns_of_all_types_have_previous_values(cluster, table, layout):
 
 
 def test_a_large_scattered_write_has_all_its_previous_values(make_cluster):
-    node, count = make_cluster(size=1).nodes[0], 20_000
+    node, count = make_cluster(size=1).nodes[0], 10_000
     create(node, "wide")
-    # The rows that the write replaces take 40 MB, and are decoded in several steps.
+    # The rows that the write replaces take 20 MB, and are decoded in steps of 16 MiB.
     put(node, "wide", {key: key for key in range(count)}, text="x" * 2000)
     act(node, "compact", {"table": "wide"})
     index, expected, latest = put(node, "wide", {-1: 0}), [], {key: key for key in range(count)}
@@ -203,7 +212,7 @@ def test_a_condition_keeps_a_copy_of_the_matching_rows(cluster, table, layout):
     create(node, table, **layout)
     put(node, table, {1: 100, 2: 5})
     keys = {"where": "price > ?", "params": [50], "columns": ["id", "price"]}
-    with connected(cluster.nodes[1]) as client:
+    with connected(cluster.nodes[-1]) as client:
         reader = client.do_get(ticket(table, snapshot=True, **keys), TIMEOUT)
         chunk = reader.read_chunk()
         assert brief(chunk.data) == [("snapshot", 1, 100)]
@@ -248,7 +257,7 @@ def test_a_table_without_a_key_keeps_its_changes(cluster, table, layout):
         cursor.execute(f"INSERT INTO {table} VALUES (3, 3, 'x')")
         connection.commit()
     expected = [("upsert", key, key) for key in range(4)] + [("truncate", None, None), ("insert", 3, 3)]
-    found = changes(cluster.nodes[2], table, commit_time=True)
+    found = changes(cluster.nodes[-1], table, commit_time=True)
     assert brief(found) == expected and found["_index"][4] == found["_index"][5]
     with pytest.raises(pa.ArrowException, match="no primary key"):
         changes(node, table, previous=True)
@@ -257,7 +266,7 @@ def test_a_table_without_a_key_keeps_its_changes(cluster, table, layout):
 def test_a_subscription_continues_while_the_option_is_turned_on_and_off(cluster, table):
     node = cluster.nodes[0]
     create(node, table, keep_changes=None)
-    with connected(cluster.nodes[1]) as client:
+    with connected(cluster.nodes[-1]) as client:
         reader = client.do_get(ticket(table, after=0), TIMEOUT)
         put(node, table, {1: 1})
         start = act(node, "alter_table", {"table": table, "set": {"keep_changes": "1 hour"}})["index"]

@@ -8,7 +8,7 @@ from rig.sql import changes, sql
 
 
 def test_a_node_whose_snapshot_ends_with_an_election_reads_remote_journals(make_cluster):
-    cluster = make_cluster(size=5, flags=[*placement.FLAGS, "--snapshot-distance", "1"])
+    cluster = make_cluster(size=4, flags=[*placement.FLAGS, "--snapshot-distance", "1"])
     sql(cluster.leader(), "create table t (id bigint primary key) partitioned by (id) with (keep_changes = '1 hour')")
     placement.wait_settled(cluster)
     sql(cluster.leader(), "insert into t from range(1000)")

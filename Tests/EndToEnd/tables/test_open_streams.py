@@ -8,7 +8,9 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected
-from rig.sql import REFUSED, sql
+from rig.sql import REFUSED, query, sql
+
+TARGETS = ("leader", "forwarded", "partitioned")
 
 
 class Table:
@@ -25,7 +27,8 @@ class Table:
             sql(self.leader, f"alter table {self.name} {change}")
 
     def select(self, columns="*"):
-        return sql(self.leader, f"select {columns} from {self.name} order by all")
+        result = query(self.leader, f"select {columns} from {self.name} order by all")
+        return list(zip(*(column.to_pylist() for column in result.columns), strict=True))
 
     @contextmanager
     def stream(self, first, operation="upsert", metadata=None):
@@ -45,13 +48,20 @@ class Table:
                 yield send
 
 
-@pytest.fixture(params=["leader", "forwarded", "partitioned"])
+@pytest.fixture
 def target(request, cluster, table):
     gateway = cluster.leader() if request.param == "leader" else cluster.followers()[0]
     return Table(table, cluster.leader(), gateway, "partitioned by (id)" if request.param == "partitioned" else "")
 
 
+def quick_on(*quick):
+    """Runs a test on all targets, of which the others are slow."""
+    targets = [pytest.param(each, marks=() if each in quick else pytest.mark.slow) for each in TARGETS]
+    return pytest.mark.parametrize("target", targets, indirect=True)
+
+
 @pytest.mark.parametrize("operation", ["upsert", "merge"])
+@quick_on(*TARGETS)
 def test_omitted_columns_get_their_current_defaults(target, operation):
     target.create("a bigint, b bigint default 1")
     with target.stream({"id": [1], "a": [1]}, operation) as send:
@@ -63,6 +73,7 @@ def test_omitted_columns_get_their_current_defaults(target, operation):
     assert target.select("count(distinct received)") == [(3,)]
 
 
+@quick_on("leader")
 def test_a_merge_that_becomes_able_to_insert_is_checked(target):
     target.create("a bigint, name text not null, mail text, check (mail is not null)")
     sql(target.leader, f"insert into {target.name} values (1, 0, 'n', 'm')")
@@ -72,6 +83,7 @@ def test_a_merge_that_becomes_able_to_insert_is_checked(target):
     assert target.select("id, a") == [(1, 1)]
 
 
+@quick_on("partitioned")
 def test_dropped_constraints_no_longer_apply(target):
     target.create("a bigint not null, check (a > 0)")
     with target.stream({"id": [1], "a": [1]}) as send:
@@ -82,6 +94,7 @@ def test_dropped_constraints_no_longer_apply(target):
     assert target.select() == [(1, 1), (2, None), (3, -1)]
 
 
+@quick_on("forwarded")
 def test_dictionaries_and_sessions_follow_renamed_and_dropped_columns(target):
     target.create("a text, b text")
     words = {"a": pa.array(["a"]).dictionary_encode(), "b": pa.array(["b"]).dictionary_encode()}
@@ -98,6 +111,7 @@ def test_dictionaries_and_sessions_follow_renamed_and_dropped_columns(target):
     assert target.select() == [(1, None), (2, None), (3, None)]
 
 
+@quick_on("forwarded")
 def test_batches_in_flight_are_written_once(target):
     target.create("a bigint")
     with target.stream({"id": [0], "a": [0]}, "insert") as send:
@@ -111,6 +125,7 @@ def test_batches_in_flight_are_written_once(target):
 
 
 @pytest.mark.parametrize("change", ["a set not null", "a type int", "a type int using a + 0"])
+@quick_on("leader")
 def test_a_stream_continues_after_a_rewrite_or_copy(target, change):
     target.create("a bigint")
     session = {"session": target.name, "sequence": 1}
@@ -123,6 +138,7 @@ def test_a_stream_continues_after_a_rewrite_or_copy(target, change):
     assert target.select("id, z") == [(0, 0), (1, 1), (2, 2)]
 
 
+@quick_on("partitioned")
 def test_batches_that_race_with_rewrites_and_copies_are_written_once(target):
     target.create("a bigint")
     with target.stream({"id": [0], "a": [0]}, "insert") as send, ThreadPoolExecutor(1) as pool:
@@ -145,6 +161,7 @@ def test_batches_that_race_with_rewrites_and_copies_are_written_once(target):
     ],
     ids=["misfit", "truncated", "recreated", "renamed"],
 )
+@quick_on("forwarded")
 def test_a_stream_ends_without_a_successor_that_fits(target, statements):
     target.create("a bigint")
     with pytest.raises(REFUSED, match=r"batch 1 .*got other columns"), target.stream({"id": [1], "a": [1]}) as send:
@@ -153,6 +170,7 @@ def test_a_stream_ends_without_a_successor_that_fits(target, statements):
         send({"id": [2], "a": [2]})
 
 
+@quick_on("partitioned")
 def test_a_column_that_is_added_again_gets_the_values_that_fit_its_type(target):
     target.create("a bigint, b bigint")
     with target.stream({"id": [1], "a": [1], "b": [1]}) as send:
@@ -168,6 +186,7 @@ def test_a_column_that_is_added_again_gets_the_values_that_fit_its_type(target):
     ["alter secret drop default", "alter id drop default", "alter id set default 1"],
     ids=["column", "key", "duplicate"],
 )
+@quick_on("leader")
 def test_errors_reveal_nothing_about_a_renamed_table(target, change):
     target.create("a bigint, b bigint not null default 1")
     target.alter("alter id set default 0 + 1")
@@ -179,6 +198,7 @@ def test_errors_reveal_nothing_about_a_renamed_table(target, change):
     assert "secret" not in str(error.value)
 
 
+@quick_on("leader")
 def test_replaced_dictionaries_do_not_count_against_the_limit(target):
     def batch(number):
         return {"id": [number], "a": pa.DictionaryArray.from_arrays([0], [b"a", bytes([number]) * (8 << 20)])}
@@ -192,6 +212,7 @@ def test_replaced_dictionaries_do_not_count_against_the_limit(target):
     assert target.select("a") == [(b"a",)] * 10
 
 
+@quick_on("leader")
 def test_a_large_batch_is_prepared_again(target):
     target.create("a blob, b bigint default 1")
     with target.stream({"id": [0], "a": [b""]}, "insert") as send:

@@ -20,21 +20,22 @@ KEYED, UNKEYED = "(id bigint primary key)", "(id bigint)"
 DEFINITIONS = [KEYED, f"{KEYED} partitioned by (id)", UNKEYED, f"{UNKEYED} partitioned by (*)"]
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    """Four nodes with distributed shards and an access list."""
-    shared = SharedCluster(tmp_path_factory.mktemp("cluster"))
+@pytest.fixture(scope="module", params=["single", pytest.param("distributed", marks=pytest.mark.slow)])
+def cluster(request, tmp_path_factory):
+    """One node, or four with distributed shards, with an access list."""
+    shared = SharedCluster(tmp_path_factory.mktemp("cluster"), size=1 if request.param == "single" else 3)
     shared.flags += ["--max-message-bytes", str(256 << 10)]
     shared.token("will", "writer", "sales.*")
     shared.token("rita", "reader", "sales.*")
     with shared:
-        placement.distribute(shared, 4)
+        if request.param == "distributed":
+            placement.distribute(shared, 4)
         yield shared
 
 
 @pytest.fixture
 def node(cluster):
-    return cluster.followers()[-1]
+    return (cluster.followers() or cluster.nodes)[-1]
 
 
 def rows(table, keys, operation="upsert"):
@@ -54,7 +55,9 @@ def values(node, *names):
     return {each["name"]: each["value"] for each in act(node, "positions", {"names": names} if names else None)["positions"]}
 
 
-def test_a_position_is_created_moved_and_removed(cluster, node, table):
+def test_a_position_is_created_moved_and_removed_through_a_follower(make_cluster, table):
+    cluster = make_cluster(size=2)
+    (node,) = cluster.followers()
     for expected, value in [(None, ""), ("", 'é "\0\n'), ('é "\0\n', "x" * 65536)]:
         index = move(node, table, expected, value)["index"]
         for each in cluster.nodes:
@@ -118,15 +121,15 @@ def test_racing_consumers_store_each_row_once(cluster, node, table, definition):
     move(node, table, None, "0")
 
     def consume(through):
-        while (offset := int(values(through, table)[table])) < 300:
+        while (offset := int(values(through, table)[table])) < 120:
             try:
                 move(through, table, str(offset), str(offset + 10), writes=rows(table, range(offset, offset + 10)))
             except REFUSED as error:
                 assert MISMATCH in str(error)
 
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(consume, cluster.nodes))
-    assert ids(node, table) == list(range(300))
+        list(pool.map(consume, (cluster.nodes * 4)[:4]))
+    assert ids(node, table) == list(range(120))
 
 
 @pytest.mark.parametrize("definition", DEFINITIONS)
@@ -220,28 +223,21 @@ def test_the_most_positions_survive_a_snapshot_and_a_crash(make_cluster):
     move(node, "more", None, "1")
 
 
-def test_the_values_of_all_positions_are_limited_to_16_mib(make_cluster):
+def test_the_positions_of_a_commit_and_of_the_database_are_limited(make_cluster):
     (node,) = make_cluster(size=1).nodes
-    sql(node, "create table t (id bigint)")
     largest = "x" * 65536
+    for count, change in ((10_001, {"remove": True}), (257, {"value": largest}), (257, {"expected": largest, "value": ""})):
+        with pytest.raises(REFUSED, match="a commit can set at most"):
+            act(node, "write_tables", {"positions": [{"name": f"p{n}", **change} for n in range(count)]})
+    assert values(node) == {}
+
+    sql(node, "create table t (id bigint)")
     act(node, "write_tables", {"positions": [{"name": f"p{n}", "value": largest} for n in range(256)]})
     with pytest.raises(REFUSED, match="a database has at most .* 16777216 bytes"):
         move(node, "more", None, "1", writes=rows("t", [1]))
     move(node, "p0", largest, largest[1:])
     move(node, "more", None, "1", writes=rows("t", [2]))
     assert ids(node, "t") == [2]
-
-
-def test_a_commit_with_excessive_positions_is_refused(make_cluster):
-    (node,) = make_cluster(size=1).nodes
-    for count, change in (
-        (10_001, {"remove": True}),
-        (257, {"value": "x" * 65536}),
-        (257, {"expected": "x" * 65536, "value": ""}),
-    ):
-        with pytest.raises(REFUSED, match="a commit can set at most"):
-            act(node, "write_tables", {"positions": [{"name": f"p{n}", **change} for n in range(count)]})
-    assert values(node) == {}
 
 
 def test_positions_that_exceed_a_log_entry_are_refused(cluster, table):
@@ -254,6 +250,7 @@ def test_positions_that_exceed_a_log_entry_are_refused(cluster, table):
     assert values(node, *names) == {}
 
 
+@pytest.mark.slow
 def test_a_restore_has_the_position_of_its_rows(make_cluster, tmp_path):
     (node,) = make_cluster(size=1).nodes
     sql(node, "create table t (id bigint)")

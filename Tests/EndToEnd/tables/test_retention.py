@@ -160,8 +160,12 @@ def test_dead_files_go_from_an_idle_table_and_a_stalled_reader_cannot_keep_them(
     # Without a window that grows, the client's library buffers little.
     with flight.connect(node.location, generic_options=[("grpc.http2.bdp_probe", 0)]) as client:
         reader = client.do_get(flight.Ticket(json.dumps({"table": "t"})))
-        wait_until(lambda: metric(node, "reads_stalled") == 1, 30, "the read is stalled")
+        assert reader.schema.names == ["id", "value"]
         write(node, "t", pa.table({"id": range(27_990)}), operation="delete")
+        # This is the long wait, and polling the directory costs less than polling the metrics.
+        paths = [node.data_directory / "tables" / name for name in before]
+        wait_until(lambda: not any(path.exists() for path in paths), 60, "the old file is deleted")
+        wait_until(lambda: metric(node, "reads_stalled") == 1, 30, "the read is stalled")
         wait_until(lambda: metric(node, "table_files_held_bytes") > 28e6, 60, "only the reader has the old file")
         doctor = [binary("marble"), "doctor", "--endpoint", node.endpoint]
         assert "stalled reads: 1" in " ".join(subprocess.run(doctor, check=False, capture_output=True, text=True).stdout.split())

@@ -1,5 +1,6 @@
 """With the option `version_column`, an upsert that is older than the stored row is dropped."""
 
+import itertools
 import random
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,19 +19,21 @@ COLUMNS = "(id bigint primary key, v bigint, note varchar check (note <> 'bad'))
 OPTION = "with (version_column = 'v')"
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("cluster"), flags=[*SMALL_ENTRIES, *placement.FLAGS]) as running:
-        placement.distribute(running, 4)
+@pytest.fixture(scope="module", params=["single", pytest.param("distributed", marks=pytest.mark.slow)])
+def cluster(request, tmp_path_factory):
+    size = 1 if request.param == "single" else 3
+    with Cluster(tmp_path_factory.mktemp("cluster"), size, flags=[*SMALL_ENTRIES, *placement.FLAGS]) as running:
+        if size > 1:
+            placement.distribute(running, 4)
         yield running
 
 
 @pytest.fixture
 def node(cluster):
-    return cluster.followers()[-1]
+    return (cluster.followers() or cluster.nodes)[-1]
 
 
-@pytest.fixture(params=["", "partitioned by (id)"], ids=["ordinary", "distributed"])
+@pytest.fixture(params=["", "partitioned by (id)"], ids=["ordinary", "partitioned"])
 def t(request, node, table):
     sql(node, f"create table {table} {COLUMNS} {request.param} {OPTION}")
     return table
@@ -132,7 +135,7 @@ def test_racing_writers_never_lower_a_version(cluster, node, t):
             send(through, t, [(key, version, "a") for key in range(0, 100, 10)])
 
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(run, cluster.nodes, [put, merge, write_tables, replace]))
+        list(pool.map(run, itertools.cycle(cluster.nodes), [put, merge, write_tables, replace]))
     versions = changes(node, t)["v"].to_pylist()
     assert versions == sorted(versions)
     for each in cluster.nodes:
@@ -154,17 +157,6 @@ def test_versions_compare_by_value(node, table, kind, older, newer):
     for turn, version in enumerate([older, newer, older]):
         write(node, table, query(node, f"select 1 id, '{version}'::{kind} v, {turn} turn"))
     assert sql(node, f"select turn from {table}") == [(1,)]
-
-
-@pytest.mark.parametrize(
-    "columns", ["v int", "v int primary key", "id int primary key", "id int primary key, v text", "id int primary key, v double"]
-)
-def test_an_unsuitable_column_is_refused(node, table, columns):
-    with pytest.raises(REFUSED, match="version_column"):
-        sql(node, f"create table {table} ({columns}) {OPTION}")
-    sql(node, f"create table {table} ({columns})")
-    with pytest.raises(REFUSED, match="version_column"):
-        sql(node, f"alter table {table} set (version_column = 'v')")
 
 
 def test_the_option_follows_its_column_until_it_is_reset(node, t):

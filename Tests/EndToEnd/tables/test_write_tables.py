@@ -71,8 +71,11 @@ def test_a_key_can_be_inserted_only_while_it_is_absent(cluster, table):
     assert (run("delete", "insert", "delete", "insert"), stored(node, table)) == (4, [(1, 1, 3)])
 
 
-@pytest.mark.parametrize("fixture", ["cluster", "distributed_cluster"])
-def test_random_writes_match_a_model(request, fixture, table):
+@pytest.mark.parametrize(
+    ("fixture", "rounds"),
+    [("cluster", 80), *(pytest.param(each, 200, marks=pytest.mark.slow) for each in ("cluster", "distributed_cluster"))],
+)
+def test_random_writes_match_a_model(request, fixture, rounds, table):
     node, chance = request.getfixturevalue(fixture).followers()[-1], random.Random(fixture)
     definitions = {f"{table}_{number}": each for number, each in enumerate(DEFINITIONS)}
     for name, definition in definitions.items():
@@ -83,7 +86,7 @@ def test_random_writes_match_a_model(request, fixture, table):
         ordered = sorted if "primary" in definitions[name] else list
         assert ordered(rows) == ordered(tables[name]), context
 
-    for _ in range(200):
+    for _ in range(rounds):
         names, writes, body = chance.sample(list(tables), chance.choice([1, 1, 2])), [], []
         for name in chance.choices(names, k=chance.randint(2, 5)):
             is_keyed = "primary" in definitions[name]
@@ -102,7 +105,7 @@ def test_random_writes_match_a_model(request, fixture, table):
                 act(node, "write_tables", {"writes": body})
         for name in names:
             assert_same(name, stored(node, name), writes)
-    assert 50 < accepted < 170
+    assert 0.25 < accepted / rounds < 0.85
 
     for name in tables:
         changes = [(name, row["_operation"], [tuple(row[each] for each in COLUMNS)]) for row in get(node, changes=name, after=0, follow=False)]
