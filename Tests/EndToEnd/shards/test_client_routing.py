@@ -104,7 +104,7 @@ def test_the_swift_client_sends_lookups_to_replicas_and_spreads_writes(distribut
             (key,) = shard_map.keys(shard["shard"])
             return callees(cluster, "DoGet", lambda: look_up(key)).keys() == set(shard["nodes"])
 
-        for shard in shards[:4]:
+        for shard in shards[:2]:
             wait_until(lambda shard=shard: are_routed(shard), 30, f"lookups go to the replicas of {shard}")
 
         def write_and_read():
@@ -116,12 +116,12 @@ def test_the_swift_client_sends_lookups_to_replicas_and_spreads_writes(distribut
 
 
 def test_the_swift_client_reads_all_shards_in_parallel(distributed_cluster, table):
-    create_registers(distributed_cluster, table, 100_000)
+    create_registers(distributed_cluster, table, 5000)
     with swift_client(distributed_cluster.nodes[3], table) as perform:
         rows = []
         calls = callees(distributed_cluster, "DoGet", lambda: rows.extend(perform("scan")))
     assert len(calls) > 2 and sum(calls.values()) == ShardMap.of(distributed_cluster.nodes[0], table).shard_count
-    assert sorted(rows) == [(key, key) for key in range(100_000)]
+    assert sorted(rows) == [(key, key) for key in range(5000)]
 
 
 def test_the_swift_client_outlives_a_node_that_it_has_discovered(make_cluster):

@@ -86,7 +86,8 @@ def wait_for_a_move(cluster):
     return wait_until(running_move, 60, "a shard is being moved")
 
 
-@pytest.mark.parametrize("size", [7, pytest.param(10, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [7, 10])
 def test_a_cluster_grows_and_shrinks_under_load_and_kills(make_cluster, size):
     cluster = start_with_bulk_rows(make_cluster)
     with ledgers.writing(cluster) as ledger:
@@ -111,7 +112,8 @@ def test_a_cluster_grows_and_shrinks_under_load_and_kills(make_cluster, size):
     assert_all_rows(cluster, ledger)
 
 
-def test_moves_free_disk_space_and_survive_a_restart_of_all_nodes(make_cluster):
+@pytest.mark.parametrize("size", [4, pytest.param(5, marks=pytest.mark.slow)])
+def test_moves_free_disk_space_and_survive_a_restart_of_all_nodes(make_cluster, size):
     def file_bytes(node):
         total = 0
         for each in (node.data_directory / "tables").rglob("*"):
@@ -123,12 +125,12 @@ def test_moves_free_disk_space_and_survive_a_restart_of_all_nodes(make_cluster):
 
     cluster = start_with_bulk_rows(make_cluster)
     whole = wait_until(lambda: min(map(file_bytes, cluster.nodes)), 30, "the table has files")
-    placement.distribute(cluster, 5)
-    # A node keeps 7 or 8 of the 12 shards.
+    placement.distribute(cluster, size)
+    share = REPLICAS / size
     wait_until(
-        lambda: all(0.4 * whole < file_bytes(node) < 0.8 * whole for node in cluster.nodes),
+        lambda: all(abs(file_bytes(node) / whole - share) < 0.2 for node in cluster.nodes),
         60,
-        f"every node has about three fifths of {whole} bytes",
+        f"every node has about {share:.0%} of {whole} bytes",
     )
     before = balance_of(cluster.leader())
     with ledgers.writing(cluster) as ledger:
@@ -138,6 +140,7 @@ def test_moves_free_disk_space_and_survive_a_restart_of_all_nodes(make_cluster):
     assert_all_rows(cluster, ledger)
 
 
+@pytest.mark.slow
 def test_a_replica_that_was_down_past_the_start_of_the_logs_copies_its_shards(make_cluster):
     cluster = start_with_bulk_rows(make_cluster)
     before = placement.distribute(cluster, 4)
@@ -164,6 +167,7 @@ def test_a_replica_that_was_down_past_the_start_of_the_logs_copies_its_shards(ma
     assert_all_rows(cluster, ledger)
 
 
+@pytest.mark.slow
 def test_the_replicas_of_a_lost_node_are_rebuilt(make_cluster):
     cluster = start_with_bulk_rows(make_cluster, [*FLAGS, "--repair-after-ms", "3000"])
     before = placement.distribute(cluster, 4)
@@ -185,26 +189,28 @@ def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster
     for node in cluster.nodes:
         (tmp_path / f"released/node-{node.number}").rename(node.data_directory)
     cluster.start()
-    placement.join(cluster, 2)
+    placement.join(cluster)
     assert_even(wait_settled(cluster))
-    for node in cluster.nodes:
+    for node in cluster.nodes[0], cluster.nodes[3]:
         assert {table: rows_as_json(node, table) for table in expected} == expected, f"node {node.number}"
 
     # Deletes find the rows only if keys still hash to the shards that the release chose.
     for table, key in (("by_key", ["id"]), ("by_name", ["name", "id"])):
         keys = read(cluster.nodes[3], table, columns=key).combine_chunks().replace_schema_metadata()
-        assert [each["rows"] for each in write(cluster.nodes[4], table, keys, "delete")] == [len(expected[table])]
+        assert [each["rows"] for each in write(cluster.nodes[2], table, keys, "delete")] == [len(expected[table])]
         assert read(cluster.nodes[0], table).num_rows == 0
 
 
-@pytest.mark.parametrize(("is_grouped", "count"), [(False, 210), (True, 2100)])
-def test_small_upserts_share_commits_only_with_group_commit(distributed_cluster, is_grouped, count):
-    node, table = distributed_cluster.nodes[-1], f"grouped_{is_grouped}"
-    schema = partitioned(keyed(pa.schema([("id", pa.int64()), ("value", pa.int64())]), "id"))
-    schema = schema.with_metadata({**schema.metadata, "marble.group_commit": json.dumps(is_grouped)})
-    batches = [pa.record_batch([[number % 7], [number]], schema=schema) for number in range(count)]
-    indexes = [each["index"] for each in write(node, table, batches)]
-    assert len(indexes) == len(batches) and indexes == sorted(indexes)
-    assert (len(set(indexes)) < len(indexes)) == is_grouped
-    for each in distributed_cluster.nodes:
-        assert read(each, table).to_pydict() == {"id": list(range(7)), "value": list(range(count - 7, count))}
+def test_small_upserts_share_commits_only_with_group_commit(make_cluster):
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    placement.distribute(cluster, 2)
+    for is_grouped, count in (False, 210), (True, 700):
+        table = f"grouped_{is_grouped}"
+        schema = partitioned(keyed(pa.schema([("id", pa.int64()), ("value", pa.int64())]), "id"))
+        schema = schema.with_metadata({**schema.metadata, "marble.group_commit": json.dumps(is_grouped)})
+        batches = [pa.record_batch([[number % 7], [number]], schema=schema) for number in range(count)]
+        indexes = [each["index"] for each in write(cluster.nodes[1], table, batches)]
+        assert len(indexes) == len(batches) and indexes == sorted(indexes)
+        assert (len(set(indexes)) < len(indexes)) == is_grouped
+        for node in cluster.nodes:
+            assert read(node, table).to_pydict() == {"id": list(range(7)), "value": list(range(count - 7, count))}

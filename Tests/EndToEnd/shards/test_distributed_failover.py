@@ -67,17 +67,22 @@ def test_a_limit_that_local_rows_satisfy_reads_no_other_node(cluster):
     assert len(set(sql(gateway, f"select id from keyed limit {ROWS - 1}"))) == ROWS - 1
 
 
-@pytest.mark.parametrize("number", [1, 2])
-def test_scans_continue_at_their_snapshot_on_another_replica(cluster, number):
-    gateway = cluster.nodes[0]
+@pytest.mark.parametrize(
+    ("number", "rank", "scan_count"),
+    [(1, 0, 2), pytest.param(2, 0, 5, marks=pytest.mark.slow), pytest.param(3, 1, 5, marks=pytest.mark.slow)],
+    ids=["two scans", "the busier node", "the other node"],
+)
+def test_scans_continue_at_their_snapshot_on_another_replica(cluster, number, rank, scan_count):
+    gateway, *others = cluster.nodes
     scans = [
         {"table": "keyed"},
+        {"table": "unkeyed", "offset": 10, "limit": ROWS - 100},
         {"table": "keyed", "order": "-key", "columns": ["id", "filler"], "offset": 10, "limit": ROWS - 100},
         {"table": "keyed", "where": "name <> 'name 3'", "as_of": act(gateway, "pin")["index"]},
-        {"table": "unkeyed", "offset": 10, "limit": ROWS - 100},
         {"table": "unkeyed", "where": "name <> 'name 3'", "order": "none"},
-    ]
+    ][:scan_count]
     expected = [read(gateway, **{**scan, "columns": ["id"]})["id"].to_pylist() for scan in scans]
+    before = {node: sent_bytes(node) for node in others}
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connected(gateway)) for _ in scans]
         readers = [c.do_get(flight.Ticket(json.dumps(scan)), TIMEOUT) for c, scan in zip(clients, scans, strict=True)]
@@ -86,9 +91,10 @@ def test_scans_continue_at_their_snapshot_on_another_replica(cluster, number):
         write(gateway, "keyed", rows(later, KEYED))
         write(gateway, "unkeyed", rows(later, COLUMNS))
         cluster.wait_applied()
-        with killed(cluster, cluster.nodes[number]):
+        holders = sorted(others, key=lambda node: before[node] - sent_bytes(node))
+        with killed(cluster, holders[rank]):
             found = [start + reader.read_all()["id"].to_pylist() for start, reader in zip(starts, readers, strict=True)]
-    assert found[:-1] == expected[:-1]
+    assert found[:4] == expected[:4]
     assert sorted(found[-1]) == sorted(expected[-1])
 
 

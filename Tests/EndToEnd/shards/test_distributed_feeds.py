@@ -8,13 +8,14 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, connected, create_table, drop_table, read_system, write
+from rig.client import act, connected, create_table, drop_table, read, read_system, status_of, write
 from rig.processes import wait_until
 from rig.shards import partitioned
 
 COLUMNS = pa.schema([("id", pa.int64()), ("text", pa.utf8())])
 KEYED = partitioned(COLUMNS, "id")
 TIMEOUT = flight.FlightCallOptions(timeout=120)
+ONE_REPLICA = [*placement.FLAGS, "--shard-replicas", "1"]
 
 
 def rows(ids, text):
@@ -95,25 +96,25 @@ class Subscriber:
         self.client.close()
 
 
-def test_every_node_returns_the_same_complete_feed(distributed_cluster, table):
-    nodes = distributed_cluster.nodes
+def test_every_node_returns_the_same_complete_feed(spread_cluster, table):
+    nodes = spread_cluster.nodes
     create_table(nodes[0], table, KEYED, ["id"])
     expected = put(nodes[0], table, range(3000), "first")
-    expected += put(nodes[3], table, range(3000, 4000), "inserted", "insert")
-    expected += put(nodes[4], table, range(0, 4000, 3), "", "delete")
+    expected += put(nodes[-2], table, range(3000, 4000), "inserted", "insert")
+    expected += put(nodes[-1], table, range(0, 4000, 3), "", "delete")
     for key in range(0, 400, 20):
         expected += put(nodes[key % 3], table, [key], "single")
     assert_same_feed(nodes, table, expected)
 
     middle = expected[3000][0]
-    narrow = read_changes(nodes[4], table, after=middle, columns=["text"])
+    narrow = read_changes(nodes[-1], table, after=middle, columns=["text"])
     assert narrow.schema.names == ["text", "_operation", "_index"]
-    whole = read_changes(nodes[1], table)
+    whole = read_changes(nodes[0], table)
     assert narrow == whole.slice(4000).select(narrow.schema.names)
 
 
-def test_a_table_without_a_key_has_its_changes_across_truncations(distributed_cluster, table):
-    nodes = distributed_cluster.nodes
+def test_a_table_without_a_key_has_its_changes_across_truncations(spread_cluster, table):
+    nodes = spread_cluster.nodes
     create_table(nodes[0], table, partitioned(COLUMNS))
     expected = []
     for round_ in range(2):
@@ -124,12 +125,12 @@ def test_a_table_without_a_key_has_its_changes_across_truncations(distributed_cl
         assert tuples(read_changes(node, table)) == expected
 
 
-def test_a_transaction_and_former_columns_are_in_the_feed(distributed_cluster, table):
-    nodes = distributed_cluster.nodes
+def test_a_transaction_and_former_columns_are_in_the_feed(spread_cluster, table):
+    nodes = spread_cluster.nodes
     create_table(nodes[0], table, KEYED, ["id"])
     expected = put(nodes[0], table, range(500), "first")
-    act(nodes[3], "sql", {"sql": f"UPDATE {table} SET text = 'updated ' || id WHERE id % 2 = 0"})
-    index = read_changes(nodes[3], table)["_index"][-1].as_py()
+    act(nodes[-2], "sql", {"sql": f"UPDATE {table} SET text = 'updated ' || id WHERE id % 2 = 0"})
+    index = read_changes(nodes[-2], table)["_index"][-1].as_py()
     expected += [(index, "upsert", each, f"updated {each}") for each in range(0, 500, 2)]
     act(nodes[0], "sql", {"sql": f"ALTER TABLE {table} ADD COLUMN number INTEGER"})
     for node in nodes:
@@ -140,10 +141,10 @@ def test_a_transaction_and_former_columns_are_in_the_feed(distributed_cluster, t
         assert_feed(found, expected)
 
 
-def test_a_subscription_ends_when_its_table_is_dropped(distributed_cluster, table):
-    nodes = distributed_cluster.nodes
+def test_a_subscription_ends_when_its_table_is_dropped(spread_cluster, table):
+    nodes = spread_cluster.nodes
     create_table(nodes[0], table, KEYED, ["id"])
-    with Subscriber(nodes[4], table) as subscriber:
+    with Subscriber(nodes[-1], table) as subscriber:
         subscriber.expect(put(nodes[0], table, range(500), "first"))
         drop_table(nodes[0], table)
         with pytest.raises(KeyError, match="was dropped"):
@@ -151,23 +152,62 @@ def test_a_subscription_ends_when_its_table_is_dropped(distributed_cluster, tabl
 
 
 def test_a_subscriber_keeps_up_with_batches_that_exceed_the_limits(make_cluster):
-    cluster = make_cluster(flags=[*placement.FLAGS, "--changes-memory-bytes", str(1 << 20)])
-    placement.distribute(cluster, 4)
+    cluster = make_cluster(size=1, flags=[*ONE_REPLICA, "--changes-memory-bytes", str(1 << 20)])
+    placement.distribute(cluster, 2)
     nodes = cluster.nodes
     create_table(nodes[0], "large", KEYED, ["id"])
     # The log doesn't have the resulting rows of a merge, so only memory can provide this change.
     (merged,) = write(nodes[0], "large", rows([0], "merged").select(["id"]), "merge")
     expected = []
-    with Subscriber(nodes[3], "large") as subscriber:
+    with Subscriber(nodes[1], "large") as subscriber:
         subscriber.expect([(merged["index"], "upsert", 0, None)])
-        for number in range(4):
-            expected += put(nodes[number], "large", range(6000), str(number) * 1000)
-            subscriber.expect(expected[-6000:])
-    assert_feed(tuples(read_changes(nodes[3], "large", merged["index"])), expected)
-    error = error_of(nodes[3], "large")
+        # Each node's half of a batch exceeds four times the setting.
+        for node in nodes:
+            expected += put(node, "large", range(1000), str(node.number) * 10_000)
+            subscriber.expect(expected[-1000:])
+    assert_feed(tuples(read_changes(nodes[1], "large", merged["index"])), expected)
+    error = error_of(nodes[1], "large")
     assert "OUT_OF_RANGE" in str(error) and "read the table" in str(error)
 
 
+def test_a_subscription_and_a_pin_outlast_a_move_and_a_split(make_cluster):
+    cluster = make_cluster(size=1, flags=[*ONE_REPLICA, "--snapshot-distance", "10"])
+    # Five nodes begin with 10 shards, which split at the sixth node.
+    placement.distribute(cluster, 5)
+    first = cluster.nodes[0]
+    create_table(first, "rows", KEYED, ["id"])
+    expected = put(first, "rows", range(500), "pinned")
+    index = act(first, "pin")["index"]
+
+    def write_more():
+        changes = put(first, "rows", range(len(expected), len(expected) + 20), "later")
+        expected.extend(changes)
+        subscriber.expect(changes)
+
+    def is_trimmed():
+        write(first, "other", rows(range(10), "other").to_batches(1))
+        return status_of(first, 30)["groups"][0]["first_index"] > index
+
+    def is_split_and_settled():
+        write_more()
+        balance = placement.balance_of(first)
+        return balance["shard_count"] == 20 and placement.is_settled(balance, range(1, 7))
+
+    with Subscriber(cluster.nodes[1], "rows") as subscriber:
+        subscriber.expect(expected)
+        # The new node starts from a snapshot, which has no pins.
+        wait_until(is_trimmed, 60, "the pin has left the log")
+        (last,) = placement.join(cluster)
+        wait_until(is_split_and_settled, 180, "the shards are split and balanced")
+        write_more()
+    assert_same_feed(cluster.nodes[:2], "rows", expected)
+    assert index not in read_system(last, "pins")["index"].to_pylist()
+    for node in first, last:
+        assert read(node, "rows", as_of=index)["id"].to_pylist() == list(range(500))
+        assert read(node, "rows")["id"].to_pylist() == list(range(len(expected)))
+
+
+@pytest.mark.slow
 def test_a_feed_continues_across_moves_a_split_and_a_failure(make_cluster):
     cluster = make_cluster(flags=placement.FLAGS)
     first = cluster.nodes[0]
@@ -203,9 +243,9 @@ def test_a_feed_continues_across_moves_a_split_and_a_failure(make_cluster):
 
 
 def test_a_feed_fails_instead_of_omitting_a_shard(make_cluster):
-    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1", "--snapshot-distance", "20"])
-    placement.distribute(cluster, 4)
-    first, holder = cluster.nodes[0], cluster.nodes[3]
+    cluster = make_cluster(size=1, flags=[*ONE_REPLICA, "--snapshot-distance", "20"])
+    placement.distribute(cluster, 2)
+    first, holder = cluster.nodes
     create_table(first, "rows", KEYED, ["id"])
     expected = put(first, "rows", range(1000), "first")
     assert_same_feed(cluster.nodes, "rows", expected)
@@ -219,8 +259,7 @@ def test_a_feed_fails_instead_of_omitting_a_shard(make_cluster):
     assert_same_feed(cluster.nodes, "rows", expected)
 
     # A node that restarts from a later snapshot has the rows, but not the changes.
-    for key in range(60):
-        write(first, "other", rows([key], "other"))
+    write(first, "other", rows(range(60), "other").to_batches(1))
 
     def has_later_snapshot():
         names = (path.name for path in holder.data_directory.glob("snapshots/snapshot-*[0-9]"))

@@ -146,6 +146,19 @@ def test_recovery_refuses_nodes_that_are_not_lost(healthy):
     assert len(act(node, "members")["members"]) == 5
 
 
+def test_a_holder_that_lags_behind_the_receiver_catches_up_before_it_captures_a_shard(healthy):
+    holder = healthy.nodes[0]
+    shard = next(each["shard"] for each in balance_of(holder)["shards"] if holder.number in each["replicas"])
+    ahead = write(holder, "orders", rows([1]))[0]["index"] + 20
+    request = flight.Action("marble.capture_shard", struct.pack("<3Q", shard, 8, ahead))
+    with connected(holder) as client, ThreadPoolExecutor(1) as pool:
+        answer = pool.submit(lambda: list(client.do_action(request)))
+        while write(holder, "orders", rows([1]))[0]["index"] < ahead:
+            pass
+        _lease, _length, index, _size = struct.unpack("<4Q", answer.result()[0].body.to_pybytes())
+    assert index >= ahead
+
+
 @pytest.mark.parametrize(
     "arguments, message",
     [
@@ -287,43 +300,28 @@ def test_shards_without_a_quorum_are_named_and_recovered(make_cluster):
 
 
 def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster):
-    cluster = make_cluster(flags=placement.FLAGS)
-    before = distribute(cluster, 5)
-    shard = next(each for each in before["shards"] if {4, 5} <= set(each["replicas"]))
+    cluster = make_cluster(size=1, flags=placement.FLAGS)
+    before = distribute(cluster, 4)
+    shard = next(each for each in before["shards"] if each["replicas"] == [2, 3, 4])
     behind, *lost = (cluster.nodes[number - 1] for number in shard["replicas"])
-    other = next(node for node in cluster.nodes if node is not behind)
+    other = cluster.nodes[0]
     behind.kill()
-    cluster.leader()
     index = write(other, "orders", rows(ShardMap(before["shard_count"]).keys(shard["shard"], start=1000)))[0]["index"]
     for node in lost:
         node.kill()
-    wait_for_problem(cluster.leader(), "no_holder", shard["replicas"])
-    refusal = marble("recover", *at(other), "--lost", "4,5", "--yes", code=1).stderr
+    wait_for_problem(other, "no_holder", shard["replicas"])
+    refusal = marble("recover", *at(other), "--lost", "3,4", "--yes", code=1).stderr
     assert f"node {behind.number} is down and may have its best copy" in refusal
 
     behind.start()
     wait_until(lambda: gauge(behind, "shard_stale_copies") == 1, 60, "the copy is stale")
     assert f"this node's copy of shard {shard['shard']} is stale, and no live" in shard_health(behind)["reason"]
     assert f"node {behind.number} ({behind.endpoint}) has a stale copy" in finding(other, "shards", "reads")["text"]
-    report = marble("recover", *at(other), "--lost", "4,5", "--yes").stdout
+    report = marble("recover", *at(other), "--lost", "3,4", "--yes").stdout
     assert f"stale copy on node {behind.number}: writes from index {index} on are lost" in report
     assert f"DATA LOSS in shard {shard['shard']}:" in report
     for node in running(cluster):
         assert stored_ids(node) == IDS
-
-
-def test_a_holder_that_lags_behind_the_receiver_catches_up_before_it_captures_a_shard(make_cluster):
-    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
-    shard = next(each["shard"] for each in distribute(cluster, 2)["shards"] if each["replicas"] == [1])
-    holder = cluster.nodes[0]
-    ahead = write(holder, "orders", rows([1]))[0]["index"] + 20
-    request = flight.Action("marble.capture_shard", struct.pack("<3Q", shard, 8, ahead))
-    with connected(holder) as client, ThreadPoolExecutor(1) as pool:
-        answer = pool.submit(lambda: list(client.do_action(request)))
-        while write(holder, "orders", rows([1]))[0]["index"] < ahead:
-            pass
-        _lease, _length, index, _size = struct.unpack("<4Q", answer.result()[0].body.to_pybytes())
-    assert index >= ahead
 
 
 def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
@@ -409,18 +407,21 @@ def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_clu
     assert stored_ids(cluster.nodes[0]) == IDS
 
 
-def test_survivors_keep_their_shards_when_the_root_has_lost_its_quorum(make_cluster):
-    cluster = make_cluster(flags=placement.FLAGS)
-    before = distribute(cluster, 5)
-    first, second, third, *learners = cluster.nodes
-    second.kill()
-    third.kill()
+@pytest.mark.parametrize(
+    ("voter_count", "lost", "too_few"), [(2, "2", "3"), pytest.param(3, "2,3", "2,4", marks=pytest.mark.slow)]
+)
+def test_survivors_keep_their_shards_when_the_root_has_lost_its_quorum(make_cluster, voter_count, lost, too_few):
+    cluster = make_cluster(size=voter_count, flags=[*placement.FLAGS, "--shard-replicas", str(voter_count)])
+    before = distribute(cluster, 2 * voter_count - 1)
+    (first, *others), learners = cluster.nodes[:voter_count], cluster.nodes[voter_count:]
+    for node in others:
+        node.kill()
     for node in (first, *learners):
         wait_until(lambda node=node: not balance_of(node)["view_current"], 30, "the view is outdated")
         balance = balance_of(node)
         assert balance["view_age_ms"] >= 3000 and not balance["balanced"]
-        assert [each["live"] for each in balance["nodes"]] == [True, False, False, True, True]
-    assert "recover a data directory" in marble("recover", *at(first), "--lost", "2,3", code=1).stderr
+        assert [each["live"] for each in balance["nodes"]] == [each not in others for each in cluster.nodes]
+    assert "recover a data directory" in marble("recover", *at(first), "--lost", lost, code=1).stderr
     for node in (first, *learners):
         node.kill()
 
@@ -428,13 +429,14 @@ def test_survivors_keep_their_shards_when_the_root_has_lost_its_quorum(make_clus
     missing = listed("shard", [each["shard"] for each in before["shards"] if 1 not in each["replicas"]])
     assert f"DATA LOSS: this node has no copy of {missing}," in marble("recover", directory).stdout
     assert f"node 1 doesn't have {missing}," in marble("recover", directory, "--yes", code=1).stderr
-    for lost, message in [("1,2", "owns this directory"), ("2,9", "node 9 is not"), ("2,4", "are a majority")]:
-        assert message in marble("recover", directory, "--lost", lost, "--yes", code=1).stderr
-    assert "DATA LOSS" not in marble("recover", directory, "--lost", "2,3", "--yes").stdout
+    for named, message in [("1,2", "owns this directory"), ("2,9", "node 9 is not"), (too_few, "are a majority")]:
+        assert message in marble("recover", directory, "--lost", named, "--yes", code=1).stderr
+    assert "DATA LOSS" not in marble("recover", directory, "--lost", lost, "--yes").stdout
 
     for node in (first, *learners):
         node.start()
-    assert all(each["holders"] == [1, 4, 5] for each in wait_settled(cluster)["shards"])
+    survivors = [node.number for node in (first, *learners)]
+    assert all(each["holders"] == survivors for each in wait_settled(cluster)["shards"])
     for node in learners:
         marble("members", "promote", node.number, *at(first))
     write(learners[0], "orders", rows([len(IDS)]))

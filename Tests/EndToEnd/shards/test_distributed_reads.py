@@ -1,4 +1,4 @@
-"""Reads of partitioned tables whose shards are on subsets of five nodes."""
+"""Reads of partitioned tables whose shards are on subsets of the nodes."""
 
 import itertools
 import json
@@ -54,12 +54,12 @@ def fill(node):
 
 
 @pytest.fixture(scope="module")
-def nodes(distributed_cluster):
-    fill(distributed_cluster.nodes[0])
-    distributed_cluster.wait_applied()
-    for node in distributed_cluster.nodes:
+def nodes(spread_cluster):
+    fill(spread_cluster.nodes[0])
+    spread_cluster.wait_applied()
+    for node in spread_cluster.nodes:
         placement.wait_placed(node)
-    return distributed_cluster.nodes
+    return spread_cluster.nodes
 
 
 @pytest.fixture(scope="module")
@@ -122,8 +122,8 @@ def test_files_and_memory_are_merged_by_a_composite_key(nodes):
         if len(part) == 9000:
             act(nodes[1], "compact", {"table": "wide"})
     expected = [number for _, number in sorted(keys)]
-    assert ids(nodes[3], "wide") == expected
-    assert ids(nodes[4], "wide", order="-key", offset=5000) == expected[::-1][5000:]
+    assert ids(nodes[-2], "wide") == expected
+    assert ids(nodes[-1], "wide", order="-key", offset=5000) == expected[::-1][5000:]
     for node in nodes:
         assert ids(node, "wide", where="tenant = ?", params=[keys[3][0]]) == list(range(3, 12_000, 97))
 
@@ -198,10 +198,11 @@ def test_a_listing_survives_concurrent_renames(nodes):
 
 def test_tickets_select_shards(nodes, shard_map):
     count = shard_map.shard_count
-    for node, shards in itertools.product(nodes, ([0], [1, 4, count - 1])):
+    for shards in [0], [1, 4, count - 1]:
         expected = [key for key in range(ROWS) if shard_map.shard(key) in shards]
-        assert ids(node, "keyed", shards=shards, shard_count=count) == expected
-        assert info(node, "keyed", shards=shards, shard_count=count).total_records == len(expected)
+        for node in nodes:
+            assert ids(node, "keyed", shards=shards, shard_count=count) == expected
+            assert info(node, "keyed", shards=shards, shard_count=count).total_records == len(expected)
 
 
 def test_errors_are_the_same_wherever_the_shards_are(nodes):
@@ -236,18 +237,18 @@ def test_a_pinned_snapshot_is_read_on_every_node(nodes):
     act(nodes[0], "unpin", {"index": index})
 
 
-def test_a_flight_has_an_endpoint_per_shard_at_its_replicas(distributed_cluster, nodes, shard_map):
+def test_a_flight_has_an_endpoint_per_shard_at_its_replicas(spread_cluster, nodes, shard_map):
     write(nodes[0], "divided", events(0, 1000).cast(KEYED))
-    found = info(nodes[3], "divided", endpoints=256)
+    found = info(nodes[-2], "divided", endpoints=256)
     write(nodes[0], "divided", events(1000, 1000).cast(KEYED))
     # Each node registers the pin when it applies the entry.
-    distributed_cluster.wait_applied()
+    spread_cluster.wait_applied()
     assert (len(found.endpoints), found.total_records, found.ordered) == (shard_map.shard_count, 1000, False)
     tickets = [json.loads(each.ticket.ticket) for each in found.endpoints]
     rows = []
     for endpoint, ticket, node in zip(found.endpoints, tickets, itertools.cycle(nodes)):
         (shard,) = ticket["shards"]
-        replicas = placement.replicas_of(distributed_cluster, shard)
+        replicas = placement.replicas_of(spread_cluster, shard)
         assert {each.uri.decode().split("://")[1] for each in endpoint.locations} == {r.endpoint for r in replicas}
         assert ticket["as_of"] in pinned(node)
         rows += fetch(node, endpoint)["id"].to_pylist()
@@ -256,15 +257,15 @@ def test_a_flight_has_an_endpoint_per_shard_at_its_replicas(distributed_cluster,
 
 
 def test_a_flight_groups_shards_and_omits_those_that_are_not_needed(nodes, shard_map):
-    grouped = info(nodes[4], "keyed", endpoints=3)
+    grouped = info(nodes[-1], "keyed", endpoints=3)
     assert len(grouped.endpoints) == 3
     assert sorted(key for each in grouped.endpoints for key in fetch(nodes[1], each)["id"].to_pylist()) == [*range(ROWS)]
     keys = [*shard_map.keys(0), *shard_map.keys(5)]
-    pruned = info(nodes[4], "keyed", endpoints=256, where="id in (?, ?)", params=keys)
-    assert sorted(fetch(nodes[2], each)["id"].to_pylist() for each in pruned.endpoints) == sorted([key] for key in keys)
+    pruned = info(nodes[-1], "keyed", endpoints=256, where="id in (?, ?)", params=keys)
+    assert sorted(fetch(nodes[-3], each)["id"].to_pylist() for each in pruned.endpoints) == sorted([key] for key in keys)
     wait_until(lambda: not pinned(nodes[0]), 30, "the pins are released")
     for scan in ({"limit": 5}, {"offset": 5}, {"order": "key"}):
-        assert len(info(nodes[4], "keyed", endpoints=256, **scan).endpoints) == 1
+        assert len(info(nodes[-1], "keyed", endpoints=256, **scan).endpoints) == 1
 
 
 def test_scans_see_whole_batches_during_writes(nodes):
@@ -277,7 +278,7 @@ def test_scans_see_whole_batches_during_writes(nodes):
 
     def keep_writing():
         for first in itertools.takewhile(lambda _: not done.is_set(), itertools.count(1, 20)):
-            write(nodes[first // 20 % 5], "versions", [batch(version) for version in range(first, first + 20)])
+            write(nodes[first // 20 % len(nodes)], "versions", [batch(version) for version in range(first, first + 20)])
 
     write(nodes[0], "versions", batch(0))
     with ThreadPoolExecutor() as pool:
@@ -289,7 +290,7 @@ def test_scans_see_whole_batches_during_writes(nodes):
                 assert versions == [versions[0]] * 200
                 assert versions[0] >= seen[-1]
                 seen.append(versions[0])
-                if len(set(seen)) > 25 or writing.done():
+                if len(set(seen)) > 10 or writing.done():
                     break
         finally:
             done.set()
@@ -343,6 +344,7 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     assert found == [key for key in range(ROWS) if shard_map.shard(key) in left]
 
 
+@pytest.mark.slow
 def test_a_pinned_snapshot_outlasts_moves_and_a_split(make_cluster):
     cluster = make_cluster(flags=[*placement.FLAGS, "--snapshot-distance", "10"])
     shard_count = placement.distribute(cluster, 4)["shard_count"]

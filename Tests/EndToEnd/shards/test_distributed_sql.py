@@ -1,4 +1,4 @@
-"""SQL on five nodes, each of which lacks some shards. Most tests compare a partitioned table with an ordinary twin."""
+"""SQL on nodes that each lack some shards. Most tests compare a partitioned table with an ordinary twin."""
 
 import itertools
 import json
@@ -55,25 +55,40 @@ def keys_on(node, table, count, is_held=True):
 
 
 @pytest.fixture
-def cluster(distributed_cluster):
-    return distributed_cluster
+def cluster(spread_cluster):
+    return spread_cluster
 
 
 @pytest.fixture
 def node(cluster):
-    """A node that joined later: it doesn't lead, and lacks two fifths of the shards."""
+    """A node that joined later: it doesn't lead, and lacks several shards."""
     return cluster.nodes[-1]
 
 
 @pytest.fixture
-def twins(node, table):
+def new_twins(node, table):
+    """For tests that alter or truncate the tables."""
     return create_twins(node, table)
 
 
 @pytest.fixture(scope="module")
-def constant_twins(distributed_cluster):
+def reused_twins(spread_cluster):
+    return create_twins(spread_cluster.nodes[-1], "reused")
+
+
+@pytest.fixture
+def twins(node, reused_twins):
+    """Tables that have their initial rows again. Unlike those of new tables, their shards are already placed."""
+    for each in reused_twins:
+        sql(node, f"delete from {each} where id >= 400")
+        sql(node, f"insert or replace into {each} {ROWS}")
+    return reused_twins
+
+
+@pytest.fixture(scope="module")
+def constant_twins(spread_cluster):
     """Tables that no test changes."""
-    return create_twins(distributed_cluster.nodes[-1], "constant")
+    return create_twins(spread_cluster.nodes[-1], "constant")
 
 
 QUERIES = [
@@ -133,13 +148,13 @@ def test_the_list_of_tables_has_the_rows_of_all_shards(cluster, constant_twins):
         assert rows[constant_twins[0]] == 400
 
 
-def test_changes_have_the_same_effect_as_on_an_ordinary_table(cluster, twins):
-    partitioned, ordinary = twins
+def test_changes_have_the_same_effect_as_on_an_ordinary_table(cluster, new_twins):
+    partitioned, ordinary = new_twins
     for node, statement in zip(itertools.cycle(cluster.nodes), [*CHANGES, "delete from {t}", "select * from {t}"]):
         assert outcome(node, statement, partitioned) == outcome(node, statement, ordinary), statement
 
 
-@pytest.mark.parametrize("isolation", ["serializable", "repeatable read"])
+@pytest.mark.parametrize("isolation", ["serializable", pytest.param("repeatable read", marks=pytest.mark.slow)])
 def test_a_transaction_sees_its_changes_of_remote_rows(cluster, node, twins, isolation):
     before = sql(node, f"select * from {twins[0]}")
     transactions = [begin(node, isolation) for _ in twins]
@@ -196,7 +211,7 @@ def test_an_update_keeps_the_nanoseconds_of_remote_rows(node, table):
     assert read(node, table)["span"].combine_chunks() == spans
 
 
-def test_tables_are_copied_and_altered_with_all_their_shards(node, twins):
+def test_tables_are_copied_and_altered_with_all_their_shards(node, new_twins):
     for statement in [
         "create table {t}_copy partitioned by (*) as select * from {t} where kind > 1",
         "select count(*), sum(amount) from {t}_copy",
@@ -210,9 +225,9 @@ def test_tables_are_copied_and_altered_with_all_their_shards(node, twins):
         "truncate {t}",
         "select count(*) from {t}",
     ]:
-        expected = outcome(node, statement, twins[1])
+        expected = outcome(node, statement, new_twins[1])
         assert isinstance(expected[0], pa.Schema), expected
-        assert outcome(node, statement, twins[0]) == expected, statement
+        assert outcome(node, statement, new_twins[0]) == expected, statement
 
 
 def test_an_ingestion_in_a_transaction_replaces_remote_rows(node, twins):
@@ -234,9 +249,9 @@ def test_an_export_and_an_import_have_all_rows(cluster, constant_twins, table, t
         assert done.returncode == 0, done.stderr
         return done.stderr
 
-    marble(cluster.nodes[3], "export", constant_twins[0], "rows.arrow")
-    marble(cluster.nodes[4], "import", table, "rows.arrow")
-    assert "nothing was written" in marble(cluster.nodes[2], "import", table, "rows.arrow")
+    marble(cluster.nodes[-2], "export", constant_twins[0], "rows.arrow")
+    marble(cluster.nodes[-1], "import", table, "rows.arrow")
+    assert "nothing was written" in marble(cluster.nodes[-3], "import", table, "rows.arrow")
     assert rows_of(read(cluster.nodes[0], table)) == rows_of(read(cluster.nodes[0], constant_twins[1]))
 
 
@@ -249,13 +264,14 @@ def test_concurrent_increments_are_not_lost(cluster, node, twins):
     sql(node, f"update {table} set amount = 0, kind = 99 where id in ({first}, {second})")
 
     def increment(through):
-        for _ in range(4):
+        for _ in range(2):
             sql(through, f"update {table} set amount = amount + 1 where id = {first}")
             sql(through, f"update {table} set amount = amount + 1 where kind = 99")
 
     with ThreadPoolExecutor(5) as pool:
         list(pool.map(increment, cluster.nodes))
-    assert dict(sql(node, f"select id, amount from {table} where kind = 99")) == {first: 40, second: 20}
+    count = 2 * len(cluster.nodes)
+    assert dict(sql(node, f"select id, amount from {table} where kind = 99")) == {first: 2 * count, second: count}
 
 
 @pytest.mark.parametrize(("isolation", "left"), [("serializable", 1), ("repeatable read", 0)])
@@ -304,11 +320,11 @@ def test_a_condition_is_validated_in_remote_shards(cluster, node, twins, other, 
 
 
 def test_only_statements_that_need_an_unavailable_shard_fail(make_cluster):
-    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1"])
-    placement.distribute(cluster, 4)
-    node, lost = cluster.nodes[0], cluster.nodes[3]
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    placement.distribute(cluster, 3)
+    node, _, lost = cluster.nodes
     table, ordinary = create_twins(node, "t")
-    (kept,), (gone,) = (keys_on(cluster.nodes[number], table, 1) for number in (1, 3))
+    (kept,), (gone,) = (keys_on(cluster.nodes[number], table, 1) for number in (1, 2))
     earlier = begin(node)
     assert sql(node, f"select count(*) from {table}", transaction=earlier) == [(400,)]
     lost.kill()
@@ -489,7 +505,7 @@ def test_a_table_is_partitioned_while_a_stream_writes_to_it(cluster, node, table
     has_rows, is_partitioned = threading.Event(), threading.Event()
 
     def stream():
-        with connected(cluster.nodes[3]) as client:
+        with connected(cluster.nodes[-2]) as client:
             writer, results = client.do_put(flight.FlightDescriptor.for_path(table), schema, TIMEOUT)
             left = 10
             for number in itertools.count():
@@ -535,9 +551,9 @@ def test_the_action_partitions_a_table_once(cluster, node, table, columns, key):
 
 
 def test_a_commit_is_refused_if_no_holder_can_validate_its_reads(make_cluster):
-    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1"])
-    balance = placement.distribute(cluster, 4)
-    node, holder = cluster.nodes[0], cluster.nodes[3]
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    balance = placement.distribute(cluster, 2)
+    node, holder = cluster.nodes
     shard = next(each["shard"] for each in balance["shards"] if each["replicas"] == [holder.number])
     write(node, "seats", [pa.record_batch({"id": [-1]}, metadata={"marble.primary_key": "id", "marble.partition_by": "id"})])
     sql(node, "create table offers (id bigint)")

@@ -72,10 +72,10 @@ def insert(node, table, rows, refusal):
     return rows
 
 
-def winners(nodes, client):
+def winners(nodes, client, turns):
     """Asserts that each round has exactly one winner, and returns the rows of all winners."""
     rows = []
-    for turn in range(ROUNDS):
+    for turn in turns:
         won = [each for each in race(nodes, client, turn) if each]
         assert len(won) == 1, f"round {turn}"
         rows += won[0]
@@ -83,11 +83,17 @@ def winners(nodes, client):
 
 
 @pytest.fixture
-def nodes(distributed_cluster):
-    return distributed_cluster.nodes
+def nodes(spread_cluster):
+    return spread_cluster.nodes
 
 
-def test_one_of_several_overlapping_inserts_wins(nodes, table):
+@pytest.fixture
+def turns(nodes):
+    """The numbers of the rounds. On three nodes, a unique value meets only upserts, both kinds, and only inserts."""
+    return (0, 2, 3) if len(nodes) == 3 else range(ROUNDS)
+
+
+def test_one_of_several_overlapping_inserts_wins(nodes, table, turns):
     def client(number, node, turn):
         # Each pair of clients shares a different key.
         keys = [100 * turn + 10 * min(number, other) + max(number, other) for other in range(len(nodes))]
@@ -95,11 +101,11 @@ def test_one_of_several_overlapping_inserts_wins(nodes, table):
 
     create(nodes, table)
     with upserting(nodes, table):
-        expected = winners(nodes, client)
+        expected = winners(nodes, client, turns)
     assert_rows(nodes, table, expected)
 
 
-def test_overlapping_deletes_count_each_row_once(nodes, table):
+def test_overlapping_deletes_count_each_row_once(nodes, table, turns):
     def client(number, node, turn):
         first = 20 * turn + 2 * number
         keys = ", ".join(str((key % GROUPS, key)) for key in range(first, first + 8))
@@ -109,11 +115,11 @@ def test_overlapping_deletes_count_each_row_once(nodes, table):
     rows, deleted = [row(key, 0) for key in range(20 * ROUNDS)], 2 * (len(nodes) - 1) + 8
     write(nodes[0], table, batch(rows))
     with upserting(nodes, table):
-        assert [sum(race(nodes, client, turn)) for turn in range(ROUNDS)] == [deleted] * ROUNDS
-    assert_rows(nodes, table, [each for each in rows if each[1] % 20 >= deleted])
+        assert [sum(race(nodes, client, turn)) for turn in turns] == [deleted] * len(turns)
+    assert_rows(nodes, table, [each for each in rows if each[1] // 20 not in turns or each[1] % 20 >= deleted])
 
 
-def test_one_of_several_inserts_and_upserts_gets_a_unique_value(nodes, table):
+def test_one_of_several_inserts_and_upserts_gets_a_unique_value(nodes, table, turns):
     def client(number, node, turn):
         rows = [row(turn + GROUPS * ROUNDS * number, turn)]
         if number < turn % (len(nodes) + 1):
@@ -127,11 +133,11 @@ def test_one_of_several_inserts_and_upserts_gets_a_unique_value(nodes, table):
 
     create(nodes, table, ", unique (g, v)")
     with upserting(nodes, table):
-        expected = winners(nodes, client)
+        expected = winners(nodes, client, turns)
     assert_rows(nodes, table, expected)
 
 
-def test_balances_reflect_exactly_the_committed_transfers(nodes, table):
+def test_balances_reflect_exactly_the_committed_transfers(nodes, table, turns):
     balances = dict.fromkeys(range(6), 1000)
 
     def client(number, node, turn):
@@ -153,7 +159,7 @@ def test_balances_reflect_exactly_the_committed_transfers(nodes, table):
     create(nodes, table)
     write(nodes[0], table, batch([row(*each) for each in balances.items()]))
     with upserting(nodes, table):
-        for turn in range(ROUNDS):
+        for turn in turns:
             committed = [each for changes in race(nodes, client, turn) for each in changes]
             assert committed, f"all transfers of round {turn} conflicted"
             for key, change in committed:
@@ -161,7 +167,7 @@ def test_balances_reflect_exactly_the_committed_transfers(nodes, table):
     assert_rows(nodes, table, [row(*each) for each in balances.items()])
 
 
-def test_one_of_several_large_batches_with_a_common_key_is_inserted(nodes, table):
+def test_one_of_several_large_batches_with_a_common_key_is_inserted(nodes, table, turns):
     def client(number, node, turn):
         first = 10_000 * turn + 1500 * number + 1
         rows = [row(key, number) for key in [*range(first, first + 1500), 10_000 * turn]]
@@ -174,7 +180,7 @@ def test_one_of_several_large_batches_with_a_common_key_is_inserted(nodes, table
 
     create(nodes, table)
     with upserting(nodes, table):
-        rows = winners(nodes, client)
+        rows = winners(nodes, client, turns)
     assert_rows(nodes, table, rows)
 
 

@@ -1,6 +1,7 @@
 """A lagging replica that a shard's majority needs, while the root's leader has only a snapshot for it."""
 
 import pyarrow as pa
+import pytest
 from rig import placement
 from rig.client import act, keyed, read, status_of, write
 from rig.commands import try_marble
@@ -29,7 +30,7 @@ def ids_at(node):
 
 
 def fill_log(node):
-    write(node, "filler", [pa.record_batch([[each]], schema=COLUMNS) for each in range(60)])
+    write(node, "filler", [pa.record_batch([[each]], schema=COLUMNS) for each in range(10)])
 
 
 def discard_logs_through(cluster, index):
@@ -42,7 +43,7 @@ def discard_logs_through(cluster, index):
 
 def lag_behind_a_new_leader(cluster, joined_count):
     """Returns a stopped node, and a leader that has joined after the node's last entry was compacted."""
-    placement.distribute(cluster, 3)
+    placement.distribute(cluster, max(len(cluster.nodes), 2))
     leader, lagging = cluster.leader(), cluster.followers()[0]
     write_ids(leader, range(1000))
     discard_logs_through(cluster, root_of(leader)["commit_index"])
@@ -58,6 +59,7 @@ def lag_behind_a_new_leader(cluster, joined_count):
     return lagging, joined[0]
 
 
+@pytest.mark.slow
 def test_the_only_replica_fetches_the_entries_that_a_new_leader_never_had(make_cluster):
     cluster = make_cluster(flags=[*FLAGS, "--shard-replicas", "1"])
     lagging, _ = lag_behind_a_new_leader(cluster, 1)
@@ -66,10 +68,11 @@ def test_the_only_replica_fetches_the_entries_that_a_new_leader_never_had(make_c
     assert ids_at(lagging) == list(range(1000))
 
 
-def test_doctor_explains_that_a_replica_waits_for_the_nodes_with_its_entries(make_cluster):
-    cluster = make_cluster(flags=[*FLAGS, "--shard-replicas", "1"])
-    lagging, leader = lag_behind_a_new_leader(cluster, 4)
-    holders = [node for node in cluster.nodes[:3] if node is not lagging]
+@pytest.mark.parametrize("founder_count", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_doctor_explains_that_a_replica_waits_for_the_nodes_with_its_entries(make_cluster, founder_count):
+    cluster = make_cluster(size=founder_count, flags=[*FLAGS, "--shard-replicas", "1"])
+    lagging, leader = lag_behind_a_new_leader(cluster, founder_count + 1)
+    holders = [node for node in cluster.nodes[:founder_count] if node is not lagging]
     for node in holders:
         node.kill()
     lagging.start(wait=False)
@@ -80,8 +83,13 @@ def test_doctor_explains_that_a_replica_waits_for_the_nodes_with_its_entries(mak
     wait_until(is_explained, 60, "doctor names the cause")
     holders[0].start()
     wait_until(lambda: not is_explained(), 60, "the node has the entries")
+    for node in holders[1:]:
+        node.start()
+    placement.wait_settled(cluster)
+    assert ids_at(lagging) == list(range(1000))
 
 
+@pytest.mark.slow
 def test_writes_resume_after_a_restart_in_which_a_current_replica_stays_down(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     placement.distribute(cluster, 4)

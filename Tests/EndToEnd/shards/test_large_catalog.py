@@ -96,13 +96,14 @@ def test_listed_row_counts_include_remote_shards(nodes):
 
 
 def test_a_count_fails_if_the_holder_is_lost_before_it_has_described_the_table(make_cluster):
-    cluster = make_cluster(size=4, flags=FLAGS)
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    (holder,) = placement.join(cluster)
     fill(cluster, 20)
     node = cluster.nodes[0]
+    placement.wait_placed(node)
     transaction = begin(node, "repeatable read")
     assert sql(node, "select count(*) from t0", transaction=transaction) == [(ROWS,)]
-    for other in cluster.nodes[1:]:
-        other.kill()
+    holder.kill()
     for columns in ("count(*)", "count(*), 1"):
         with pytest.raises(REFUSED, match="shard"):
             sql(node, f"select {columns} from t1", transaction=transaction)
