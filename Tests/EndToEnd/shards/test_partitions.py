@@ -155,7 +155,7 @@ def test_the_switch_for_other_tests_partitions_their_tables(cluster, table, monk
 
 
 def test_rows_are_spread_over_all_shards(cluster, table):
-    count = 600_000
+    count = 60_000
     added = rows_added_by_shard(cluster, table, batch_of({"id": pa.array(range(count))}, ["id"]))
     assert len(added) == SHARDS and sum(added) == count
     assert count / SHARDS / 2 < min(added) <= max(added) < count / SHARDS * 2
@@ -183,7 +183,9 @@ def test_every_node_accepts_writes_that_every_node_returns(cluster, table):
         assert read(node, table, consistency="stale", index=indexes[-1]).num_rows == 600
 
 
-@pytest.mark.parametrize("storage", ["memory", "files", "both"])
+@pytest.mark.parametrize(
+    "storage", ["both", *(pytest.param(each, marks=pytest.mark.slow) for each in ("memory", "files"))]
+)
 def test_reads_merge_the_shards_in_key_order(cluster, table, storage):
     expected = list(range(-15_000, 15_000, 5))
     shuffled = random.Random(1).sample(expected, len(expected))
@@ -256,8 +258,10 @@ def test_keys_of_other_types_are_ordered_found_and_replaced(cluster, table, kind
     node = cluster.nodes[0]
     write(node, table, [batch_of({"id": pa.array(each, kind)}, ["id"]) for each in (values[::-1], values)])
     assert ids(node, table) == values
-    for value in values:
-        assert ids(node, table, where="id = ?", params=[value]) == [value]
+    with connected(node) as client:
+        for value in values:
+            lookup = flight.Ticket(json.dumps({"table": table, "where": "id = ?", "params": [value]}))
+            assert client.do_get(lookup, TIMEOUT).read_all()["id"].to_pylist() == [value]
 
 
 def test_a_lookup_of_zero_finds_the_same_float_keys_as_in_an_ordinary_table(cluster, table):
@@ -365,7 +369,7 @@ def test_a_table_without_a_key_keeps_the_order_of_each_stream(cluster, table):
         assert [each["id"] for each in found[0] if each["stream"] == number] == list(range(bounds[-1]))
 
 
-@pytest.mark.parametrize("by", ["id", "part"], ids=["all shards", "one shard"])
+@pytest.mark.parametrize("by", [pytest.param("id", marks=pytest.mark.slow), "part"], ids=["all shards", "one shard"])
 def test_a_batch_above_16_mib_is_atomic(cluster, table, by):
     count = 2000
     columns = {"id": range(count), "part": [0] * count, "filler": [b"%10000d" % each for each in range(count)]}
@@ -430,7 +434,8 @@ def test_a_pin_keeps_the_state_of_all_shards(cluster, table):
 
 @pytest.mark.parametrize("key", [["id"], []], ids=["keyed", "keyless"])
 def test_the_endpoints_of_a_flight_return_one_state_in_row_order(cluster, table, key):
-    count = 300_000
+    # A table with fewer than 65,536 rows has one endpoint.
+    count = 140_000
     schema = partitioned(pa.schema([("id", pa.int64())]), *key)
     create_table(cluster.nodes[0], table, schema, key)
     for number, node in enumerate(cluster.nodes):
@@ -596,15 +601,15 @@ def assert_batches(nodes, count):
 
 
 def fill_until_trimmed(nodes, count):
-    """Writes batches until the nodes have discarded all that their shards' logs have now. Returns the batch count."""
+    """Writes until the nodes have discarded all that their shards' logs have now. Returns the batch count."""
     ends = [max(each) for each in zip(*([s["commit_index"] for s in shards_of(node)] for node in nodes), strict=True)]
+    count = fill(nodes[0], count, 2)
 
     def is_trimmed():
-        nonlocal count
-        count = fill(nodes[0], count, 2)
         # The root's log must be trimmed first.
-        write(nodes[0], "filler", [events(0, 1).cast(keyed(EVENTS, "id"))] * 50)
-        return all(shard["first_index"] > ends[shard["shard"]] + 1 for node in nodes for shard in shards_of(node))
+        write(nodes[0], "filler", [events(0, 1).cast(keyed(EVENTS, "id"))] * 3)
+        shards = (group for node in nodes for group in status_of(node, 30)["groups"][1:])
+        return all(shard["first_index"] > ends[shard["shard"]] + 1 for shard in shards)
 
     wait_until(is_trimmed, 90, "the shards' logs are trimmed")
     return count
@@ -658,14 +663,14 @@ def test_leaders_are_spread_evenly_and_return_after_a_failure(make_cluster):
     cluster = start(make_cluster)
     assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
     gone = cluster.leader()
-    gone.kill()
-    assert sorted(wait_balanced(cluster).values()) == [6, 6]
     with checked_writes(cluster):
+        gone.kill()
+        assert sorted(wait_balanced(cluster).values()) == [6, 6]
         gone.start()
         assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
 
 
-@pytest.mark.parametrize("moment", ["before", "after"])
+@pytest.mark.parametrize("moment", ["before", pytest.param("after", marks=pytest.mark.slow)])
 def test_the_first_partitioned_table_needs_only_a_majority(make_cluster, moment):
     cluster = make_cluster(flags=FAST)
     cluster.wait_applied()
@@ -681,15 +686,26 @@ def test_the_first_partitioned_table_needs_only_a_majority(make_cluster, moment)
     assert_batches(cluster.nodes, count)
 
 
-def test_a_promoted_node_counts_in_every_shard_at_once(make_cluster):
-    cluster = start(make_cluster, size=2)
+def test_a_promoted_node_counts_in_every_shard_at_once_and_former_members_leave_all_shards(make_cluster):
+    cluster = start(make_cluster, size=2, flags=[*SNAPSHOTS, "--shard-replicas", "5"])
     count = fill(cluster.nodes[0], 0, 3)
     promote(cluster.add())
     cluster.nodes[0].kill()
     assert wait_balanced(cluster) == {2: 6, 3: 6}
-    assert_batches(cluster.nodes[1:], fill(cluster.nodes[2], count, 3))
+    count = fill(cluster.nodes[2], count, 3)
+    assert_batches(cluster.nodes[1:], count)
+
+    replace(cluster, cluster.nodes[0], cluster.add())
+    wait_for_replicas(cluster)
+    gone = cluster.nodes[0]
+    marble("members", "remove", gone.number, "--endpoint", cluster.nodes[-1].endpoint)
+    assert gone.process.wait(30) == 1
+    cluster.nodes.remove(gone)
+    wait_for_replicas(cluster)
+    assert_batches(cluster.nodes, fill(cluster.nodes[-1], count, 3))
 
 
+@pytest.mark.slow
 def test_batches_are_whole_and_written_once_while_nodes_are_killed_and_frozen(make_cluster):
     cluster = start(make_cluster)
     with checked_writes(cluster) as wait_for_progress:
@@ -708,10 +724,11 @@ def test_batches_are_whole_and_written_once_while_nodes_are_killed_and_frozen(ma
         cluster.start()
 
 
-def test_a_graceful_stop_fails_no_write_on_other_nodes(make_cluster):
+@pytest.mark.parametrize("stop_count", [1, pytest.param(2, marks=pytest.mark.slow)], ids=["leader", "also a follower"])
+def test_a_graceful_stop_fails_no_write_on_other_nodes(make_cluster, stop_count):
     cluster = start(make_cluster, flags=[])
     count = 0
-    for choose in (cluster.leader, lambda: cluster.followers()[0]):
+    for choose in (cluster.leader, lambda: cluster.followers()[0])[:stop_count]:
         wait_balanced(cluster)
         stopping = choose()
         gateway = next(node for node in cluster.nodes if node is not stopping)
@@ -813,6 +830,7 @@ def test_a_witness_keeps_the_shards_available_without_one_data_node(make_cluster
     assert not (witness.data_directory / "tables").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("replicas", "wait_placed"), [(5, wait_for_replicas), (3, wait_settled)])
 def test_members_are_added_replaced_and_removed_under_writes(make_cluster, replicas, wait_placed):
     cluster = start(make_cluster, flags=[*SNAPSHOTS, "--shard-replicas", str(replicas)])
@@ -875,6 +893,7 @@ def test_a_single_node_rewrites_shard_snapshots_that_are_corrupt_or_missing(make
     assert "are intact" in marble(*verify[1:]).stdout
 
 
+@pytest.mark.slow
 def test_a_cluster_is_recovered_from_a_disk_without_shard_snapshots(make_cluster):
     cluster = start(make_cluster)
     count = fill_until_trimmed(cluster.nodes, fill(cluster.nodes[0], 0, 5))

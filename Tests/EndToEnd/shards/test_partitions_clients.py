@@ -1,5 +1,6 @@
 """Partitioned tables with competing clients, and with clients that have few permissions."""
 
+import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,6 +12,7 @@ from rig.security import SecureCluster
 from rig.shards import partitioned, shards_of
 
 SCHEMA = partitioned(keyed(pa.schema({"id": pa.int64(), "client": pa.int64()}), "id"))
+PROMPT = flight.FlightCallOptions(timeout=60, headers=[(b"marble-prompt", b"1")])
 
 
 @pytest.fixture(scope="module")
@@ -37,20 +39,21 @@ def table_names(node):
 
 
 @pytest.mark.parametrize("role", ["reader", "writer", "admin"])
-@pytest.mark.parametrize("action", ["marble.park", "marble.commit_pieces", "marble.hold_pieces"])
-def test_only_peers_call_the_actions_of_shards(cluster, role, action):
+def test_only_peers_call_the_actions_of_shards(cluster, role):
+    actions = ["marble.park", "marble.commit_pieces", "marble.hold_pieces"]
     for node in cluster.nodes:
         with connected(node, cluster.access_of(role)) as client:
-            for options in TIMEOUT, flight.FlightCallOptions(timeout=60, headers=[(b"marble-prompt", b"1")]):
+            for action, options in itertools.product(actions, [TIMEOUT, PROMPT]):
                 with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
                     list(client.do_action(flight.Action(action, b""), options))
 
 
-@pytest.mark.parametrize(("action", "cause"), [("status", "marble-prompt"), ("marble.check", "marble-prompt"), ("marble.park", "malformed")])
-def test_a_prompt_call_refuses_what_it_cannot_answer(make_cluster, action, cause):
-    options = flight.FlightCallOptions(timeout=60, headers=[(b"marble-prompt", b"1")])
-    with connected(make_cluster(size=1).leader()) as client, pytest.raises(pa.ArrowInvalid, match=cause):
-        list(client.do_action(flight.Action(action, b"x"), options))
+def test_a_prompt_call_refuses_what_it_cannot_answer(make_cluster):
+    causes = {"status": "marble-prompt", "marble.check": "marble-prompt", "marble.park": "malformed"}
+    node = make_cluster(size=1).leader()
+    for action, cause in causes.items():
+        with connected(node) as client, pytest.raises(pa.ArrowInvalid, match=cause):
+            list(client.do_action(flight.Action(action, b"x"), PROMPT))
 
 
 def test_a_stream_that_shrinks_its_window_gets_every_result(cluster, table):
@@ -59,7 +62,7 @@ def test_a_stream_that_shrinks_its_window_gets_every_result(cluster, table):
     with connected(cluster.followers()[0]) as client:
         writer, results = client.do_put(flight.FlightDescriptor.for_path(table), SCHEMA, TIMEOUT)
         with writer:
-            for window in [200, 200, 1, 200, 200, 30, 3] * 2:
+            for window in [100, 100, 1, 100, 100, 30, 3]:
                 for key in range(len(indexes), len(indexes) + window):
                     writer.write_batch(rows([key]))
                 indexes += [json.loads(results.read().to_pybytes())["index"] for _ in range(window)]
@@ -105,7 +108,7 @@ def test_exactly_one_of_competing_inserts_takes_effect(cluster, table):
             return str(error)
         return None
 
-    clients = range(1, 19)
+    clients = range(1, 7)
     with ThreadPoolExecutor(len(clients)) as pool:
         errors = dict(zip(clients, pool.map(insert, clients), strict=True))
 

@@ -10,8 +10,10 @@ from contextlib import ExitStack
 import pyarrow as pa
 import pytest
 from pyarrow import flight
+from rig import placement
 from rig.client import act, write
 from rig.processes import binary, free_ports, wait_until
+from rig.shards import wait_balanced
 
 SHARD_COUNT = 12
 
@@ -70,6 +72,7 @@ def wait_for_leaders(node, counts):
 
 def add_shards(cluster):
     write(cluster.nodes[0], "orders", partitioned({"id": range(1200)}, "id", "id"))
+    wait_balanced(cluster)
     size = len(cluster.nodes)
     wait_for_leaders(cluster.nodes[0], [SHARD_COUNT // size] * size)
     return cluster
@@ -120,15 +123,19 @@ def test_doctor_finds_nothing_wrong_with_healthy_shards(sharded):
     assert shard_findings(sharded.nodes[2]) == [("good", "12 of 12 shards have a leader", None)]
 
 
+@pytest.mark.slow
 def test_shards_fail_over_and_lose_their_leaders_with_the_quorum(make_cluster):
-    first, second, third = add_shards(make_cluster()).nodes
+    cluster = add_shards(make_cluster(flags=placement.FLAGS))
+    first, second, third = cluster.nodes
     third.kill()
+    wait_balanced(cluster)
     wait_for_leaders(first, [6, 6, None])
     wait_until(lambda: status(first)["healthy"], 30, "the cluster is healthy")
     assert column(marble("status", first).stdout, "SHARDS LED") == ["6", "6", "-"]
     assert [severity for severity, _, _ in shard_findings(first)] == ["good"]
 
     second.kill()
+    wait_until(lambda: all(each["role"] != "leader" for each in act(first, "status")["groups"]), 60, "node 1 steps down")
     report = wait_for_leaders(first, [0, None, None])
     assert not report["healthy"]
     assert any(each.startswith("no shard has a leader") for each in report["problems"])
@@ -136,6 +143,7 @@ def test_shards_fail_over_and_lose_their_leaders_with_the_quorum(make_cluster):
 
     second.start()
     third.start()
+    wait_balanced(cluster)
     wait_for_leaders(first, [4, 4, 4])
 
 
@@ -235,6 +243,12 @@ def test_a_shard_without_a_leader_makes_the_cluster_unhealthy(scripted):
     ((severity, text, remedy),) = shard_findings(node)
     assert (severity, text) == ("problem", problem)
     assert "majority" in remedy
+
+
+def test_shards_that_all_lack_a_leader_are_not_listed(scripted):
+    report = status(scripted([None] * SHARD_COUNT))
+    assert not report["healthy"]
+    assert any(each.startswith("no shard has a leader") for each in report["problems"])
 
 
 def test_a_leadership_transfer_is_not_reported_as_a_problem(scripted):

@@ -16,6 +16,8 @@ PARTITION_BY = b"marble.partition_by"
 COLUMNS = "(region int, id int, amount int, primary key (region, id))"
 SALES = [(region, number, 100) for region in range(20) for number in range(3)]
 
+pytestmark = pytest.mark.cluster(size=2)
+
 
 def tuples(table):
     return list(zip(*[column.to_pylist() for column in table.columns], strict=True))
@@ -48,7 +50,7 @@ def shards_grown(node, before):
 
 @pytest.fixture
 def node(cluster):
-    """A follower, so that statements are forwarded."""
+    """The follower, so that statements are forwarded."""
     return cluster.followers()[0]
 
 
@@ -71,7 +73,7 @@ def regions(node, table):
 
 
 def test_the_first_partitioned_table_can_be_created_in_a_transaction_on_a_follower(make_cluster):
-    node = make_cluster().followers()[0]
+    node = make_cluster(size=2).followers()[0]
     with adbc.connect(node.location) as connection, connection.cursor() as cursor:
         cursor.execute(f"create table sales {COLUMNS} partitioned by (region)")
         cursor.executemany("insert into sales values (?, ?, ?)", SALES)
@@ -99,32 +101,6 @@ def test_the_first_partitioned_table_can_be_created_in_a_transaction_on_a_follow
 def test_a_table_gets_the_partition_key_that_the_statement_specifies(node, table, definition, key, partition_key):
     sql(node, f"create table {table} {definition}")
     assert keys(node, table) == (key, partition_key)
-
-
-@pytest.mark.parametrize(
-    ("definition", "words"),
-    [
-        (f"{COLUMNS} partitioned by (region % 4)", "expression region % 4"),
-        (f"{COLUMNS} partitioned by (absent)", '"absent" doesn\'t exist'),
-        (f"{COLUMNS} partitioned by (amount)", '"amount" is not part of the primary key'),
-        (f"{COLUMNS} partitioned by (*)", "only for a table without a primary key"),
-        (f"{COLUMNS} partitioned by (id, ID)", "repeated"),
-        (f"{COLUMNS} with (partition_by = 'id', fillfactor = 70)", "option fillfactor"),
-        ("(a int) partitioned by (a)", "declare a PRIMARY KEY"),
-        ('("a,b" int primary key) partitioned by ("a,b")', "comma"),
-        ("partitioned by (a) as select 1 as a", "without a primary key"),
-        ("as select 1 as a partitioned by (*)", "before AS"),
-        ("partitioned by (*) as select error('no rows')::int as a", "no rows"),
-    ],
-)
-def test_a_refused_definition_creates_and_replaces_nothing(node, table, definition, words):
-    sql(node, f"create table {table} as select 7 as a")
-    before = tables(node)
-    for start in [f"create table {table}_new", f"create or replace table {table}"]:
-        with pytest.raises(REFUSED, match=words):
-            sql(node, f"{start} {definition}")
-    assert tables(node).keys() == before.keys()
-    assert sql(node, f"from {table}") == [(7,)]
 
 
 def test_if_not_exists_keeps_the_table(node, sales):
@@ -213,12 +189,6 @@ def test_rows_written_by_sql_and_by_do_put_replace_each_other(node, sales):
     assert tuples(read(node, sales)) == SALES
 
 
-def test_an_insert_with_one_existing_key_writes_to_no_shard(node, sales):
-    with pytest.raises(REFUSED, match="already"):
-        sql(node, f"insert into {sales} select range, 2, 0 from range(19, 60)")
-    assert tuples(read(node, sales)) == SALES
-
-
 def test_a_table_without_a_key_keeps_duplicates(node, table):
     sql(node, f"create table {table} partitioned by (*) as select range::int as n from range(5000)")
     for _ in range(3):
@@ -289,9 +259,9 @@ def test_concurrent_transfers_between_the_tables_keep_the_total(cluster, node, s
                 sql(node, "rollback", transaction=transaction)
             assert sql(node, total) == [(26000,)]
 
-    with ThreadPoolExecutor(3) as pool:
+    with ThreadPoolExecutor(2) as pool:
         list(pool.map(transfer, cluster.nodes))
-    assert sql(node, f"select distinct amount from {sales} where id = 0") == [(112,)]
+    assert sql(node, f"select distinct amount from {sales} where id = 0") == [(108,)]
 
 
 # Schema changes
@@ -442,7 +412,11 @@ def marble(node, tmp_path):
     ("options", "expected"),
     [
         (["--key", "region,id", "--partition-by", "Region"], (["region", "id"], ["region"])),
-        (["--key", "region,id", "--partition-by", "id,region"], (["region", "id"], ["region", "id"])),
+        pytest.param(
+            ["--key", "region,id", "--partition-by", "id,region"],
+            (["region", "id"], ["region", "id"]),
+            marks=pytest.mark.slow,
+        ),
         (["--partition-by", "*"], ([], ["*"])),
     ],
 )

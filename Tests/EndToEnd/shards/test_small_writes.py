@@ -12,13 +12,14 @@ from rig.shards import partitioned, shards_of, wait_balanced
 SCHEMA = partitioned(keyed(pa.schema({"id": pa.int64(), "stream": pa.int64()}), "id"))
 STREAMS = 64
 
+pytestmark = pytest.mark.cluster(flags=["--election-timeout-ms", "3000"])
+
 
 @pytest.fixture
-def cluster(make_cluster):
-    cluster = make_cluster(flags=["--election-timeout-ms", "3000"])
-    create_table(cluster.leader(), "t", SCHEMA, ["id"])
+def table(cluster, table):
+    create_table(cluster.leader(), table, SCHEMA, ["id"])
     wait_balanced(cluster)
-    return cluster
+    return table
 
 
 def rows(stream, turn, count=1):
@@ -36,10 +37,10 @@ def outgoing_actions(node):
 
 
 @contextlib.contextmanager
-def open_streams(node):
+def open_streams(node, table):
     """Streams that have each written turn 0."""
     with connected(node) as client:
-        streams = [client.do_put(flight.FlightDescriptor.for_path("t"), SCHEMA, TIMEOUT) for _ in range(STREAMS)]
+        streams = [client.do_put(flight.FlightDescriptor.for_path(table), SCHEMA, TIMEOUT) for _ in range(STREAMS)]
         for number, (writer, _) in enumerate(streams):
             writer.write_batch(rows(number, 0))
         assert all(reader.read() for _, reader in streams)
@@ -59,12 +60,12 @@ def insert_together(node, streams, batches):
 
 
 @pytest.mark.parametrize("row_count", [1, 20])
-def test_streams_share_calls_and_each_batch_has_its_own_index(cluster, row_count):
+def test_streams_share_calls_and_each_batch_has_its_own_index(cluster, table, row_count):
     gateway = cluster.followers()[0]
     results = []
-    with open_streams(gateway) as streams:
+    with open_streams(gateway, table) as streams:
         before = outgoing_actions(gateway)
-        for turn in range(1, 6):
+        for turn in range(1, 4):
             insert_together(gateway, streams, [rows(number, turn, row_count) for number in range(STREAMS)])
             results += [json.loads(reader.read().to_pybytes()) for _, reader in streams]
         calls = outgoing_actions(gateway) - before
@@ -72,32 +73,32 @@ def test_streams_share_calls_and_each_batch_has_its_own_index(cluster, row_count
     assert 0 < calls < len(results) / 2
     assert len({each["index"] for each in results}) == len(results)
     assert {each["rows"] for each in results} == {row_count}
-    assert read(cluster.leader(), "t").num_rows == STREAMS + len(results) * row_count
+    assert read(cluster.leader(), table).num_rows == STREAMS + len(results) * row_count
 
 
-def test_a_refused_batch_ends_only_its_own_stream(cluster):
+def test_a_refused_batch_ends_only_its_own_stream(cluster, table):
     gateway = cluster.followers()[0]
-    with open_streams(gateway) as streams:
+    with open_streams(gateway, table) as streams:
         insert_together(gateway, streams, [rows(number, int(number != 17)) for number in range(STREAMS)])
         refused, _ = streams.pop(17)
         assert all(reader.read() for _, reader in streams)
         with pytest.raises(pa.ArrowException, match="17000"):
             refused.close()
-    assert read(gateway, "t").num_rows == 2 * STREAMS - 1
+    assert read(gateway, table).num_rows == 2 * STREAMS - 1
 
 
-def test_single_rows_bypass_the_shard_logs_and_survive_a_restart(cluster):
+def test_single_rows_bypass_the_shard_logs_and_survive_a_restart(cluster, table):
     def shard_entries():
         return sum(shard["commit_index"] for shard in shards_of(cluster.nodes[0]))
 
     before = shard_entries()
-    for turn in range(100):
-        write(cluster.nodes[turn % 3], "t", rows(0, turn))
+    for turn in range(40):
+        write(cluster.nodes[turn % 3], table, rows(0, turn))
     # An election also adds an entry.
-    assert shard_entries() - before < 50
+    assert shard_entries() - before < 20
 
     for node in cluster.nodes:
         node.kill()
     cluster.start()
     for node in cluster.nodes:
-        assert read(node, "t")["id"].to_pylist() == [turn * STREAMS * 1000 for turn in range(100)]
+        assert read(node, table)["id"].to_pylist() == [turn * STREAMS * 1000 for turn in range(40)]

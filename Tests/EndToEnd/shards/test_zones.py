@@ -137,7 +137,8 @@ def test_the_nodes_of_the_leader_zone_share_all_shards(zoned):
     assert not [each for each in warnings(zoned.nodes[0]) if "unevenly" in each]
 
 
-def test_a_forwarded_stream_that_is_answered_ends_without_the_leader(cluster, table):
+def test_a_forwarded_stream_that_is_answered_ends_without_the_leader(make_cluster, table):
+    cluster = make_cluster(size=2)
     leader, follower = cluster.leader(), cluster.followers()[0]
     with connected(follower) as client:
         writer, results = client.do_put(flight.FlightDescriptor.for_path(table), EVENTS, TIMEOUT)
