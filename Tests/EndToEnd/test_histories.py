@@ -135,10 +135,11 @@ def arbitrary(source, length):
     return operations
 
 
-def test_random_histories_are_judged_as_by_trying_all_orders():
+@pytest.mark.parametrize("history_count", [1200, pytest.param(6000, marks=pytest.mark.slow)])
+def test_random_histories_are_judged_as_by_trying_all_orders(history_count):
     source = random.Random(1)
     verdicts = {True: 0, False: 0}
-    for _ in range(6000):
+    for _ in range(history_count):
         operations = arbitrary(source, source.randint(2, 7))
         expected = by_brute_force(operations)
         verdicts[expected] += 1
@@ -148,7 +149,7 @@ def test_random_histories_are_judged_as_by_trying_all_orders():
             assert set(evidence) <= set(operations)
             assert not by_brute_force(evidence), (operations, evidence)
             assert violation(evidence) == evidence, "it could be shorter"
-    assert min(verdicts.values()) > 1000, verdicts
+    assert min(verdicts.values()) > history_count / 6, verdicts
 
 
 def observed(seed, clients, length, keys=1):
@@ -179,8 +180,9 @@ def observed(seed, clients, length, keys=1):
     return operations
 
 
-def test_a_long_history_is_judged_quickly_and_one_changed_read_is_found():
-    operations = observed(seed=2, clients=10, length=20_000)
+@pytest.mark.parametrize("length", [2000, pytest.param(20_000, marks=pytest.mark.slow)])
+def test_a_long_history_is_judged_quickly_and_one_changed_read_is_found(length):
+    operations = observed(seed=2, clients=10, length=length)
     assert violation(operations) == []
     old = next(each for each in operations if each.kind == WRITE and each.value)
     late = max(each.end for each in operations if each.end is not None) + 1
