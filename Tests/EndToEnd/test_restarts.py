@@ -11,20 +11,24 @@ import pytest
 from data import EVENTS, events
 from load import Reading, Writing, wait_for_calls
 from pyarrow import flight
-from rig.client import connected, create_table, read
+from rig.client import act, connected, create_table, read
+from rig.disks import FaultyDisk
+from rig.processes import wait_until
+from rig.reasons import Reasons, put
 
-CLIENTS = 3
 ROLE = re.compile(r"\] (leading|following)$", re.MULTILINE)
 
 
-def test_a_rolling_restart_keeps_no_client_waiting(make_cluster):
+@pytest.mark.parametrize("restarted", ["leader", pytest.param("all", marks=pytest.mark.slow)])
+def test_a_rolling_restart_keeps_no_client_waiting(make_cluster, restarted):
     cluster = make_cluster()
     create_table(cluster.nodes[0], "rows", EVENTS, [])
-    clients = [kind(cluster, number) for number in range(CLIENTS) for kind in (Writing, Reading)]
+    nodes = cluster.nodes if restarted == "all" else [cluster.leader()]
+    clients = [kind(cluster, node.number - 1) for node in nodes for kind in (Writing, Reading)]
     for client in clients:
         client.start()
     handovers = 0
-    for node in cluster.nodes:
+    for node in nodes:
         wait_for_calls(clients, 20)
         was_leader = node is cluster.leader()
         began = time.monotonic()
@@ -35,8 +39,12 @@ def test_a_rolling_restart_keeps_no_client_waiting(make_cluster):
             assert ROLE.findall(node.process.output())[-1] == "following"
             handovers += 1
         node.start()
+        # A restarted node is ready when it says so.
+        assert "not ready" not in node.process.output()
+        assert read(node, "rows", limit=1).num_rows == 1
         print(f"node {node.number}: stop {stopped - began:.2f} s,", end=" ")
         print(f"start {time.monotonic() - stopped:.2f} s")
+    wait_for_calls(clients, 20)
     for client in clients:
         client.finish()
     assert handovers
@@ -77,23 +85,44 @@ def test_a_node_on_its_own_is_listening_but_not_ready(make_cluster):
     assert cluster.nodes[1].endpoint in node.process.output()
 
 
-def test_a_restarted_node_is_ready_when_it_says_so(make_cluster):
-    cluster = make_cluster()
-    create_table(cluster.nodes[0], "rows", EVENTS, ["id"])
-    for node in cluster.nodes:
-        node.terminate()
-        node.start()
-        assert "not ready" not in node.process.output()
-        assert read(node, "rows").num_rows == 0
-
-
 def test_writes_to_a_node_that_starts_are_told_to_try_again(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    create_table(node, "rows", EVENTS, ["id"])
+    node.kill()
+    # A node binds its port first, and is starting until it has opened its data directory, which needs a sync.
+    disk = FaultyDisk(node)
+    disk.hang()
+    node.start(wait=False)
+
+    def is_starting():
+        try:
+            act(node, "tables")
+        except flight.FlightError as error:
+            return "still starting" in str(error)
+
+    wait_until(is_starting, 60, "the node listens")
+    # A refused connection is UNAVAILABLE too, but only the node sends a reason.
+    reasons = Reasons()
+    with flight.connect(node.location, middleware=[reasons]) as client:
+        with pytest.raises(flight.FlightUnavailableError, match="this node is still starting; try again"):
+            put("rows", events(0, 1))(client)
+        assert reasons.seen == ["no_leader"]
+
+        disk.heal()
+        node.wait_ready()
+        assert read(node, "rows").num_rows == 0
+        put("rows", events(0, 1))(client)
+    assert read(node, "rows").num_rows == 1
+
+
+@pytest.mark.slow
+def test_writes_that_race_with_a_start_get_only_retryable_errors(make_cluster):
     cluster = make_cluster()
     create_table(cluster.nodes[0], "rows", EVENTS, ["id"])
     node = cluster.nodes[1]
     is_over = threading.Event()
 
-    def put():
+    def keep_writing():
         while not is_over.is_set():
             with contextlib.suppress(flight.FlightUnavailableError), connected(node) as client:
                 writer, _ = client.do_put(flight.FlightDescriptor.for_path("rows"), EVENTS)
@@ -101,7 +130,7 @@ def test_writes_to_a_node_that_starts_are_told_to_try_again(make_cluster):
                 writer.close()
 
     with ThreadPoolExecutor() as pool:
-        calls = [pool.submit(put) for _ in range(6)]
+        calls = [pool.submit(keep_writing) for _ in range(6)]
         for _ in range(8):
             node.kill()
             node.start()
