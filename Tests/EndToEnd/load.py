@@ -9,7 +9,7 @@ from collections import Counter
 
 import pyarrow as pa
 import pyarrow.flight as flight
-from data import EVENTS, events
+from data import EVENTS, events, events_with_ids
 from rig.client import TIMEOUT, connected, read
 from rig.processes import wait_until
 
@@ -112,9 +112,9 @@ def check_rows(cluster, table, writers):
             counts -= Counter({each: 1 for each in counts.keys() & set(sent)})
         assert not counts, f"rows that nobody wrote on {node.endpoint}"
         contents.append(result.replace_schema_metadata(None).combine_chunks())
-    assert contents[0].equals(contents[1]) and contents[1].equals(contents[2])
-    for row in contents[0].slice(0, 1000).to_pylist():
-        assert row == events(row["id"], 1).to_pylist()[0]
+    assert all(each.equals(contents[0]) for each in contents[1:])
+    sample = contents[0].slice(0, 1000)
+    assert sample.to_pylist() == events_with_ids(sample.column("id").to_pylist()).to_pylist()
     return len(acknowledged)
 
 

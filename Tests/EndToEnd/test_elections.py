@@ -1,5 +1,6 @@
 """Who leads, and what a leader may answer by itself."""
 
+import pytest
 from data import events
 from rig.client import act, read, status_of, write
 from rig.processes import wait_until
@@ -16,7 +17,7 @@ def leader_by(node):
     return leader and leader["node_id"]
 
 
-def test_the_node_with_the_highest_priority_leads_again_after_its_restart(make_cluster):
+def test_the_node_with_the_highest_priority_leads_after_a_restart_and_after_a_change(make_cluster):
     cluster = make_cluster(flags=FAST, start=False)
     preferred = cluster.nodes[2]
     preferred.flags = ["--leader-priority", "10"]
@@ -28,19 +29,16 @@ def test_the_node_with_the_highest_priority_leads_again_after_its_restart(make_c
     preferred.start()
     wait_until(lambda: cluster.leader() is preferred, 30, "the preferred node leads again")
     assert ids(preferred) == list(range(10))
+    raised = cluster.nodes[0]
+    act(raised, "change_setting", {"setting": "leader_priority", "value": 20})
+    wait_until(lambda: cluster.leader() is raised, 30, "the node whose priority was raised leads")
 
 
-def test_a_node_whose_priority_is_raised_leads(make_cluster):
-    cluster = make_cluster(flags=FAST)
-    preferred = cluster.followers()[0]
-    act(preferred, "change_setting", {"setting": "leader_priority", "value": 10})
-    wait_until(lambda: cluster.leader() is preferred, 30, "the preferred node leads")
-
-
-def test_a_leader_with_a_lease_that_stood_still_misses_no_write(make_cluster):
+@pytest.mark.parametrize("rounds", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_a_leader_with_a_lease_that_stood_still_misses_no_write(make_cluster, rounds):
     cluster = make_cluster(flags=[*FAST, "--lease-reads"])
     first = 0
-    for _ in range(3):
+    for _ in range(rounds):
         leader = cluster.leader()
         write(leader, "rows", events(first, 1))
         assert ids(leader) == list(range(first + 1))

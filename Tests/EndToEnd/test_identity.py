@@ -25,24 +25,13 @@ def kind_at_the_leader(cluster, node):
     return next(each["kind"] for each in members if each["node_id"] == node.number)
 
 
-def test_a_cluster_moves_to_other_hosts_and_ports(make_cluster):
+def test_a_cluster_moves_to_other_hosts_and_ports_but_no_node_starts_with_a_list_of_itself_alone(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
     for node in cluster.nodes:
         node.terminate()
-    for node, port in zip(cluster.nodes, free_ports(3), strict=True):
-        node.endpoint = f"localhost:{port}"
-    cluster.start()
-    for node in cluster.nodes:
-        assert ids(node) == list(range(20))
-    fill(cluster.nodes[2], 20, 5)
 
-
-def test_a_node_with_a_list_of_its_own_alone_does_not_start(make_cluster):
-    cluster = make_cluster(flags=FAST)
-    fill(cluster.nodes[0], 0, 5)
     strayed = cluster.nodes[0]
-    strayed.terminate()
     alone = [
         strayed.endpoint if each == cluster.endpoints else each
         for each in strayed.arguments()
@@ -53,13 +42,25 @@ def test_a_node_with_a_list_of_its_own_alone_does_not_start(make_cluster):
     assert ended.returncode == 1
     assert cluster.endpoints.replace(",", ", ") in ended.stderr
     assert f"({strayed.endpoint})" in ended.stderr
-    strayed.start()
-    fill(strayed, 5, 5)
-    assert ids(strayed) == list(range(10))
+
+    for node, port in zip(cluster.nodes, free_ports(3), strict=True):
+        node.endpoint = f"localhost:{port}"
+    cluster.start()
+    for node in cluster.nodes:
+        assert ids(node) == list(range(20))
+    fill(strayed, 20, 5)
+    assert ids(strayed) == list(range(25))
 
 
-@pytest.mark.parametrize("lost", ["log", "everything after a copy"])
-@pytest.mark.parametrize("lone_starts", [0, 2])
+@pytest.mark.parametrize(
+    ("lost", "lone_starts"),
+    [
+        ("everything after a copy", 2),
+        pytest.param("everything after a copy", 0, marks=pytest.mark.slow),
+        pytest.param("log", 0, marks=pytest.mark.slow),
+        pytest.param("log", 2, marks=pytest.mark.slow),
+    ],
+)
 def test_a_node_that_has_forgotten_is_filled_again_and_regains_its_vote(
     make_cluster, tmp_path, lost, lone_starts
 ):
@@ -85,7 +86,9 @@ def test_a_node_that_has_forgotten_is_filled_again_and_regains_its_vote(
         for _ in range(lone_starts):
             node.start().terminate()
         for other in others:
-            other.start()
+            other.start(wait=False)
+        for other in others:
+            other.wait_ready()
     node.start()
     node.process.wait_for_line("doesn't vote")
     node.process.wait_for_line("regained its vote", 60)

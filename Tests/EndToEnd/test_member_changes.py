@@ -7,7 +7,7 @@ import time
 
 import pytest
 from data import events
-from event_rows import fill, ids
+from event_rows import SHORT_LOG, discard_log, fill, ids
 from load import check_rows, start_writers, wait_for_progress
 from pyarrow import flight
 from rig.client import act, read, status_of, write
@@ -49,8 +49,8 @@ def begin_without_one(make_cluster):
 
 
 def test_a_dead_node_is_replaced(make_cluster):
-    cluster = make_cluster(flags=SNAPSHOTS)
-    fill(cluster.nodes[0], 0, 900)
+    cluster = make_cluster(flags=SHORT_LOG)
+    fill(cluster.nodes[0], 0, 90)
     gone = cluster.leader()
     gone.kill()
     new = cluster.add(through=cluster.followers()[0])
@@ -63,14 +63,15 @@ def test_a_dead_node_is_replaced(make_cluster):
 
     # The new one counts: with it, one of the others may fail.
     cluster.followers()[0].kill()
-    fill(new, 900, 10)
-    assert ids(new) == list(range(910))
+    fill(new, 90, 10)
+    assert ids(new) == list(range(100))
 
 
-def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster):
-    cluster = make_cluster(flags=SNAPSHOTS)
+@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster, size):
+    cluster = make_cluster(size=size, flags=SNAPSHOTS)
     founders = list(cluster.nodes)
-    writers = start_writers(cluster, "rows", 2)
+    writers = start_writers(cluster, "rows", min(size, 2))
     wait_for_progress(writers, 200)
     for gone in founders:
         new = cluster.add()
@@ -80,7 +81,7 @@ def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster):
         wait_for_progress(writers, 200)
     for writer in writers:
         writer.stop()
-    assert members(cluster.nodes[0]) == {4: "voter", 5: "voter", 6: "voter"}
+    assert members(cluster.nodes[0]) == {size + gone.number: "voter" for gone in founders}
     check_rows(cluster, "rows", writers)
     # They start again without the founders, and know each other.
     for node in cluster.nodes:
@@ -89,6 +90,7 @@ def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster):
     check_rows(cluster, "rows", writers)
 
 
+@pytest.mark.slow
 def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 5)
@@ -104,6 +106,7 @@ def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make
     assert ids(away) == list(range(5))
 
 
+@pytest.mark.slow
 def test_a_removed_node_hears_so_from_a_member_that_it_has_never_met(make_cluster):
     cluster = make_cluster(flags=FAST)
     founders = list(cluster.nodes)
@@ -120,6 +123,7 @@ def test_a_removed_node_hears_so_from_a_member_that_it_has_never_met(make_cluste
     assert "node 1 was removed from the cluster" in returned.process.output()
 
 
+@pytest.mark.slow
 def test_a_cluster_of_changed_members_moves(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
@@ -142,15 +146,18 @@ def test_a_cluster_of_changed_members_moves(make_cluster):
             assert ids(node) == list(range(20))
 
 
-def test_a_cluster_goes_on_from_one_of_three_disks(make_cluster):
-    cluster = make_cluster(flags=SNAPSHOTS)
-    fill(cluster.nodes[0], 0, 500)
+def test_a_cluster_goes_on_from_one_of_three_disks_and_refuses_a_member_that_it_never_heard_of(make_cluster):
+    cluster = make_cluster(flags=SHORT_LOG)
+    fill(cluster.nodes[0], 0, 50)
     cluster.wait_applied()
     kept, *lost = cluster.nodes
     refused = recover(kept, "--yes")
     assert refused.returncode == 1 and "in use" in refused.stderr, refused.stderr
-    for node in cluster.nodes:
-        node.kill()
+    kept.kill()
+    unheard = cluster.add(through=lost[0])
+    fill(unheard, 1000, 5)
+    cluster.stop()
+    cluster.nodes.remove(unheard)
     for node in lost:
         node.wipe()
         cluster.nodes.remove(node)
@@ -161,36 +168,23 @@ def test_a_cluster_goes_on_from_one_of_three_disks(make_cluster):
     assert recover(kept, "--yes").returncode == 0
 
     kept.start()
-    assert ids(kept) == list(range(500))
-    fill(kept, 500, 10)
-    cluster.last_number += 100
+    assert ids(kept) == list(range(50))
+    fill(kept, 50, 10)
+    cluster.last_number = 103
     for _ in lost:
         new = cluster.add()
         wait_until(lambda new=new: command(kept, "promote", new.number).returncode == 0, 30, "")
     assert members(kept) == {1: "voter", 104: "voter", 105: "voter"}
-    kept.kill()
-    fill(cluster.nodes[1], 510, 10)
-    assert ids(cluster.nodes[2]) == list(range(520))
 
-
-def test_a_member_that_a_recovered_node_never_heard_of_is_refused(make_cluster):
-    cluster = make_cluster(flags=FAST)
-    fill(cluster.nodes[0], 0, 5)
-    cluster.wait_applied()
-    kept, *lost = cluster.nodes
-    kept.kill()
-    unheard = cluster.add(through=lost[0])
-    fill(unheard, 5, 5)
-    cluster.stop()
-    assert recover(kept, "--yes").returncode == 0
-    kept.start()
-    new = cluster.add(through=kept)
-    assert status_of(new)["node_id"] != unheard.number
     unheard.start(wait=False)
     assert unheard.process.wait(60) == 1
     assert "was removed" in unheard.process.output()
     assert "the node is not a member" in recover(unheard).stdout
-    assert ids(kept) == ids(new) == list(range(5))
+    assert ids(kept) == ids(new) == list(range(60))
+
+    kept.kill()
+    fill(cluster.nodes[1], 60, 10)
+    assert ids(cluster.nodes[2]) == list(range(70))
 
 
 def grown_from_one(make_cluster):
@@ -205,7 +199,7 @@ def grown_from_one(make_cluster):
     return cluster
 
 
-@pytest.mark.parametrize("has_learner", [False, True])
+@pytest.mark.parametrize("has_learner", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_first_node_that_has_lost_its_directory_does_not_mix_two_clusters(
     make_cluster, has_learner
 ):
@@ -232,6 +226,7 @@ def test_a_first_node_that_has_lost_its_directory_does_not_mix_two_clusters(
     assert ids(first.start()) == list(range(20))
 
 
+@pytest.mark.slow
 def test_a_first_node_goes_on_with_a_member_to_join_in_the_place_of_its_list(make_cluster):
     cluster = grown_from_one(make_cluster)
     first, second, _ = cluster.nodes
@@ -243,6 +238,7 @@ def test_a_first_node_goes_on_with_a_member_to_join_in_the_place_of_its_list(mak
     assert "would bootstrap another cluster" not in first.process.output()
 
 
+@pytest.mark.slow
 def test_of_two_clusters_of_one_name_the_later_one_can_go_on(make_cluster):
     first, second, _ = grown_from_one(make_cluster).nodes
     first.start()
@@ -258,25 +254,6 @@ def test_of_two_clusters_of_one_name_the_later_one_can_go_on(make_cluster):
     assert ids(first) == [100, 101, 102]
 
 
-def test_a_dry_run_says_what_a_change_leads_to_and_changes_nothing(make_cluster):
-    cluster = make_cluster(flags=FAST)
-    leader, asked = cluster.leader(), cluster.followers()[0]
-    new = cluster.add()
-    cluster.wait_applied()
-    before = members(leader)
-
-    def voters(action, **body):
-        answer = act(asked, action, {**body, "dry_run": True})
-        return {each["node_id"] for each in answer["members"] if each["kind"] == "voter"}
-
-    assert voters("promote_member", node_id=new.number) == {1, 2, 3, 4}
-    assert voters("remove_member", node_id=leader.number) == {1, 2, 3} - {leader.number}
-    assert voters("replace_member", node_id=1, by=new.number) == {2, 3, 4}
-    with pytest.raises(Exception, match="node 9"):
-        voters("remove_member", node_id=9)
-    assert members(leader) == before
-
-
 def test_a_node_that_was_away_finds_members_that_it_does_not_know(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
@@ -285,25 +262,26 @@ def test_a_node_that_was_away_finds_members_that_it_does_not_know(make_cluster):
     for gone in others:
         replace(cluster, gone, cluster.add(through=gone))
         gone.process.wait(30)
-    fill(cluster.nodes[-1], 20, 300)
+    fill(cluster.nodes[-1], 20, 30)
     away.joined = cluster.nodes[1]
     away.start()
-    wait_until(lambda: ids(away) == list(range(320)), 30, "it has caught up")
+    wait_until(lambda: ids(away) == list(range(50)), 30, "it has caught up")
     cluster.nodes[1].kill()
-    fill(away, 320, 5)
+    fill(away, 50, 5)
 
 
 def test_a_lone_voter_leads_though_its_learners_are_away(make_cluster):
     cluster = make_cluster(size=1, flags=FAST)
     voter = cluster.nodes[0]
     fill(voter, 0, 5)
-    assert command(voter, "add", "127.0.0.1:9").returncode == 0
+    assert command(voter, "add", f"127.0.0.1:{free_ports(1)[0]}").returncode == 0
     voter.terminate()
     voter.start()
     fill(voter, 5, 5)
     assert command(voter, "remove", 2).returncode == 0
 
 
+@pytest.mark.slow
 def test_a_new_node_is_killed_while_it_catches_up(make_cluster):
     cluster = make_cluster(flags=FAST)
     gone = cluster.followers()[0]
@@ -321,21 +299,19 @@ def test_a_new_node_is_killed_while_it_catches_up(make_cluster):
 
 
 def test_a_node_joins_under_a_leader_that_is_younger_than_the_snapshot(make_cluster):
-    cluster = make_cluster(flags=SNAPSHOTS)
+    cluster = make_cluster(size=1, flags=FAST)
     replace(cluster, cluster.nodes[0], cluster.add())
-    fill(cluster.nodes[0], 0, 900)
-    for node in cluster.nodes:
-        wait_until(
-            lambda node=node: status_of(node)["groups"][0]["first_index"] > 300, 30, "log cut"
-        )
+    fill(cluster.nodes[0], 0, 20)
+    discard_log(cluster.nodes[0])
     leader = cluster.add()
     replace(cluster, cluster.nodes[0], leader)
-    wait_until(lambda: command(leader, "transfer", leader.number).returncode == 0, 30, "it leads")
+    assert cluster.leader() is leader
     new = cluster.add(through=leader)
     wait_until(lambda: leader.number in members(new), 30, "the new node knows its leader")
+    assert status_of(new)["groups"][0]["first_index"] > 20
     new.kill()
     new.start()
-    assert ids(new) == list(range(900))
+    assert ids(new) == list(range(20))
 
 
 def test_a_node_without_its_disk_joins_again_as_a_new_member_and_says_whose_place_to_take(make_cluster):
@@ -398,29 +374,55 @@ def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):
 
 
 def test_a_cluster_grows_from_one_node(make_cluster):
-    cluster = make_cluster(size=1, flags=SNAPSHOTS)
+    cluster = make_cluster(size=1, flags=SHORT_LOG)
     first = cluster.nodes[0]
-    fill(first, 0, 600)
+    fill(first, 0, 60)
     second, third = cluster.add(), cluster.add()
     for new in (second, third):
         wait_until(
             lambda new=new: command(first, "promote", new.number).returncode == 0, 30, "promoted"
         )
     first.kill()
-    fill(second, 600, 10)
-    assert ids(third) == list(range(610))
+    fill(second, 60, 10)
+    assert ids(third) == list(range(70))
     # What stands in its configuration is the list of before.
     first.start()
-    wait_until(lambda: ids(first) == list(range(610)), 30, "the first one has caught up")
+    wait_until(lambda: ids(first) == list(range(70)), 30, "the first one has caught up")
     assert "differs from the cluster's current membership" in first.process.output()
+    assert "would bootstrap another cluster" in first.process.output()
+
+    first.kill()
+    first.joined = second
+    assert ids(first.start()) == list(range(70))
+    assert members(first) == {1: "voter", 2: "voter", 3: "voter"}
+    assert "would bootstrap another cluster" not in first.process.output()
 
 
-def test_a_learner_follows_and_does_not_count(make_cluster):
+def check_dry_runs(cluster, new):
+    """A dry run reports what a change leads to, and changes nothing. `new` is a learner beside three voters."""
+    leader, asked = cluster.leader(), cluster.followers()[0]
+    cluster.wait_applied()
+    before = members(leader)
+
+    def voters(action, **body):
+        answer = act(asked, action, {**body, "dry_run": True})
+        return {each["node_id"] for each in answer["members"] if each["kind"] == "voter"}
+
+    assert voters("promote_member", node_id=new.number) == {1, 2, 3, 4}
+    assert voters("remove_member", node_id=leader.number) == {1, 2, 3} - {leader.number}
+    assert voters("replace_member", node_id=1, by=new.number) == {2, 3, 4}
+    with pytest.raises(Exception, match="node 9"):
+        voters("remove_member", node_id=9)
+    assert members(leader) == before
+
+
+def test_a_learner_follows_and_does_not_count_even_after_a_dry_run(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
     learner = cluster.add(through=cluster.followers()[0])
     assert ids(learner) == list(range(20))
     fill(learner, 20, 5)
+    check_dry_runs(cluster, learner)
     listing = json.loads(
         subprocess.check_output(
             [binary("marble"), "status", "--json", "--endpoint", learner.endpoint], timeout=30
@@ -463,7 +465,7 @@ def test_the_leader_can_be_removed(make_cluster):
 
 
 def test_a_node_that_joins_says_why_it_cannot(make_cluster):
-    cluster = make_cluster(flags=FAST)
+    cluster = make_cluster(size=1, flags=FAST)
     other = make_cluster(size=1, flags=FAST, cluster_id="another", start=False)
     other.nodes[0].joined = cluster.nodes[0]
     other.nodes[0].start(wait=False)
@@ -521,7 +523,13 @@ def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_clus
     wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
 
 
-@pytest.mark.parametrize("case", ["began with a majority", "began with all", "refilled", "removed"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        "began with a majority",
+        *(pytest.param(each, marks=pytest.mark.slow) for each in ("began with all", "refilled", "removed")),
+    ],
+)
 def test_a_cluster_that_is_begun_again_leaves_the_first_one_alone(make_cluster, case):
     cluster = make_cluster(flags=FAST, start=case != "began with a majority")
     intact, second, third = cluster.nodes

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pytest
 from data import EVENTS, events
 from pyarrow import flight
-from rig.client import connected, create_table, read, write
+from rig.client import act, connected, create_table, read, write
 from rig.processes import wait_until
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
@@ -61,6 +61,16 @@ def silenced(make_cluster):
         node.resume()
 
 
+def wait_for_successor(follower, silent):
+    """Asks only the follower, because a call to the silent node would last until its deadline."""
+
+    def is_replaced():
+        leader = act(follower, "status")["groups"][0]["leader"]
+        return leader and leader["node_id"] != silent.number
+
+    wait_until(is_replaced, PATIENCE, "another one leads")
+
+
 def open_put(client):
     return client.do_put(flight.FlightDescriptor.for_path("rows"), EVENTS)
 
@@ -82,32 +92,27 @@ def create(node, table):
     return create_table(node, table, EVENTS, ["id"])
 
 
-def test_a_write_that_was_passed_on_to_a_silent_leader_ends_and_says_what_is_known(silenced):
+def test_a_write_and_an_action_that_were_passed_on_to_a_silent_leader_end_and_say_what_is_known(silenced):
     cluster, pause = silenced
     leader, follower = cluster.leader(), cluster.followers()[0]
+    create(follower, "before")
     with connected(follower) as client:
         writer, reader = open_put(client)
         writer.write_batch(events(0, 1))
         assert json.loads(reader.read().to_pybytes())["rows"] == 1
         pause(leader)
+        dropped = Call(lambda: act_without_deadline(follower, "drop_table", {"table": "before"}))
         writer.write_batch(events(1, 1))
         with pytest.raises(flight.FlightUnavailableError) as caught:
             Call(lambda: answer(writer, reader)).outcome()
     message = str(caught.value)
     assert "before batch 1 (counted from 0) are committed" in message
     assert "unknown" in message and "session" in message
+    with pytest.raises(flight.FlightUnavailableError, match="drop_table took effect is unknown"):
+        dropped.outcome()
+    assert Call(lambda: create(follower, "after")).outcome()["table"] == "after"
     write(follower, "rows", events(1, 1))
     assert read(follower, "rows").column("id").to_pylist() == [0, 1]
-
-
-def test_an_action_that_was_passed_on_to_a_silent_leader_ends_and_says_how_to_go_on(silenced):
-    cluster, pause = silenced
-    leader, follower = cluster.leader(), cluster.followers()[0]
-    create(follower, "before")
-    pause(leader)
-    with pytest.raises(flight.FlightUnavailableError, match="drop_table took effect is unknown"):
-        Call(lambda: act_without_deadline(follower, "drop_table", {"table": "before"})).outcome()
-    assert Call(lambda: create(follower, "after")).outcome()["table"] == "after"
 
 
 def test_a_change_by_sql_that_a_silent_leader_may_have_made_says_so(silenced):
@@ -131,8 +136,8 @@ def test_a_change_by_sql_that_a_silent_leader_may_have_made_says_so(silenced):
     wait_until(lambda: read(follower, "rows").num_rows > 100, 30, "rows are written")
     pause(leader)
     # Which calls were with the leader is chance; with so many, some were.
-    wait_until(lambda: cluster.leader() is not leader, PATIENCE, "another one leads")
     is_over.set()
+    wait_for_successor(follower, leader)
     for call in calls:
         call.outcome()
     for number in set(read(follower, "rows").column("id").to_pylist()) & set(failed):
@@ -150,7 +155,7 @@ def test_calls_to_a_leader_that_was_silent_end_when_it_goes_on(silenced):
         writer.write_batch(events(1, 1))
         pending = Call(lambda: answer(writer, reader))
         rows = Call(lambda: read(leader, "rows"))
-        wait_until(lambda: cluster.leader() is not leader, 30, "another leader is elected")
+        wait_for_successor(follower, leader)
         write(follower, "rows", events(2, 1))
         leader.resume()
         # What it has read by the time that it hears of the new leader is refused; the rest goes to that one.
@@ -171,10 +176,10 @@ def test_a_node_that_reaches_nobody_refuses_what_needs_a_leader(silenced):
         ticket = flight.Ticket(b'{"table": "rows"}')
         with pytest.raises(flight.FlightUnavailableError):
             Call(lambda: client.do_get(ticket).read_all()).outcome()
+        actions = [("drop_table", {"table": "rows"}), ("transfer_leadership", {})]
+        calls = [Call(partial(act_without_deadline, survivor, action, body)) for action, body in actions]
         writer, reader = open_put(client)
         writer.write_batch(events(0, 1))
-        with pytest.raises(flight.FlightUnavailableError):
-            Call(lambda: answer(writer, reader)).outcome()
-    for action, body in [("drop_table", {"table": "rows"}), ("transfer_leadership", {})]:
-        with pytest.raises(flight.FlightUnavailableError):
-            Call(partial(act_without_deadline, survivor, action, body)).outcome()
+        for call in [Call(lambda: answer(writer, reader)), *calls]:
+            with pytest.raises(flight.FlightUnavailableError):
+                call.outcome()

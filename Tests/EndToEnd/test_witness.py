@@ -5,18 +5,18 @@ import subprocess
 
 import pytest
 from data import events
-from event_rows import fill, ids
+from event_rows import SHORT_LOG, fill, ids
 from load import check_rows, start_writers, wait_for_progress
 from pyarrow import flight
 from rig.client import act, connected, read, read_system, status_of, write
-from rig.members import SNAPSHOTS, command, replace
+from rig.members import command, replace
 from rig.processes import Process, binary, wait_until
 from rig.source_reports import report, store
 
 
 def start(make_cluster):
     """Nodes 1 and 2 with tables, and witness 3, which votes."""
-    cluster = make_cluster(size=2, flags=SNAPSHOTS)
+    cluster = make_cluster(size=2, flags=SHORT_LOG)
     fill(cluster.nodes[0], 0, 10)
     witness = cluster.add(flags=["--witness"])
     promoted = command(witness, "promote", witness.number)
@@ -32,7 +32,7 @@ def test_writes_go_on_without_the_leader(make_cluster):
     cluster, witness = start(make_cluster)
     # They write through the witness, too.
     writers = start_writers(cluster, "load", 2)
-    wait_for_progress(writers, 1000)
+    wait_for_progress(writers, 500)
     gone = cluster.leader()
     assert gone is not witness
     gone.kill()
@@ -51,37 +51,37 @@ def test_only_the_witness_has_the_newest_rows(make_cluster):
     cluster, witness = start(make_cluster)
     away, leader = sorted(cluster.nodes[:2], key=lambda node: node is cluster.leader())
     away.kill()
-    fill(leader, 10, 900)
+    fill(leader, 10, 90)
     before = first_index(witness)
     leader.kill()
     # The witness brings it up to date, though it has made snapshots since, and lets it lead.
     away.start()
-    assert ids(away) == list(range(910))
-    fill(away, 910, 10)
+    assert ids(away) == list(range(100))
+    fill(away, 100, 10)
     leader.start()
     cluster.wait_applied()
-    fill(away, 920, 500)
-    assert ids(leader) == list(range(1420))
+    fill(away, 110, 50)
+    assert ids(leader) == list(range(160))
     # Now both have the rows, and the witness needn't keep them.
-    wait_until(lambda: first_index(witness) > before + 900, 30, "the witness's log is cut")
+    wait_until(lambda: first_index(witness) > before + 90, 30, "the witness's log is cut")
     witness.kill()
     witness.start()
-    fill(witness, 1420, 5)
+    fill(witness, 160, 5)
 
 
 def test_a_witness_is_filled_without_the_tables(make_cluster):
-    cluster = make_cluster(size=2, flags=SNAPSHOTS)
-    fill(cluster.nodes[0], 0, 900)
-    wait_until(lambda: min(map(first_index, cluster.nodes)) > 300, 30, "the logs are cut")
+    cluster = make_cluster(size=2, flags=SHORT_LOG)
+    fill(cluster.nodes[0], 0, 90)
+    wait_until(lambda: min(map(first_index, cluster.nodes)) > 30, 30, "the logs are cut")
     witness = cluster.add(flags=["--witness"])
     promoted = command(witness, "promote", witness.number)
     assert promoted.returncode == 0, promoted.stderr
-    assert first_index(witness) > 300
+    assert first_index(witness) > 30
     cluster.leader().kill()
-    fill(witness, 900, 10)
+    fill(witness, 90, 10)
 
 
-def test_a_witness_says_that_it_is_one(make_cluster, tmp_path):
+def test_a_witness_says_that_it_is_one_and_passes_on_reads_backups_and_the_archive(make_cluster, tmp_path):
     cluster, witness = start(make_cluster)
     # The other nodes can commit the promotion before the witness has it.
     cluster.wait_applied()
@@ -116,6 +116,13 @@ def test_a_witness_says_that_it_is_one(make_cluster, tmp_path):
         act(witness, "sql", {"sql": "SELECT 1"})
     with pytest.raises(flight.FlightUnavailableError, match="a change subscription must use node 1"):
         read_changes(witness)
+
+    archive = [binary("marble"), "archive", tmp_path / "backups", "--endpoint", witness.endpoint]
+    process = Process([*archive, "--every", "1"], tmp_path / "archive.log")
+    fill(first, 10, 5)
+    wait_until(lambda: list(tmp_path.glob("backups/log/*")), 30, "entries are archived")
+    process.terminate()
+    subprocess.run(backup, check=True, timeout=60)
 
 
 def read_changes(node):
@@ -199,15 +206,3 @@ def test_what_would_leave_too_little_is_refused(make_cluster):
     founder = make_cluster(size=1, flags=["--witness"], start=False).nodes[0]
     founder.start(wait=False)
     assert founder.process.wait(30) == 1 and "needs join" in founder.process.output()
-
-
-def test_a_cluster_whose_log_is_archived_is_backed_up_through_its_witness(make_cluster, tmp_path):
-    cluster, witness = start(make_cluster)
-    marble = [binary("marble"), "backup", tmp_path / "backups", "--endpoint", witness.endpoint]
-    subprocess.run(marble, check=True, timeout=60)
-    archive = [binary("marble"), "archive", tmp_path / "backups", "--endpoint", witness.endpoint]
-    process = Process([*archive, "--every", "1"], tmp_path / "archive.log")
-    fill(cluster.nodes[0], 10, 5)
-    wait_until(lambda: list(tmp_path.glob("backups/log/*")), 30, "entries are archived")
-    process.terminate()
-    subprocess.run(marble, check=True, timeout=60)

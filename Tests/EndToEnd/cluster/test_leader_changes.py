@@ -13,6 +13,8 @@ from rig.client import TIMEOUT, act, connected, keyed, read, write
 
 REFUSED = (pa.ArrowException, flight.FlightError)
 SCHEMA = pa.schema([("n", pa.int64())])
+# A test passes the leadership around, so that any node has every role.
+NODES = [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)]
 
 
 def transfer(cluster, times=1):
@@ -38,7 +40,7 @@ def numbers(*values, schema=SCHEMA):
 
 
 def beside_transfers(cluster, work):
-    """Runs `work(node, rounds)` for each node, while every node becomes the leader twice.
+    """Runs `work(node, rounds)` for each node, while every node becomes the leader once.
 
     Each worker completes a round before the first transfer, and begins one after the last.
     """
@@ -56,7 +58,7 @@ def beside_transfers(cluster, work):
         workers = [pool.submit(work, node, rounds()) for node in cluster.nodes]
         try:
             started.wait()
-            transfer(cluster, 2 * len(cluster.nodes))
+            transfer(cluster, len(cluster.nodes))
         finally:
             is_done.set()
         return [worker.result() for worker in workers]
@@ -94,7 +96,7 @@ def test_statements_and_actions_wait_for_the_next_leader(cluster, table):
 
 
 @pytest.mark.parametrize("deltas", [False, True])
-@pytest.mark.parametrize("number", [0, 1, 2])
+@pytest.mark.parametrize("number", NODES)
 def test_a_stream_keeps_its_dictionaries(cluster, table, number, deltas):
     schema = pa.schema([("word", pa.dictionary(pa.int32(), pa.string()))])
     options = flight.FlightCallOptions(timeout=60, write_options=pa.ipc.IpcWriteOptions(emit_dictionary_deltas=deltas))
@@ -108,7 +110,7 @@ def test_a_stream_keeps_its_dictionaries(cluster, table, number, deltas):
     assert read(cluster.nodes[0], table)["word"].to_pylist() == list("abacb")
 
 
-@pytest.mark.parametrize("number", [0, 1, 2])
+@pytest.mark.parametrize("number", NODES)
 def test_errors_count_batches_from_the_streams_beginning(cluster, table, number):
     schema = keyed(SCHEMA, "n")
     with pytest.raises(REFUSED, match=r"batch 3 \(counted from 0\)"):

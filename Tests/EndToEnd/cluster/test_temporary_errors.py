@@ -116,7 +116,22 @@ def reasons_by_path(node, folder):
     return {name: call.result() for name, call in calls.items()}
 
 
-def test_a_lost_shard_and_a_lost_quorum_are_retryable_on_every_path(make_cluster, tmp_path):
+def check_implicit_commit(node):
+    """A failure after an implicit commit does not repeat the transaction."""
+
+    def increment_and_copy(transaction):
+        transaction.sql("update plain set v = v + 1 where id = 0")
+        transaction.sql("create table copied as select * from parts")
+
+    with marbledb.connect(node.endpoint) as db:
+        with pytest.raises(marbledb.OutcomeUnknownError):
+            db.transact(increment_and_copy)
+        # An election can also leave the outcome of the commit itself unknown.
+        assert db.sql("select v from plain where id = 0")["v"][0].as_py() <= 2
+
+
+@pytest.mark.parametrize("expected", ["shard_unavailable", pytest.param("no_leader", marks=pytest.mark.slow)])
+def test_a_lost_shard_and_a_lost_quorum_are_retryable_on_every_path(make_cluster, tmp_path, expected):
     cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1"])
     placement.distribute(cluster, 3)
     leader = cluster.leader()
@@ -125,31 +140,14 @@ def test_a_lost_shard_and_a_lost_quorum_are_retryable_on_every_path(make_cluster
         for statement in SETUP:
             wait_until(partial(is_committed, db, statement), 60, statement)
     placement.wait_placed(gateway)
-    for lost, expected in ((holder, "shard_unavailable"), (leader, "no_leader")):
-        lost.kill()
-        reasons = reasons_by_path(gateway, tmp_path)
-        assert not {path: reason for path, reason in reasons.items() if reason not in RETRYABLE}
-        assert expected in reasons.values()
-
-
-def test_a_failure_after_an_implicit_commit_does_not_repeat_the_transaction(make_cluster):
-    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1"])
-    placement.distribute(cluster, 3)
-    leader = cluster.leader()
-
-    def increment_and_copy(transaction):
-        transaction.sql("update plain set v = v + 1 where id = 0")
-        transaction.sql("create table copied as select * from parts")
-
-    with marbledb.connect(leader.endpoint) as db:
-        for statement in SETUP:
-            wait_until(partial(is_committed, db, statement), 60, statement)
-        placement.wait_placed(leader)
-        next(each for each in cluster.nodes if each is not leader).kill()
-        with pytest.raises(marbledb.OutcomeUnknownError):
-            db.transact(increment_and_copy)
-        # An election can also leave the outcome of the commit itself unknown.
-        assert db.sql("select v from plain where id = 0")["v"][0].as_py() <= 2
+    holder.kill()
+    if expected == "no_leader":
+        leader.kill()
+    else:
+        check_implicit_commit(gateway)
+    reasons = reasons_by_path(gateway, tmp_path)
+    assert not {path: reason for path, reason in reasons.items() if reason not in RETRYABLE}
+    assert expected in reasons.values()
 
 
 def test_an_interrupted_replacement_reports_that_it_had_no_effect(make_cluster):
