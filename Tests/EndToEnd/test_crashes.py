@@ -8,13 +8,12 @@ import adbc_driver_flightsql.dbapi as adbc
 import pyarrow.flight as flight
 import pytest
 from data import EVENTS, events
-from load import check_rows, start_writers, wait_for_progress
+from load import Writer, check_rows, start_writers, wait_for_progress
 from rig.client import TIMEOUT, connected, create_table, read, status_of, write
 from rig.processes import wait_until
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
-# The second round crashes a cluster that has recovered from a crash.
-ROUNDS = [2, pytest.param(4, marks=pytest.mark.slow)]
+ROUNDS = 4
 
 
 @pytest.fixture(params=["keyed", "append-only"])
@@ -36,27 +35,56 @@ def finish(cluster, writers):
     assert check_rows(cluster, "rows", writers) > 0
 
 
-@pytest.mark.parametrize("rounds", ROUNDS)
-def test_killing_the_leader_while_writing(written, rounds):
+def kill_and_restart(node, writers):
+    wait_for_progress(writers, 100)
+    node.kill()
+    wait_for_progress(writers, 100)
+    node.start()
+
+
+def kill_and_restart_all(cluster, writers):
+    wait_for_progress(writers, 100)
+    for node in cluster.nodes:
+        node.process.signal(signal.SIGKILL)
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        node.start(wait=False)
+    for node in cluster.nodes:
+        node.wait_ready()
+
+
+def test_killing_the_leader_and_then_all_nodes_while_writing(make_cluster, request):
+    cluster = make_cluster(flags=FAST)
+    writers = {}
+    for seed, (table, key) in enumerate({"keyed": ["id"], "appended": []}.items()):
+        create_table(cluster.nodes[0], table, EVENTS, key)
+        writers[table] = Writer(cluster, table, 0, seed)
+        request.addfinalizer(writers[table].stopping.set)
+    for writer in writers.values():
+        writer.start()
+    kill_and_restart(cluster.leader(), writers.values())
+    kill_and_restart_all(cluster, writers.values())
+    for writer in writers.values():
+        wait_for_progress([writer], 100)
+        writer.stop()
+    for table, writer in writers.items():
+        assert check_rows(cluster, table, [writer]) > 0
+
+
+@pytest.mark.slow
+def test_killing_the_leader_while_writing(written):
     cluster, writers = written
-    for _ in range(rounds):
-        wait_for_progress(writers, 100)
-        leader = cluster.leader()
-        leader.kill()
-        wait_for_progress(writers, 100)
-        leader.start()
+    for _ in range(ROUNDS):
+        kill_and_restart(cluster.leader(), writers)
     finish(cluster, writers)
 
 
-@pytest.mark.parametrize("rounds", ROUNDS)
-def test_killing_a_follower_while_writing(written, rounds):
+@pytest.mark.slow
+def test_killing_a_follower_while_writing(written):
     cluster, writers = written
-    for turn in range(rounds):
-        wait_for_progress(writers, 100)
-        follower = cluster.followers()[turn % 2]
-        follower.kill()
-        wait_for_progress(writers, 100)
-        follower.start()
+    for turn in range(ROUNDS):
+        kill_and_restart(cluster.followers()[turn % 2], writers)
     finish(cluster, writers)
 
 
@@ -79,19 +107,11 @@ def test_what_is_cut_off_the_log_is_told(make_cluster):
     assert read(node, "rows").num_rows == 10
 
 
-@pytest.mark.parametrize("rounds", ROUNDS)
-def test_killing_all_nodes_while_writing(written, rounds):
+@pytest.mark.slow
+def test_killing_all_nodes_while_writing(written):
     cluster, writers = written
-    for _ in range(rounds):
-        wait_for_progress(writers, 100)
-        for node in cluster.nodes:
-            node.process.signal(signal.SIGKILL)
-        for node in cluster.nodes:
-            node.kill()
-        for node in cluster.nodes:
-            node.start(wait=False)
-        for node in cluster.nodes:
-            node.wait_ready()
+    for _ in range(ROUNDS):
+        kill_and_restart_all(cluster, writers)
     finish(cluster, writers)
 
 

@@ -17,6 +17,7 @@ from rig.processes import binary
 from rig.releases import rows_as_json
 
 RELEASED = sorted((Path(__file__).parent / "released").glob("*.tar.xz"))
+LATEST = "0177f23.tar.xz"
 
 
 def check_tables(node, expected):
@@ -48,7 +49,11 @@ def check_shop(node, expected):
                 get({"sql": f"insert into shop.people (id, {column}) values (-1, {value})"})
 
 
-@pytest.mark.parametrize("archive", RELEASED, ids=lambda each: each.name.split(".")[0])
+@pytest.mark.parametrize(
+    "archive",
+    [pytest.param(each, marks=[] if each.name == LATEST else pytest.mark.slow) for each in RELEASED],
+    ids=lambda each: each.name.split(".")[0],
+)
 def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive):
     released = tmp_path / "released"
     sparse_files.extract(archive, released)

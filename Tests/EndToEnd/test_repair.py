@@ -28,7 +28,7 @@ def fill(cluster, schema=SCHEMA):
     running = [node for node in cluster.nodes if node.running]
     create_table(leader, "rows", schema, ["id"])
     create_table(leader, "others", SCHEMA, ["id"])
-    write(leader, "rows", pa.Table.from_pylist(ids(0, ROWS).to_pylist(), schema))
+    write(leader, "rows", pa.table([ids(0, ROWS)["id"], *[pa.nulls(ROWS)] * (len(schema) - 1)], schema=schema))
     act(leader, "compact", {"table": "rows"})
     wait_until(lambda: all(len(read_system(node, "sstables")) for node in running), 60, "files")
     index = group(leader)["last_index"]
@@ -75,7 +75,7 @@ def test_a_node_without_its_snapshot_reports_that_it_asks_the_others(stranded):
     stranded[0].process.wait_for_line("the snapshot is missing; fetching one from another node")
 
 
-@pytest.mark.parametrize("snapshot_too", [False, True])
+@pytest.mark.parametrize("snapshot_too", [pytest.param(False, marks=pytest.mark.slow), True])
 def test_a_damaged_log_is_set_aside_and_its_node_regains_its_vote(make_cluster, snapshot_too):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
@@ -96,18 +96,7 @@ def test_a_damaged_log_is_set_aside_and_its_node_regains_its_vote(make_cluster, 
     wait_until(lambda: kind(cluster, node) == "voter", 30, "it votes")
 
 
-def test_a_node_without_others_keeps_its_damaged_log(make_cluster):
-    cluster = make_cluster(size=1, flags=FLAGS)
-    fill(cluster)
-    (node,) = cluster.nodes
-    node.terminate()
-    damage(node, "log/*.segment", 5000)
-    ended = subprocess.run(node.arguments(), check=False, capture_output=True, text=True, timeout=60)
-    assert ended.returncode == 1
-    assert "marble restore" in ended.stderr
-    assert not list(node.data_directory.glob("log/*.damaged"))
-
-
+@pytest.mark.slow
 @pytest.mark.parametrize("removed", [[], ["snapshots"], ["snapshots", "tables"]], ids="-".join)
 def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, removed):
     cluster = make_cluster(flags=FLAGS)
@@ -142,31 +131,33 @@ def without_first_snapshots(cluster):
 def test_nodes_that_start_together_give_each_other_snapshots_and_files(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
-    _, *others = without_first_snapshots(cluster)
+    first, *others = without_first_snapshots(cluster)
     for other in others:
         for path in other.data_directory.glob("tables/*.arrow"):
             path.unlink()
     cluster.start()
     for each in cluster.nodes:
         wait_for_rows(each)
+    assert "fetched a snapshot from another node" in first.process.output()
+    # The repair has cost no vote.
+    others[0].terminate()
+    wait_for_rows(first)
 
 
-@pytest.mark.parametrize("pattern", ["snapshots/*[0-9]", "tables/*.arrow"])
-def test_a_node_catches_up_though_the_leaders_disk_has_damaged_what_it_needs(make_cluster, pattern):
+@pytest.mark.parametrize(
+    "patterns",
+    [
+        pytest.param(["snapshots/*[0-9]", "tables/*.arrow"], id="both"),
+        pytest.param(["snapshots/*[0-9]"], id="snapshot", marks=pytest.mark.slow),
+        pytest.param(["tables/*.arrow"], id="file", marks=pytest.mark.slow),
+    ],
+)
+def test_a_node_catches_up_though_the_leaders_disk_has_damaged_what_it_needs(make_cluster, patterns):
     cluster, away = without_a_follower(make_cluster)
-    damage(cluster.leader(), pattern)
+    for pattern in patterns:
+        damage(cluster.leader(), pattern)
     away.start()
     wait_for_rows(away)
-
-
-def test_a_node_that_is_asked_for_a_damaged_file_replaces_it(make_cluster):
-    cluster, _ = without_a_follower(make_cluster)
-    (other,) = cluster.followers()
-    damage(other, "tables/*.arrow")
-    (path,) = other.data_directory.glob("tables/*.arrow")
-    with pytest.raises(pa.ArrowException, match=path.name), connected(other) as client:
-        client.do_get(flight.Ticket(f"raft.file/1/0/{path.name}")).read_all()
-    other.process.wait_for_line("fetched a missing or damaged file from another node")
 
 
 def test_a_damaged_file_comes_from_members_that_joined_after_the_start(make_cluster):
@@ -181,39 +172,33 @@ def test_a_damaged_file_comes_from_members_that_joined_after_the_start(make_clus
     wait_for_rows(first)
 
 
-def test_files_are_sent_no_faster_than_the_setting_says(make_cluster):
-    cluster = make_cluster(size=1, flags=[*FLAGS, "--transfer-bytes-per-second", "1600"])
-    fill(cluster)
-    node = cluster.add()
+def test_a_voter_is_filled_no_faster_than_the_setting_says_and_is_not_one_that_may_fail(make_cluster):
+    cluster, away = without_a_follower(make_cluster)
+
+    def limit_transfers(rate):
+        for node in cluster.nodes:
+            if node is not away:
+                act(node, "change_setting", {"setting": "transfer_bytes_per_second", "value": rate})
 
     def received():
-        return sum(each.stat().st_size for each in node.data_directory.glob("tables/*.part"))
+        return sum(each.stat().st_size for each in away.data_directory.glob("tables/*.part"))
 
-    assert wait_until(received, 60, "the first bytes of the file") < ROWS * 8
-    setting = ["transfer_bytes_per_second", "0", "--endpoint", cluster.nodes[0].endpoint]
-    assert marble("config", "set", *setting).returncode == 0
-    wait_for_rows(node)
-
-
-def test_a_voter_that_is_being_filled_is_not_one_that_may_fail(make_cluster):
-    cluster, away = without_a_follower(make_cluster)
-    for node in cluster.nodes:
-        if node is not away:
-            marble("config", "set", "transfer_bytes_per_second", "1600", "--endpoint", node.endpoint)
+    limit_transfers(1600)
     away.start()
     wait_until(lambda: "catching up" in json.dumps(act(away, "health")), 60, "it is catching up")
     assert "2 of 3 voters are healthy" in marble("status", "--endpoint", cluster.leader().endpoint).stdout
 
-    def received():
-        assert "catching up" in json.dumps(act(away, "health"))
-        return sum(each.stat().st_size for each in away.data_directory.glob("tables/*.part"))
-
     # Meanwhile the node's own reads time out several times.
-    first = received()
-    wait_until(lambda: received() > first + 5000, 60, "more of the file has come")
+    first = wait_until(received, 60, "the first bytes of the file")
+    for more in range(0, 5001, 250):
+        wait_until(lambda more=more: received() > first + more, 60, "more of the file has come")
+        assert "catching up" in json.dumps(act(away, "health"))
+    assert received() < ROWS * 8
+    limit_transfers(0)
+    wait_for_rows(away)
 
 
-@pytest.mark.parametrize("by_sql", [False, True])
+@pytest.mark.parametrize("by_sql", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_cluster, by_sql):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster, SCHEMA.append(pa.field("note", pa.null())))
@@ -230,10 +215,17 @@ def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_clus
     assert read(node, "rows").equals(read(leader, "rows"))
 
 
-def test_a_file_that_is_cut_short_under_a_node_is_fetched_again(make_cluster):
+def test_a_running_node_replaces_a_file_that_is_cut_short_or_that_a_peer_finds_damaged(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
-    node = cluster.followers()[0]
+    node, other = cluster.followers()
+
+    damage(other, "tables/*.arrow")
+    (path,) = other.data_directory.glob("tables/*.arrow")
+    with pytest.raises(pa.ArrowException, match=path.name), connected(other) as client:
+        client.do_get(flight.Ticket(f"raft.file/1/0/{path.name}")).read_all()
+    other.process.wait_for_line("fetched a missing or damaged file from another node")
+
     (path,) = node.data_directory.glob("tables/*.arrow")
     os.truncate(path, 4096)
     with pytest.raises(pa.ArrowException):
@@ -250,11 +242,19 @@ def test_a_node_whose_log_is_removed_under_it_restarts_and_regains_its_vote(make
     node.process.wait_for_line("regained its vote", 60)
 
 
-def test_recover_names_damage(make_cluster):
+def test_a_node_without_others_keeps_its_damaged_log_and_recover_names_damage(make_cluster):
     cluster = make_cluster(size=1, flags=FLAGS)
     fill(cluster)
     (node,) = cluster.nodes
     node.terminate()
+    damage(node, "log/*.segment", 5000)
+    ended = subprocess.run(node.arguments(), check=False, capture_output=True, text=True, timeout=60)
+    assert ended.returncode == 1
+    assert "marble restore" in ended.stderr
+    assert not list(node.data_directory.glob("log/*.damaged"))
+    # Flips the bit back.
+    damage(node, "log/*.segment", 5000)
+
     damage(node, "tables/*.arrow")
     assert "copy them from" in marble("recover", node.data_directory).stdout
     damage(node, "snapshots/*[0-9]")

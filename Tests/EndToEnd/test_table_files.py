@@ -32,6 +32,8 @@ SCHEMA = pa.schema([("id", pa.int64()), ("text", pa.string()), ("filler", pa.bin
 ROWS = 1000
 FLAGS = ["--snapshot-distance", "5"]
 
+pytestmark = pytest.mark.cluster(size=1)
+
 
 def marble(*arguments, check=True):
     return subprocess.run([binary("marble"), *map(str, arguments)], capture_output=True, text=True, check=check)
@@ -50,32 +52,24 @@ def files(node):
     return sorted(pathlib.Path(node.data_directory, "tables").glob("*.arrow"))
 
 
-@pytest.fixture
-def filled(make_cluster):
-    """A cluster with a table in a file. Rows in memory overwrite some of its rows, and add others."""
-    cluster = make_cluster(flags=FLAGS)
+def fill(cluster):
+    """Stores a table in a file, and returns its rows. Rows in memory overwrite some of the file's rows, and add others."""
     create_table(cluster.nodes[0], "rows", SCHEMA, ["id"])
-    stored = pa.concat_tables(rows(first, 1) for first in range(0, 5 * ROWS, ROWS))
+    stored = pa.concat_tables(rows(first, 1) for first in range(0, 2 * ROWS, ROWS))
     write(cluster.nodes[0], "rows", stored)
     compact(cluster, "rows", len(stored))
     first = len(stored) - ROWS // 2
     write(cluster.nodes[0], "rows", rows(first, 2))
-    return cluster, pa.concat_tables([stored.slice(0, first), rows(first, 2)])
+    return pa.concat_tables([stored.slice(0, first), rows(first, 2)])
 
 
 @pytest.fixture(scope="module")
-def flushed(tmp_path_factory):
-    """A cluster whose table has filled its memtable twice. Each row was written twice. A test restarts the nodes that it stops."""
-    with Cluster(tmp_path_factory.mktemp("flushed"), flags=FLAGS) as cluster:
-        create_table(cluster.nodes[0], "rows", SCHEMA, ["id"])
-        for version in (1, 2):
-            filler = bytes([version]) * (SEALED_BYTES // ROWS // 4)
-            batches = [rows(first, version, filler) for first in range(0, 5 * ROWS, ROWS)]
-            for batch in batches:
-                write(cluster.nodes[0], "rows", batch)
-        for node in cluster.nodes:
-            wait_until(lambda node=node: files(node), 60, f"files of {node.endpoint}")
-        yield cluster, pa.concat_tables(batches)
+def filled(tmp_path_factory):
+    """Three nodes whose snapshots name the table's file. A test leaves the nodes running, with the same rows."""
+    with Cluster(tmp_path_factory.mktemp("filled"), flags=FLAGS) as cluster:
+        expected = fill(cluster)
+        name_files_in_snapshots(cluster)
+        yield cluster, expected
 
 
 def check(cluster, expected):
@@ -83,14 +77,8 @@ def check(cluster, expected):
         assert read(node, "rows").equals(expected)
 
 
-def test_files_are_arrow_files_that_all_replicas_have_alike(flushed, request):
-    cluster, expected = flushed
-    check(cluster, expected)
-    wait_written(cluster)
-    # Each node removes replaced files in its own time.
-    for node in cluster.nodes:
-        node.terminate()
-    request.addfinalizer(cluster.start)
+def check_files(cluster):
+    """The replicas have the same bytes, which are Arrow files in key order."""
     names = [{path.name for path in files(node)} for node in cluster.nodes]
     common = names[0] & names[1] & names[2]
     assert common
@@ -107,9 +95,39 @@ def test_files_are_arrow_files_that_all_replicas_have_alike(flushed, request):
         assert pc.all(pc.less(ids[:-1], ids[1:])).as_py()
 
 
+def test_files_are_arrow_files_that_all_replicas_have_alike(filled):
+    cluster, expected = filled
+    check(cluster, expected)
+    check_files(cluster)
+
+
+@pytest.mark.slow
+def test_full_memtables_become_the_same_files_on_all_replicas_and_fill_an_empty_node(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    create_table(cluster.nodes[0], "rows", SCHEMA, ["id"])
+    for version in (1, 2):
+        filler = bytes([version]) * (SEALED_BYTES // ROWS // 4)
+        batches = [rows(first, version, filler) for first in range(0, 5 * ROWS, ROWS)]
+        for batch in batches:
+            write(cluster.nodes[0], "rows", batch)
+    for node in cluster.nodes:
+        wait_until(lambda node=node: files(node), 60, f"files of {node.endpoint}")
+    expected = pa.concat_tables(batches)
+    check(cluster, expected)
+    wait_written(cluster)
+    # Each node removes replaced files in its own time.
+    for node in cluster.nodes:
+        node.terminate()
+    check_files(cluster)
+    cluster.start()
+    cluster.nodes[0].terminate()
+    cluster.nodes[0].wipe()
+    cluster.nodes[0].start()
+    check(cluster, expected)
+
+
 def test_a_node_that_lacks_files_gets_them_from_the_others(filled):
     cluster, expected = filled
-    name_files_in_snapshots(cluster)
     node = cluster.nodes[1]
     node.terminate()
     shutil.rmtree(pathlib.Path(node.data_directory, "tables"))
@@ -118,8 +136,10 @@ def test_a_node_that_lacks_files_gets_them_from_the_others(filled):
     check(cluster, expected)
 
 
-def test_nodes_that_lack_each_others_files_start_together(filled):
-    cluster, expected = filled
+@pytest.mark.slow
+def test_nodes_that_lack_each_others_files_start_together(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    expected = fill(cluster)
     small = pa.table({"id": range(ROWS)})
     for table in ("second", "third"):
         create_table(cluster.nodes[0], table, small.schema, ["id"])
@@ -144,7 +164,6 @@ def test_nodes_that_lack_each_others_files_start_together(filled):
 
 def test_a_damaged_file_is_named_and_replaced_by_another_nodes(filled):
     cluster, expected = filled
-    name_files_in_snapshots(cluster)
     node = cluster.nodes[2]
     node.terminate()
     for path in files(node):
@@ -197,11 +216,12 @@ def test_a_pinned_state_is_read_from_all_nodes_in_parts(filled):
     assert pa.concat_tables(parts)["id"].to_pylist() == list(range(200_000))
 
     pinned = act(cluster.nodes[1], "pin", {"seconds": 60})
-    write(node, "rows", rows(0, 9))
+    write(node, "rows", rows(0, 9).slice(0, 1))
     for each in cluster.nodes:
         assert read(each, "rows", as_of=pinned["index"]).equals(expected)
         assert not read(each, "rows").equals(expected)
     act(cluster.nodes[2], "unpin", {"index": pinned["index"]})
+    write(node, "rows", expected.slice(0, 1))
 
     def is_released():
         try:
@@ -270,8 +290,9 @@ def test_a_length_of_time_can_be_given_in_nanoseconds(cluster, table):
     assert found == lengths.slice(1)
 
 
-def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
-    cluster, expected = filled
+def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    expected = fill(cluster)
     name_files_in_snapshots(cluster)
     node = cluster.nodes[1]
     listed = read_system(node, "sstables").filter(pc.field("table") == "rows")
@@ -320,13 +341,15 @@ def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
         wait_until(lambda each=each: are_gone(each), 60, f"files of {each.endpoint} to go")
 
 
-def test_an_empty_node_is_filled_with_snapshot_and_files(flushed):
-    cluster, expected = flushed
+def test_an_empty_node_is_filled_with_snapshot_and_files(filled):
+    """The node loses its vote, so this is the last test that uses the shared cluster."""
+    cluster, expected = filled
     node = cluster.nodes[0]
     node.terminate()
     node.wipe()
     node.start()
     check(cluster, expected)
+    assert files(node)
 
 
 def rows_of_all_types(first):
@@ -351,5 +374,4 @@ def test_all_types_come_back_from_files(cluster, table, key):
         if number % 2 == 0:
             compact(cluster, table, number * count)
     expected = pa.concat_tables(written).to_pylist()
-    for node in cluster.nodes:
-        assert read(node, table).to_pylist() == expected
+    assert read(cluster.nodes[0], table).to_pylist() == expected

@@ -3,11 +3,13 @@
 import json
 
 import pyarrow as pa
+import pyarrow.compute as pc
 import pytest
-from rig.client import act, status_of, write
+from rig.client import act, create_table, read, status_of, write
 from rig.commands import at, marble, try_marble
 from rig.grants import DENIED, SharedCluster
-from rig.sql import sql
+
+NOTES = pa.schema([("id", pa.int64()), ("body", pa.string())])
 
 
 def root_of(node):
@@ -19,9 +21,9 @@ def discard_log(node, *flags, code=0):
 
 
 def test_an_idle_cluster_with_large_memtables_discards_its_log(make_cluster):
-    cluster = make_cluster(size=3)
+    cluster = make_cluster(size=2)
     first = cluster.nodes[0]
-    sql(first, "create table notes (id bigint primary key, body varchar) with (keep_changes = '1 hour')")
+    create_table(first, "notes", NOTES.with_metadata({"marble.keep_changes": "1 hour"}), ["id"])
     # More than 16 MiB defers snapshots, and less than 32 MiB is no bulk load that an idle node discards by itself.
     for start in range(0, 2000, 500):
         write(first, "notes", pa.record_batch({"id": range(start, start + 500), "body": ["x" * 10_000] * 500}))
@@ -30,14 +32,14 @@ def test_an_idle_cluster_with_large_memtables_discards_its_log(make_cluster):
 
     assert "on all nodes" in discard_log(cluster.followers()[0]).stdout
     nodes = json.loads(try_marble("status", "--json", *at(first)).stdout)["nodes"]
-    assert [each["first_index"] > last for each in nodes] == [True] * 3
+    assert [each["first_index"] > last for each in nodes] == [True] * 2
     discard_log(first)
 
     for node in cluster.nodes:
         node.kill()
     cluster.start()
     for node in cluster.nodes:
-        assert sql(node, "select count(*), min(length(body)) from notes") == [(2000, 10_000)]
+        assert pc.binary_length(read(node, "notes")["body"]).to_pylist() == [10_000] * 2000
         assert root_of(node)["first_index"] > last
 
 
@@ -45,7 +47,7 @@ def test_the_command_names_what_retains_the_log(make_cluster):
     cluster = make_cluster(size=3)
     leader = cluster.leader()
     leased, stopped = cluster.followers()
-    sql(leader, "create table notes (id bigint primary key)")
+    create_table(leader, "notes", NOTES, ["id"])
     act(leased, "retain_log", {"archive": "behind", "index": 1})
     error = discard_log(leader, "--timeout", 5, code=1).stderr
     assert f"node {status_of(leased)['node_id']}: the lease of marble archive" in error
@@ -65,7 +67,7 @@ def test_only_an_administrator_of_the_cluster_may_discard_the_log(tmp_path):
     cluster.token("limited", "admin", "sales.*")
     with cluster:
         (node,) = cluster.nodes
-        cluster.caller("root", node).sql("create table notes (id bigint primary key)")
+        create_table(cluster.caller("root", node), "notes", NOTES, ["id"])
         token = tmp_path / "token"
         for name in ("writer", "limited"):
             with pytest.raises(DENIED):

@@ -92,11 +92,7 @@ DAMAGE = {
 }
 
 
-def slow(*values):
-    return pytest.param(*values, marks=pytest.mark.slow)
-
-
-@pytest.mark.parametrize("finder", [slow("start"), "replay", slow("compaction")])
+@pytest.mark.parametrize("finder", [pytest.param("start", marks=pytest.mark.slow), "replay", "compaction"])
 def test_a_newer_snapshot_replaces_files_that_no_peer_has(make_cluster, finder):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
@@ -112,9 +108,10 @@ def test_a_newer_snapshot_replaces_files_that_no_peer_has(make_cluster, finder):
     retried(lambda: write(node, "others", ROWS.slice(0, 1)), "a write with two nodes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("finder", "is_partitioned"),
-    [("compaction", True), slow("start", True), slow("replay", True), slow("start", False)],
+    [("compaction", True), ("start", True), ("replay", True), ("start", False)],
 )
 def test_a_distributed_database_regains_all_copies(make_cluster, finder, is_partitioned):
     cluster = make_cluster(flags=FLAGS)

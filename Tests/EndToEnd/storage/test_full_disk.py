@@ -4,6 +4,7 @@ import contextlib
 import errno
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -49,6 +50,9 @@ def disk_of(node):
 def fill(node):
     """Another program takes all free space."""
     with open(disk_of(node) / "other", "ab", buffering=0) as file, pytest.raises(OSError) as full:
+        # Allocating is quicker than writing, but a request that is too large gets nothing.
+        with contextlib.suppress(OSError):
+            os.posix_fallocate(file.fileno(), file.tell(), shutil.disk_usage(disk_of(node)).free - (1 << 20))
         while True:
             file.write(bytes(1 << 20))
     assert full.value.errno == errno.ENOSPC
@@ -106,7 +110,11 @@ def delete_by_sql(node):
     act(node, "compact", {"table": "large"})
 
 
-@pytest.mark.parametrize("free", [drop, truncate, delete])
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+@pytest.mark.parametrize("free", [slow(drop), truncate, slow(delete)])
 def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
     write(node, "kept", rows(0))
@@ -122,9 +130,9 @@ def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free
     assert (disk_of(node) / "data/reserve").stat().st_size > 0
 
 
-@pytest.mark.parametrize("free", [drop, pytest.param(truncate, marks=pytest.mark.slow), delete, delete_by_sql])
-def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, free):
-    cluster = start_on_small_disks(make_cluster, 3)
+@pytest.mark.parametrize(("size", "free"), [(2, delete_by_sql), *(slow(3, each) for each in (drop, truncate, delete, delete_by_sql))])
+def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, size, free):
+    cluster = start_on_small_disks(make_cluster, size)
     write(cluster.leader(), "kept", rows(0))
     for number in range(16):
         write(cluster.leader(), "large", rows(number))

@@ -30,7 +30,8 @@ def test_shard_snapshots_and_small_files_cost_no_vote(make_cluster):
     assert "doesn't vote" not in node.process.output()
 
 
-@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [3, 5])
 def test_nodes_that_lose_their_logs_in_turn_vote_again_in_all_groups(make_cluster, size):
     cluster = make_cluster(flags=FLAGS)
     gone, first, second = cluster.nodes

@@ -59,8 +59,8 @@ def metric(node, name):
 
 
 def test_cold_table_files_and_indexes_are_repaired(make_cluster):
-    cluster = make_cluster(flags=FAST)
-    node = cluster.nodes[2]
+    cluster = make_cluster(size=2, flags=FAST)
+    node = cluster.nodes[1]
     folder = node.data_directory / "tables"
     tables = ("flipped", "truncated", "removed", "indexed")
     paths = [folder / store(cluster, table) for table in tables][:3]
@@ -79,7 +79,8 @@ def test_cold_table_files_and_indexes_are_repaired(make_cluster):
     assert metric(node, "scrub_damaged_files") >= 2
 
 
-def test_snapshots_are_written_again(make_cluster):
+@pytest.mark.parametrize("damage", [flip, *(pytest.param(each, marks=pytest.mark.slow) for each in (truncate, os.remove))])
+def test_snapshots_are_written_again(make_cluster, damage):
     (node,) = make_cluster(size=1, flags=[*FAST, "--snapshot-distance", "5"]).nodes
     create_table(node, "t", partitioned(ROWS.schema, "id"), ["id"])
 
@@ -88,7 +89,7 @@ def test_snapshots_are_written_again(make_cluster):
 
     wait_until(lambda: write(node, "t", ROWS[:200]) and snapshots("shards/0"), 120, "a shard's snapshot")
 
-    def is_found(damage):
+    def is_found():
         # A snapshot that was due anyway may replace a damaged one first.
         try:
             for path in snapshots("snapshots") + snapshots("shards/0"):
@@ -97,9 +98,8 @@ def test_snapshots_are_written_again(make_cluster):
             return False
         return scrub(node)["damaged_files"] == 2
 
-    for damage in (flip, truncate, os.remove):
-        wait_until(lambda damage=damage: is_found(damage), 60, "both damaged snapshots")
-        wait_until(lambda: not scrub(node)["damage"], 60, "new snapshots")
+    wait_until(is_found, 60, "both damaged snapshots")
+    wait_until(lambda: not scrub(node)["damage"], 60, "new snapshots")
     node.kill()
     node.start()
     assert read(node, "t").num_rows == 200

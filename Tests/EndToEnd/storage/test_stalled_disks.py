@@ -18,6 +18,20 @@ def leads(node):
     return status_of(node, timeout=60)["groups"][0]["role"] == "leader"
 
 
+def test_a_leader_with_a_hung_disk_makes_way(make_cluster):
+    cluster, disks = start(make_cluster, PLAIN, flags=FLAGS)
+    hung = cluster.leader()
+    disks[hung].hang()
+    write_until(hung, rows(PLAIN), lambda: not leads(hung), "the node makes way")
+    wait_until(lambda: "doesn't respond" in log_problem(hung), 60, "the node reports its disk")
+    assert not hung.is_serving()
+    write_until(hung, rows(PLAIN), lambda: write(cluster.leader(), "t", rows(PLAIN)), "the others accept writes")
+    disks[hung].heal()
+    wait_until(hung.is_serving, 60, "the node is ready again")
+    assert read(hung, "t").num_rows == ROWS
+
+
+@pytest.mark.slow
 def test_a_leader_with_a_hung_disk_is_replaced_and_returns(make_cluster):
     cluster, disks = start(make_cluster, SHARDED, size=4, flags=REPAIR)
     wait_settled(cluster)
