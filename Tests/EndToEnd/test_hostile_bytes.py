@@ -63,35 +63,39 @@ def send_and_close(node, data, read_answer=True):
                 raise
 
 
-@pytest.mark.parametrize("seed", range(20))
-def test_random_bytes(node, seed):
-    source = random.Random(seed)
-    send_and_close(node, source.randbytes(source.choice((1, 9, 23, 24, 1000, 100_000))))
+def sources(count):
+    """A random source for each seed. The output of a failed test ends with its seed."""
+    for seed in range(count):
+        print("seed", seed)
+        yield random.Random(seed)
 
 
-@pytest.mark.parametrize("seed", range(20))
-def test_random_frames_after_a_good_preface(node, seed):
-    source = random.Random(seed)
-    frames = b"".join(
-        frame(
-            source.randrange(12),
-            source.randrange(256),
-            source.choice((0, 1, 2, 3, 2**31 - 1)),
-            source.randbytes(source.randrange(200)),
+def test_random_bytes(node):
+    for source in sources(20):
+        send_and_close(node, source.randbytes(source.choice((1, 9, 23, 24, 1000, 100_000))))
+
+
+def test_random_frames_after_a_good_preface(node):
+    for source in sources(20):
+        frames = b"".join(
+            frame(
+                source.randrange(12),
+                source.randrange(256),
+                source.choice((0, 1, 2, 3, 2**31 - 1)),
+                source.randbytes(source.randrange(200)),
+            )
+            for _ in range(50)
         )
-        for _ in range(50)
-    )
-    send_and_close(node, PREFACE + frame(SETTINGS, 0, 0) + frames)
+        send_and_close(node, PREFACE + frame(SETTINGS, 0, 0) + frames)
 
 
-@pytest.mark.parametrize("method", ["DoPut", "DoGet", "DoAction", "DoExchange", "GetFlightInfo"])
-@pytest.mark.parametrize("seed", range(5))
-def test_random_bodies_of_real_methods(node, method, seed):
-    source = random.Random(seed)
-    with Connection(node) as connection:
-        connection.request(1, method, source.randbytes(source.randrange(1, 3000)))
-        status, _ = connection.wait_status(1)
-        assert status not in (0, 200)
+def test_random_bodies_of_real_methods(node):
+    for method in ("DoPut", "DoGet", "DoAction", "DoExchange", "GetFlightInfo"):
+        for source in sources(5):
+            with Connection(node) as connection:
+                connection.request(1, method, source.randbytes(source.randrange(1, 3000)))
+                status, _ = connection.wait_status(1)
+                assert status not in (0, 200), method
 
 
 def test_a_request_cut_at_every_byte(node):
@@ -116,19 +120,19 @@ def test_half_a_message_at_the_end_of_a_stream_is_an_error(node, body):
         assert status not in (0, 200)
 
 
-@pytest.mark.parametrize("method", ["DoPut", "DoAction", "DoExchange"])
-@pytest.mark.parametrize("claimed", [2**31 - 1, 2**31, 2**32 - 1])
-def test_a_length_of_two_gibibytes_is_refused_and_not_allocated(node, method, claimed):
-    before = node.process.resident_bytes()
-    with Connection(node) as connection:
-        connection.send(
-            frame(HEADERS, END_HEADERS, 1, request_headers(method))
-            + frame(DATA, 0, 1, message(b"some bytes", claimed))
-        )
-        status, text = connection.wait_status(1)
-        assert status == RESOURCE_EXHAUSTED
-        assert any(character.isdigit() for character in text), f"no limit named: {text}"
-    assert node.process.resident_bytes() - before < 64 * MEBIBYTE
+def test_a_length_of_two_gibibytes_is_refused_and_not_allocated(node):
+    for method in ("DoPut", "DoAction", "DoExchange"):
+        for claimed in (2**31 - 1, 2**31, 2**32 - 1):
+            before = node.process.resident_bytes()
+            with Connection(node) as connection:
+                connection.send(
+                    frame(HEADERS, END_HEADERS, 1, request_headers(method))
+                    + frame(DATA, 0, 1, message(b"some bytes", claimed))
+                )
+                status, text = connection.wait_status(1)
+                assert status == RESOURCE_EXHAUSTED, (method, claimed)
+                assert any(character.isdigit() for character in text), f"no limit named: {text}"
+            assert node.process.resident_bytes() - before < 64 * MEBIBYTE
 
 
 def test_a_claimed_length_that_never_comes_holds_no_memory(node):
@@ -185,17 +189,18 @@ def test_headers_without_end_are_refused(node):
         assert connection.closed
 
 
-def test_many_small_streams_on_one_connection(node):
-    """100,000 in the test run; MARBLE_TEST_STREAMS=1000000 for a million."""
+@pytest.mark.parametrize("count", [1000, pytest.param(STREAMS, marks=pytest.mark.slow)])
+def test_many_small_streams_on_one_connection(node, count):
+    """100,000 in the slow tier; MARBLE_TEST_STREAMS=1000000 for a million."""
     block = request_headers("ListActions")
     body = message(b"")
     before = node.process.resident_bytes()
     sent = 0
     with Connection(node) as connection:
-        while connection.ended < STREAMS:
+        while connection.ended < count:
             room = min(connection.maximum_streams, 100) - (sent - connection.ended)
             batch = bytearray()
-            for _ in range(min(room, STREAMS - sent)):
+            for _ in range(min(room, count - sent)):
                 stream = 2 * sent + 1
                 batch += frame(HEADERS, END_HEADERS, stream, block)
                 batch += frame(DATA, END_STREAM, stream, body)
@@ -210,10 +215,11 @@ def test_many_small_streams_on_one_connection(node):
     assert node.process.resident_bytes() - before < 128 * MEBIBYTE
 
 
-def test_streams_that_are_reset_at_once(node):
+@pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.slow)])
+def test_streams_that_are_reset_at_once(node, rounds):
     block = request_headers("DoExchange")
     before = node.process.resident_bytes()
-    for _ in range(5):
+    for _ in range(rounds):
         with Connection(node) as connection:
             try:
                 for stream in range(1, 20_001, 2):

@@ -8,7 +8,10 @@ import pytest
 from rig.client import act
 from rig.processes import wait_until
 
-pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
+pytestmark = [
+    pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl"),
+    pytest.mark.cluster(size=2),
+]
 
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 
@@ -92,6 +95,7 @@ def test_a_healthy_node_is_live_and_ready(cluster, version):
         assert answer["components"]["leader"] == {"healthy": True}
 
 
+@pytest.mark.slow
 def test_a_node_without_a_leader_is_live_but_not_ready(make_cluster):
     cluster = make_cluster()
     survivor = cluster.nodes[0]

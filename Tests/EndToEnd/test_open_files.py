@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(shutil.which("prlimit") is None, reason="needs p
 
 FEW = ["prlimit", "--nofile=80:80"]
 #: More than one segment of the log, in batches of some megabytes.
-SEGMENT_BYTES = 64 << 20
+SEGMENT_BATCHES = (64 << 20) // (4 << 20) + 2
 
 
 @pytest.fixture
@@ -50,7 +50,20 @@ def fill_up(crowd, node):
     raise AssertionError("80 clients have got in where 80 files may be open")
 
 
-def test_clients_over_the_limit_are_refused_and_the_log_goes_on(make_cluster, crowd):
+def write_inside(crowd, count):
+    """Clients that are connected already write and read batches of 4 MiB."""
+    rows = pa.record_batch({"text": pa.array([b"x" * (4 << 20)], pa.binary())})
+    writer, reader = crowd[0].do_put(flight.FlightDescriptor.for_path("big"), rows.schema)
+    for _ in range(count):
+        writer.write_batch(rows)
+        reader.read()
+    writer.close()
+    ticket = flight.Ticket(b'{"table": "big", "columns": ["text"]}')
+    assert crowd[1].do_get(ticket).read_all().num_rows == count
+
+
+@pytest.mark.parametrize("count", [1, pytest.param(SEGMENT_BATCHES, marks=pytest.mark.slow)])
+def test_clients_over_the_limit_are_refused_and_the_log_goes_on(make_cluster, crowd, count):
     cluster = make_cluster(launcher=FEW)
     leader = cluster.leader()
     follower = cluster.followers()[0]
@@ -60,16 +73,7 @@ def test_clients_over_the_limit_are_refused_and_the_log_goes_on(make_cluster, cr
     assert "ulimit -n" in str(error)
     assert "clients are refused" in leader.process.output()
 
-    # Those inside go on, through a new segment of the log.
-    rows = pa.record_batch({"text": pa.array([b"x" * (4 << 20)], pa.binary())})
-    writer, reader = crowd[0].do_put(flight.FlightDescriptor.for_path("big"), rows.schema)
-    count = SEGMENT_BYTES // (4 << 20) + 2
-    for _ in range(count):
-        writer.write_batch(rows)
-        reader.read()
-    writer.close()
-    ticket = flight.Ticket(b'{"table": "big", "columns": ["text"]}')
-    assert crowd[1].do_get(ticket).read_all().num_rows == count
+    write_inside(crowd, count)
 
     # The node can still be asked what is wrong.
     text = metrics_of(leader)
@@ -99,7 +103,7 @@ def read_rows(node):
         return None
 
 
-def test_a_full_node_says_so_in_its_health(make_cluster, crowd):
+def test_a_full_node_says_so_in_its_health_and_starts_a_new_log_segment(make_cluster, crowd):
     (node,) = make_cluster(size=1, launcher=FEW).nodes
     health = act(node, "health")
     assert health["components"]["connections"] == {"healthy": True}
@@ -111,6 +115,7 @@ def test_a_full_node_says_so_in_its_health(make_cluster, crowd):
 
     assert "new clients are refused" in health_inside()["components"]["connections"]["reason"]
     wait_until(lambda: health_inside()["ready"], 30, "it is ready for those inside")
+    write_inside(crowd, SEGMENT_BATCHES)
 
 
 def set_limit(node, count):

@@ -254,6 +254,7 @@ def test_a_client_that_stops_reading_ends_the_call_on_the_server(client):
     ran(PYARROW, "do_get", "cancelled by the client")
 
 
+@pytest.mark.slow
 def test_a_server_that_ends_a_put_is_heard(client):
     """More than the server keeps: it refuses in the middle of the stream."""
     body = pa.record_batch([pa.array([b"x" * (8 << 20)])], names=["a"])
@@ -262,13 +263,23 @@ def test_a_server_that_ends_a_put_is_heard(client):
     ran(PYARROW, "do_put", "ended by the server")
 
 
+def test_a_server_that_refuses_a_put_is_heard_by_a_client_that_still_writes(client):
+    body = pa.record_batch([pa.array([b"x" * (1 << 20)])], names=["a"])
+    writer, _ = client.do_put(flight.FlightDescriptor.for_command("no path"), body.schema)
+    with pytest.raises(pa.ArrowException, match="put to a path of one name"), writer:
+        for _ in range(200):
+            writer.write_batch(body)
+    ran(PYARROW, "do_put", "refused by the server")
+
+
 # pyarrow: size
 
 
-def test_gigabytes_go_through_in_constant_memory(own_echo):
-    """2 GiB of one column each way, in batches of 8 MiB."""
-    body = pa.record_batch([pa.array(range(1 << 20), pa.int64())], names=["a"])
-    count = (2 << 30) // body.nbytes
+@pytest.mark.parametrize(("mebibytes", "peak_max"), [(256, 192), pytest.param(2048, 384, marks=pytest.mark.slow)])
+def test_gigabytes_go_through_in_constant_memory(own_echo, mebibytes, peak_max):
+    """One column each way, in batches of 8 MiB."""
+    body = pa.record_batch([pa.arange(0, 1 << 20)], names=["a"])
+    count = (mebibytes << 20) // body.nbytes
     with flight.connect(f"grpc+tcp://127.0.0.1:{own_echo.port}") as client:
         started = time.monotonic()
         [total] = put_discarded(client, body, count)
@@ -280,9 +291,9 @@ def test_gigabytes_go_through_in_constant_memory(own_echo):
         get_seconds = time.monotonic() - started
         assert rows == count * len(body)
     peak = own_echo.peak_resident_bytes()
-    assert peak < 384 << 20, f"the server had {peak >> 20} MiB"
-    print(f"\n2 GiB: put {put_seconds:.1f} s, get {get_seconds:.1f} s, server {peak >> 20} MiB")
-    ran(PYARROW, "do_put, do_get", "2 GiB of one column in constant memory")
+    assert peak < peak_max << 20, f"the server had {peak >> 20} MiB"
+    print(f"\n{mebibytes} MiB: put {put_seconds:.1f} s, get {get_seconds:.1f} s, server {peak >> 20} MiB")
+    ran(PYARROW, "do_put, do_get", f"{mebibytes} MiB of one column in constant memory")
 
 
 def put_discarded(client, batch, count):
@@ -311,7 +322,7 @@ class EndlessServer(flight.FlightServerBase):
     """Sends and takes batches of 8 MiB without end, and counts their bytes."""
 
     BATCH = pa.record_batch(
-        [pa.array(range(1 << 19), pa.int64()), pa.array(range(1 << 19), pa.float64())],
+        [pa.arange(0, 1 << 19), pa.arange(0, 1 << 19).cast(pa.float64())],
         names=["id", "value"],
     )
 
@@ -336,24 +347,25 @@ class EndlessServer(flight.FlightServerBase):
 @pytest.mark.parametrize(
     "arguments", [["flight-get"], ["flight-put", "--in-flight", "4"]], ids=lambda each: each[0]
 )
-def test_our_client_moves_gigabytes_in_constant_memory(arguments, tmp_path):
-    """4 GiB from and to a pyarrow server; each batch that comes is checked."""
+@pytest.mark.parametrize("mebibytes", [384, pytest.param(4096, marks=pytest.mark.slow)])
+def test_our_client_moves_gigabytes_in_constant_memory(arguments, mebibytes, tmp_path):
+    """From and to a pyarrow server; each batch that comes is checked."""
     with EndlessServer() as server:
         command = [binary("marble-bench"), *arguments, "--endpoint", f"127.0.0.1:{server.port}"]
         command += ["--payload", EndlessServer.BATCH.nbytes, "--seconds", 3600]
         process = Process(command, tmp_path / "log")
         try:
             wait_until(
-                lambda: server.byte_count >= 4 << 30 or not process.alive, 60, "4 GiB have gone"
+                lambda: server.byte_count >= mebibytes << 20 or not process.alive, 60, "all is sent"
             )
             assert process.alive, process.output()
             peak = process.peak_resident_bytes()
         finally:
             process.kill()
     assert peak < 256 << 20, f"the client had {peak >> 20} MiB"
-    print(f"\n4 GiB: our client had {peak >> 20} MiB")
+    print(f"\n{mebibytes} MiB: our client had {peak >> 20} MiB")
     method = arguments[0].replace("flight-", "do_")
-    ran(PYARROW, f"{method} of our client", "4 GiB of batches in constant memory")
+    ran(PYARROW, f"{method} of our client", f"{mebibytes} MiB of batches in constant memory")
 
 
 # Data frames that speak Arrow

@@ -90,8 +90,8 @@ def check_service(node, table):
 @pytest.mark.parametrize(
     ("to_leader", "one_way", "refuses"),
     [
-        (False, False, True),
         (True, True, False),
+        pytest.param(False, False, True, marks=pytest.mark.slow),
         pytest.param(False, False, False, marks=pytest.mark.slow),
         pytest.param(True, True, True, marks=pytest.mark.slow),
     ],
@@ -104,8 +104,8 @@ def test_a_broken_link_is_relayed_until_it_heals(cluster, table, to_leader, one_
         wait_relayed(a, b, relay)
         for node in (a, b):
             check_service(node, table)
-        # More than a tunnel's window.
-        noise = pa.record_batch({"id": range(96), "noise": [os.urandom(1 << 16) for _ in range(96)]})
+        # More than a tunnel's window of 4 MiB.
+        noise = pa.record_batch({"id": range(68), "noise": [os.urandom(1 << 16) for _ in range(68)]})
         retried(write, a, table, noise.replace_schema_metadata({"marble.primary_key": "id"}))
         assert retried(read, a, table)["noise"].to_pylist() == noise["noise"].to_pylist()
     wait_until(lambda: not any(map(broken_links, cluster.nodes)), 60, "all links are direct")

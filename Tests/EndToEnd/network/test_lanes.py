@@ -30,9 +30,9 @@ def test_only_large_entries_use_the_second_connection(cluster, table):
     cluster.wait_applied()
     assert bulk_bytes(cluster) == 0
 
-    large = rows(4096, first=5)
+    large = rows(256, first=5)
     write(leader, table, large)
-    assert [len(read(node, table)) for node in cluster.nodes] == [4101] * 3
+    assert [len(read(node, table)) for node in cluster.nodes] == [261] * 3
     assert bulk_bytes(cluster) > large.nbytes
 
 

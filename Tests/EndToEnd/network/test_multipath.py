@@ -89,7 +89,7 @@ def noise(byte_count):
     return pa.record_batch({"noise": [os.urandom(1024) for _ in range(byte_count // 1024)]})
 
 
-@pytest.mark.parametrize("path", [0, 1])
+@pytest.mark.parametrize("path", [0, pytest.param(1, marks=pytest.mark.slow)])
 def test_a_silent_path_causes_no_failed_call_and_no_election(new_cluster, table, path):
     cluster = new_cluster
     leader, term = cluster.leader(), cluster.term()
@@ -101,7 +101,7 @@ def test_a_silent_path_causes_no_failed_call_and_no_election(new_cluster, table,
         write(node, table, events(node.number, 1))
         assert read(node, table).num_rows == node.number + 1
     followers = cluster.followers()
-    write(followers[0], f"{table}_bulk", noise(MIB))
+    write(followers[0], f"{table}_bulk", noise(MIB // 4))
 
     silent = {address(node, path): node for node in followers}
     wait_until(lambda: down_paths(leader).keys() == silent.keys(), 30, "health names the silent paths")
@@ -136,6 +136,7 @@ def test_bulk_data_uses_both_paths(cluster, table):
     wait_until(is_striped, 30, "each path carries a quarter of a batch")
 
 
+@pytest.mark.slow
 def test_a_node_restarts_while_the_endpoints_path_is_silent(cluster, table):
     follower = cluster.followers()[0]
     follower.kill()

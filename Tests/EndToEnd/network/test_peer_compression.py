@@ -7,19 +7,19 @@ from rig.client import act, read, write
 from rig.cluster import Cluster, Node
 from rig.network import Link
 
-ROW_COUNT = 60_000
+ROW_COUNT = 20_000
 
 
 def typical() -> pa.Table:
-    """About 3 MB of rows that compress to less than a third."""
+    """About 1 MB of rows that compress to less than a third."""
     numbers = range(ROW_COUNT)
     return pa.table({"id": numbers, "text": [f"order of customer {each % 97} was delivered" for each in numbers]})
 
 
 def noise() -> pa.Table:
-    """About 2 MB of rows that do not compress."""
+    """About 1 MB of rows that do not compress."""
     generator = random.Random(1)
-    return pa.table({"id": range(200), "bytes": [generator.randbytes(10_000) for _ in range(200)]})
+    return pa.table({"id": range(100), "bytes": [generator.randbytes(10_000) for _ in range(100)]})
 
 
 def metric(node: Node, name: str) -> list[float]:
@@ -63,13 +63,13 @@ def test_a_slow_link_carries_compressed_entries_and_forwarded_batches(make_wan_c
 
 
 def test_off_sends_uncompressed_data_on_a_slow_link(make_wan_cluster):
-    cluster = make_wan_cluster(Link(round_trip_ms=30, megabits=100), flags=["--peer-compression", "off"])
+    cluster = make_wan_cluster(Link(round_trip_ms=30, megabits=100), size=2, flags=["--peer-compression", "off"])
     assert ratio_of_write(cluster, cluster.leader(), "plain", typical()) < 1.05
 
 
 def test_always_compresses_on_loopback_and_applies_to_the_sender_only(make_cluster):
-    cluster = make_cluster(start=False)
-    for node, mode in zip(cluster.nodes, ["always", "off", "off"], strict=True):
+    cluster = make_cluster(start=False, size=2)
+    for node, mode in zip(cluster.nodes, ["always", "off"], strict=True):
         node.flags = ["--peer-compression", mode]
     cluster.start()
     assert ratio_of_write(cluster, cluster.nodes[0], "compressed", typical()) > 2

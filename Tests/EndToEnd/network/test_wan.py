@@ -1,12 +1,14 @@
 """Clusters on slow links: large batches cause no election, and reads don't wait for them."""
 
 import itertools
+import json
 import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 import pytest
-from rig.client import create_table, read, status_of, write
+from pyarrow import flight
+from rig.client import TIMEOUT, connected, create_table, read, status_of, write
 from rig.network import Link
 from rig.placement import applied_index
 from rig.processes import wait_until
@@ -35,7 +37,8 @@ def start(make_wan_cluster, link, **settings):
     return cluster
 
 
-@pytest.mark.parametrize("through", ["leader", pytest.param("follower", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("through", ["leader", "follower"])
 def test_a_batch_that_takes_several_election_timeouts_to_send_causes_no_election(make_wan_cluster, through):
     cluster = start(make_wan_cluster, Link(round_trip_ms=100, megabits=10))
     node, term = cluster.leader() if through == "leader" else cluster.followers()[0], cluster.term()
@@ -49,10 +52,11 @@ def test_a_batch_that_takes_several_election_timeouts_to_send_causes_no_election
         assert_has_rows(each, "large", batch)
 
 
-def test_reads_complete_while_a_large_batch_is_in_transit(make_wan_cluster):
-    cluster = start(make_wan_cluster, Link(round_trip_ms=80, megabits=10))
+@pytest.mark.parametrize("megabits", [4, pytest.param(10, marks=pytest.mark.slow)])
+def test_reads_complete_while_a_large_batch_is_in_transit(make_wan_cluster, megabits):
+    cluster = start(make_wan_cluster, Link(round_trip_ms=80, megabits=megabits))
     leader, followers, term = cluster.leader(), cluster.followers(), cluster.term()
-    small, large = random_rows(1024), random_rows(15 * MIB)
+    small, large = random_rows(1024), random_rows(megabits * 3 * MIB // 2)
     write(leader, "small", small)
 
     def received():
@@ -60,7 +64,7 @@ def test_reads_complete_while_a_large_batch_is_in_transit(make_wan_cluster):
 
     with ThreadPoolExecutor(1) as pool:
         writing = pool.submit(write, leader, "large", large)
-        wait_until(lambda: min(received()) > MIB // 2, 30, "both followers are receiving the batch")
+        wait_until(lambda: min(received()) > large.nbytes // 30, 30, "both followers are receiving the batch")
         for node in cluster.nodes:
             assert_has_rows(node, "small", small)
         assert max(received()) < large.nbytes
@@ -69,6 +73,41 @@ def test_reads_complete_while_a_large_batch_is_in_transit(make_wan_cluster):
     assert cluster.term() == term
 
 
+def leaders_until(node, is_done):
+    """The leaders that a starting node reports from its first one on, until `is_done` accepts its applied index."""
+    wait_until(lambda: status_of(node), 60, "the node answers")
+    leaders = []
+    with connected(node) as client:
+
+        def has_caught_up():
+            (result,) = client.do_action(flight.Action("status", b""), TIMEOUT)
+            root = json.loads(result.body.to_pybytes())["groups"][0]
+            leaders.append(root["leader"] and root["leader"]["node_id"])
+            return is_done(root["applied_index"])
+
+        wait_until(has_caught_up, 60, "the node has caught up")
+    return set(itertools.dropwhile(lambda each: each is None, leaders))
+
+
+def test_a_long_transfer_to_a_running_and_a_restarted_follower_causes_no_election(make_wan_cluster):
+    cluster = start(make_wan_cluster, Link(round_trip_ms=100, megabits=10))
+    leader, (behind, running), term = cluster.leader(), cluster.followers(), cluster.term()
+    behind.kill()
+    batch = random_rows(6 * MIB)
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write, leader, "large", batch)
+        wait_until(lambda: cluster.network.delivered_bytes(leader.number, running.number) > MIB // 4, 30, "the transfer runs")
+        behind.start(wait=False)
+        assert leaders_until(behind, lambda index: writing.done() and index >= writing.result()[0]["index"]) == {leader.number}
+
+    assert [each["rows"] for each in writing.result()] == [len(batch)]
+    assert cluster.term() == term
+    assert_has_rows(behind, "large", batch, consistency="stale")
+    assert_has_rows(running, "large", batch)
+
+
+@pytest.mark.slow
 def test_a_node_keeps_its_leader_while_it_catches_up_over_a_slow_link(make_wan_cluster):
     cluster = start(make_wan_cluster, Link())
     leader, behind = cluster.leader(), cluster.followers()[0]
@@ -78,17 +117,7 @@ def test_a_node_keeps_its_leader_while_it_catches_up_over_a_slow_link(make_wan_c
     index, term = applied_index(leader), cluster.term()
     cluster.network.shape(Link(round_trip_ms=100, megabits=10), behind.number)
     behind.start(wait=False)
-    leaders = []
 
-    def has_caught_up():
-        if (status := status_of(behind)) is None:
-            return False
-        root = status["groups"][0]
-        leaders.append(root["leader"] and root["leader"]["node_id"])
-        return root["applied_index"] >= index
-
-    wait_until(has_caught_up, 60, "the node has caught up")
-
-    assert set(itertools.dropwhile(lambda each: each is None, leaders)) == {leader.number}
+    assert leaders_until(behind, lambda applied: applied >= index) == {leader.number}
     assert_has_rows(behind, "large", batch, consistency="stale")
     assert cluster.term() == term
