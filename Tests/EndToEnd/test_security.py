@@ -2,11 +2,13 @@
 
 import base64
 import json
+import operator
 import os
 import socket
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 import pyarrow.flight as flight
@@ -264,7 +266,8 @@ def test_a_user_logs_in(cluster, table):
         assert list(client.list_actions())
 
 
-def test_certificates_and_tokens_are_exchanged_under_load(cluster, table):
+@pytest.mark.parametrize(("rounds", "pause"), [(1, 0.1), pytest.param(3, 0, marks=pytest.mark.slow)])
+def test_certificates_and_tokens_are_exchanged_under_load(cluster, table, rounds, pause):
     """No call fails while nodes get new certificates, and a removed token is refused."""
     failures, counts, over = [], [0, 0], threading.Event()
 
@@ -273,29 +276,32 @@ def test_certificates_and_tokens_are_exchanged_under_load(cluster, table):
         try:
             if lasting:
                 with connected(node, cluster.access_of("writer")) as client:
-                    while not over.is_set():
+                    while not over.wait(pause):
                         list(client.list_actions())
                         counts[0] += 1
-            while not lasting and not over.is_set():
+            while not lasting and not over.wait(pause):
                 put(cluster, node, table, "writer", count=1)
                 counts[1] += 1
         except (flight.FlightError, pa.ArrowException) as error:
             failures.append(error)
 
+    def wait_for_calls():
+        before = list(counts)
+        wait_until(lambda: failures or all(map(operator.gt, counts, before)), 60, "both kinds of clients have called")
+
+    def reloads():
+        return [node.process.output().count("TLS certificate: reloaded the changed files") for node in cluster.nodes]
+
     threads = [threading.Thread(target=load, args=(i, i % 2 == 0)) for i in range(4)]
     for thread in threads:
         thread.start()
     try:
-        for number in range(3):
+        wait_for_calls()
+        for _ in range(rounds):
+            earlier = reloads()
             cluster.authority.issue("node")
-
-            def reloaded(wanted=number + 1):
-                texts = [node.process.output() for node in cluster.nodes]
-                return all(
-                    text.count("TLS certificate: reloaded the changed files") >= wanted for text in texts
-                )
-
-            wait_until(reloaded, 60, "all nodes use the new certificate")
+            wait_until(lambda: all(map(operator.gt, reloads(), earlier)), 60, "all nodes use the new certificate")
+            wait_for_calls()
     finally:
         over.set()
         for thread in threads:
@@ -346,7 +352,7 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
         after = issuer.token("new", role="reader")
         put(cluster, node, "rows", before)
         put(cluster, node, "rows", issuer.token("old", role=["reader", "writer"]))
-        for token, reason in (
+        tokens, reasons = zip(
             (after, "its signature doesn't match any configured key"),
             (issuer.token("encrypting", role="reader"), "its signature doesn't match any configured key"),
             (issuer.token("old", role="reader", aud="others"), "its aud isn't marble"),
@@ -356,8 +362,11 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
             (issuer.token("old", role=[1]), "its claim role must be a string or an array"),
             (issuer.token("old", role="reader", exp="soon"), "its claim exp must be a number"),
             (issuer.token("new", role=[1]), "its signature doesn't match any configured key"),
-        ):
-            assert reason in (refusal(token) or "")
+        )
+        # The node delays each refusal by up to a second.
+        with ThreadPoolExecutor(len(tokens)) as pool:
+            for reason, answer in zip(reasons, pool.map(refusal, tokens)):
+                assert reason in (answer or "")
         log = node.process.output()
         assert log.count("a key of the JSON Web Key Set isn't used") == 2
         assert "key=encrypting" in log and "key=newer" in log
@@ -415,7 +424,7 @@ def test_a_node_alone_needs_no_token_of_its_own(tmp_path):
 
 
 def test_nodes_know_each_other_by_their_certificates(tmp_path):
-    cluster = SecureCluster(tmp_path / "mutual")
+    cluster = SecureCluster(tmp_path / "mutual", size=2)
     with cluster.list.open("a") as file:
         file.write("certificate nodes peer cn:node\n")
     position = cluster.flags.index("--auth-peer-token-path")
@@ -433,36 +442,35 @@ def test_nodes_know_each_other_by_their_certificates(tmp_path):
                 list(stranger.list_actions())
 
 
-def test_files_count_in_whichever_form_an_editor_saves_them(tmp_path):
+@pytest.mark.parametrize("encoding", ["utf-16", pytest.param("utf-8-sig", marks=pytest.mark.slow)])
+def test_files_count_in_whichever_form_an_editor_saves_them(tmp_path, encoding):
     """On Linux, on Windows, with a mark, in UTF-16, with and without a last line end."""
-    cluster = SecureCluster(tmp_path / "saved")
+    cluster = SecureCluster(tmp_path / "saved", size=2)
     peer = cluster.flags[cluster.flags.index("--auth-peer-token-path") + 1]
     token = cluster.token("writer", "late")
     cluster.tokens["late"] = token
-    forms = [("utf-8-sig", "\r\n"), ("utf-16", "\r\n")]
-    for encoding, end in forms:
-        for path in (cluster.list, peer, cluster.certificate, cluster.key):
-            text = read_saved(path)
-            path.write_bytes(text.replace("\n", end).rstrip().encode(encoding))
-        with cluster:
-            put(cluster, cluster.followers()[0], "rows", "late")
+    for path in (cluster.list, peer, cluster.certificate, cluster.key):
+        path.write_bytes(path.read_text().replace("\n", "\r\n").rstrip().encode(encoding))
+    with cluster:
+        put(cluster, cluster.followers()[0], "rows", "late")
 
 
 @pytest.mark.parametrize(
     ("encoding", "end"),
     [("utf-8", "\r\n"), ("utf-8-sig", "\r\n"), ("utf-16-le", "\r\n"), ("utf-16-be", "\n")],
 )
-def test_a_line_is_added_in_the_form_that_the_list_has(tmp_path, encoding, end):
+@pytest.mark.parametrize(("command", "kind"), [("token", "token"), pytest.param("password", "user", marks=pytest.mark.slow)])
+def test_a_line_is_added_in_the_form_that_the_list_has(tmp_path, encoding, end, command, kind):
     path = tmp_path / "access-list"
     mark = "\ufeff" if encoding.startswith("utf-16") else ""
     path.write_bytes(f"{mark}# Zugänge{end}# who may call".encode(encoding))
     assert marble("token", "one", "--role", "reader", "--file", path).returncode == 0
-    done = marble("password", "ann", "--role", "reader", "--file", path, input="correct horse")
+    done = marble(command, "ann", "--role", "reader", "--file", path, input="correct horse")
     assert done.returncode == 0, done.stderr
     lines = path.read_bytes().decode(encoding).removeprefix(mark).split(end)
     assert lines[:2] == ["# Zugänge", "# who may call"] and lines[4] == ""
     assert [line.split()[:3] for line in lines[2:4]] == [
-        ["token", "one", "reader"], ["user", "ann", "reader"],
+        ["token", "one", "reader"], [kind, "ann", "reader"],
     ]  # fmt: skip
 
 
@@ -487,12 +495,6 @@ def test_a_token_that_nobody_got_is_in_no_list(tmp_path):
         assert done.returncode == 1
         assert "standard output can't be written: No space left on device" in done.stderr
         assert (path.read_bytes() if path.exists() else None) == content
-
-
-def read_saved(path):
-    data = path.read_bytes()
-    encoding = "utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
-    return data.decode(encoding).replace("\r\n", "\n")
 
 
 def test_a_line_is_added_to_a_list_without_a_last_line_end(tmp_path):
@@ -525,6 +527,7 @@ def test_a_node_does_not_start_with_a_list_that_locks_its_cluster_out(tmp_path):
     assert "has no line with the role peer for the token in" in done.stderr
 
 
+@pytest.mark.slow
 def test_a_node_with_a_stranger_s_certificate_does_not_join(tmp_path):
     cluster = SecureCluster(tmp_path / "strange")
     cluster.start()

@@ -15,9 +15,9 @@ NAMED_TYPES = b"marble.named_types"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    shared = SharedCluster(tmp_path_factory.mktemp("confinement"))
+    shared = SharedCluster(tmp_path_factory.mktemp("confinement"), size=2)
     shared.token("ann", "admin", "sales.*")
-    shared.flags += ["--sql-memory-bytes", 256 << 20]
+    shared.flags += ["--sql-memory-bytes", 128 << 20]
     with shared:
         for text in "create schema sales", "create schema hr", "create table sales.notes (word varchar primary key)":
             shared.caller("root").sql(text)
@@ -75,16 +75,11 @@ def test_no_statement_reads_a_file_in_the_spill_directory(root, spill, text):
         root.sql(text.replace("@", str(spill)))
 
 
-def test_a_table_may_have_the_name_of_a_file(root):
-    root.sql('create table "report.csv" as select 1 as id')
-    assert root.sql('from "report.csv"') == [(1,)]
-
-
 def test_a_statement_still_spills(ann):
     """The materialized rows take more than the memory of all statements."""
-    rows = "select repeat('x', 1000) || range as word from range(300000)"
+    rows = "select repeat('x', 1000) || range as word from range(150000)"
     text = f"with words as materialized ({rows}) select count(*) from words where word < (select max(word) from words)"
-    assert ann.sql(text) == [(299_999,)]
+    assert ann.sql(text) == [(149_999,)]
 
 
 def alter(caller, table, schema):

@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import hmac
+import itertools
 import json
 import os
 import time
@@ -27,10 +28,12 @@ def jwt(**claims):
     return f"{content}.{base64url(hmac.digest(JWT_KEY, content.encode(), 'sha256'))}"
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    """Four nodes with distributed shards, and the schemas of two teams."""
-    shared = SharedCluster(tmp_path_factory.mktemp("permissions"))
+@pytest.fixture(scope="module", params=[1, pytest.param(3, marks=pytest.mark.slow)], ids=["two nodes", "four nodes"])
+def cluster(request, tmp_path_factory):
+    """Distributed shards on one node more than they have replicas, and the schemas of two teams."""
+    replicas = request.param
+    shared = SharedCluster(tmp_path_factory.mktemp("permissions"), size=max(replicas, 2))
+    shared.flags += ["--shard-replicas", replicas]
     shared.token("ann", "admin", "sales.*", "main.prices:reader")
     shared.token("will", "writer", "sales.*")
     shared.token("rita", "reader", "sales.*")
@@ -41,7 +44,7 @@ def cluster(tmp_path_factory):
     done = try_marble("password", "pat", "--role", "writer", "--on", "sales.*", "--file", shared.list, input="pat's password\n")
     assert done.returncode == 0, done.stderr
     with shared:
-        placement.distribute(shared, 4)
+        placement.distribute(shared, replicas + 1)
         root = shared.caller("root")
         for statement in (
             "create schema sales",
@@ -572,7 +575,7 @@ def test_a_denial_names_its_batch_however_early_it_arrives(cluster, root, ann, t
                 for number, batch in enumerate(batches):
                     writer.write_with_metadata(batch, denied if number == position else b"{}")
 
-    for number, node in enumerate(3 * [cluster.leader(), ann.node]):
+    for number, node in enumerate((len(cluster.nodes) - 1) * [cluster.leader(), ann.node]):
         for position in (0, 3):
             name = f"sales.{table}_{number}_{position}"
             if definition:
@@ -614,7 +617,7 @@ def test_a_web_token_has_grants_instead_of_a_role(cluster):
         {"marble_grants": "sales.*"}, {"marble_grants": "sales.*:peer"}, {"marble_grants": {"sales.*": "reader"}},
     )  # fmt: skip
     # Each node delays repeated failures.
-    for claims, node in zip(invalid, cluster.nodes * 2, strict=False):
+    for claims, node in zip(invalid, itertools.cycle(cluster.nodes)):
         with pytest.raises(flight.FlightUnauthenticatedError, match="marble_grants"):
             read(cluster.caller(jwt(**claims), node), "sales.orders")
 
