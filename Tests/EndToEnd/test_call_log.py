@@ -2,10 +2,13 @@
 
 import json
 
+import pytest
 from data import events
 from pyarrow import flight
 from rig.client import act, connected, drop_table, write
 from rig.monitoring import lines
+
+pytestmark = pytest.mark.cluster(size=2)
 
 
 def test_a_change_of_tables_is_logged_once_with_what_was_asked(cluster, table):

@@ -86,7 +86,11 @@ def test_an_endpoint_that_is_not_in_the_node_list_is_refused_with_both(endpoint,
 
 
 @pytest.mark.parametrize(
-    "nodes", ["127.0.0.1", "127.0.0.1:", ":5001", "127.0.0.1:99999", "a:1,a:1"]
+    "nodes",
+    [
+        "127.0.0.1",
+        *(pytest.param(each, marks=pytest.mark.slow) for each in ("127.0.0.1:", ":5001", "127.0.0.1:99999", "a:1,a:1")),
+    ],
 )
 def test_a_node_list_that_makes_no_sense_is_refused(endpoint, tmp_path, nodes):
     done = run(*serve_flags(tmp_path / "data", endpoint, f"{endpoint},{nodes}"))
@@ -184,12 +188,12 @@ def test_a_flag_wins_over_the_environment_and_that_over_the_file(start, endpoint
 @pytest.mark.parametrize(
     ("change", "named"),
     [
-        ({"election_timeout": 400}, "election_timeout"),
+        pytest.param({"election_timeout": 400}, "election_timeout", marks=pytest.mark.slow),
         ({"election_timeout_ms": "soon"}, "election_timeout_ms"),
-        ({"election_timeout_ms": 0}, "election_timeout_ms"),
-        ({"heartbeat_interval_ms": 5000}, "heartbeat_interval_ms"),
+        pytest.param({"election_timeout_ms": 0}, "election_timeout_ms", marks=pytest.mark.slow),
+        pytest.param({"heartbeat_interval_ms": 5000}, "heartbeat_interval_ms", marks=pytest.mark.slow),
         ({"snapshot_distance": -1}, "snapshot_distance"),
-        ({"enable_ssl": True}, "tls_cert_path"),
+        pytest.param({"enable_ssl": True}, "tls_cert_path", marks=pytest.mark.slow),
     ],
 )
 def test_a_configuration_that_makes_no_sense_is_refused_by_its_key(
@@ -228,6 +232,7 @@ def test_status_as_json_holds_the_same(cluster):
     assert all(node.endpoint in text for node in cluster.nodes)
 
 
+@pytest.mark.slow
 def test_status_shows_a_node_that_does_not_answer(make_cluster):
     cluster = make_cluster()
     dead = cluster.followers()[0]
@@ -282,7 +287,7 @@ def test_status_of_nothing_says_that_nobody_answers(endpoint):
     assert_refused(run("status", "--endpoint", endpoint), endpoint, "refused")
 
 
-@pytest.mark.parametrize("size", [3, 5])
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
 def test_a_demo_is_a_whole_cluster_and_ends_with_ctrl_c(start, size):
     port = consecutive_ports(size)
     process = start("demo", "--port", str(port), "--nodes", str(size))
@@ -300,7 +305,7 @@ def test_a_demo_is_a_whole_cluster_and_ends_with_ctrl_c(start, size):
             socket.create_connection(("127.0.0.1", port + i), timeout=5)
 
 
-def test_a_demo_keeps_its_data_where_it_is_told_to(start, tmp_path):
+def test_a_demo_keeps_its_data_and_leaves_no_node_behind_when_it_is_killed(start, tmp_path):
     port = consecutive_ports(3)
     for run_number in range(2):
         process = start("demo", "--port", str(port), "--data-dir", tmp_path / "demo")
@@ -308,14 +313,9 @@ def test_a_demo_keeps_its_data_where_it_is_told_to(start, tmp_path):
         location = f"grpc://localhost:{port}"
         write(location, "rows", events(10 * run_number, 10))
         assert read(location, "rows").num_rows == 10 * (run_number + 1)
-        process.signal(signal.SIGINT)
-        assert process.wait() == 0
-
-
-def test_a_demo_that_is_killed_leaves_no_node_behind(start, tmp_path):
-    port = consecutive_ports(3)
-    process = start("demo", "--port", str(port), "--data-dir", tmp_path / "demo")
-    process.wait_for_line("Ctrl-C", 60)
+        if run_number == 0:
+            process.signal(signal.SIGINT)
+            assert process.wait() == 0
     process.kill()
 
     def gone():

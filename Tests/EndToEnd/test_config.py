@@ -10,6 +10,8 @@ from pyarrow import flight
 from rig.client import connected, status_of, write
 from rig.processes import binary, wait_until
 
+pytestmark = pytest.mark.cluster(size=1)
+
 
 def config(node, *arguments):
     return subprocess.run(

@@ -36,7 +36,7 @@ def test_a_cluster_that_is_well_has_no_problem(cluster):
     assert any("3 nodes" in text for text in found["good"])
 
 
-def test_a_dead_node_and_settings_that_differ_are_named(make_cluster):
+def test_a_dead_node_and_settings_that_differ_are_named(make_cluster, settings):
     cluster = make_cluster(start=False)
     cluster.nodes[1].flags = ["--snapshot-distance", "5000"]
     cluster.start()
@@ -46,6 +46,17 @@ def test_a_dead_node_and_settings_that_differ_are_named(make_cluster):
     found = examine("--endpoint", other.endpoint)
     assert any(text.startswith(f"node {dead.number}: ") for text in found["problem"])
     assert any("5000 on node 2" in text for text in found["warning"])
+
+    path = settings(
+        endpoint=dead.endpoint,
+        node_endpoints=[each.endpoint for each in cluster.nodes],
+        cluster_id=CLUSTER_ID,
+        data_dir=str(dead.data_directory),
+    )
+    found = json.loads(marble("doctor", "--json", "--config", path).stdout)["findings"]
+    (remedy,) = (each["remedy"] for each in found if each["subject"] == f"node {dead.number}")
+    # What was just run isn't the next step.
+    assert "start the node" in remedy and "log" in remedy and "doctor" not in remedy
 
 
 @pytest.fixture
@@ -114,22 +125,6 @@ def test_a_node_that_runs_is_examined_with_its_settings(cluster, settings):
     assert found["problem"] == []
     assert f"endpoint: the node answers at {node.endpoint}" in found["good"]
     assert any("can be reached" in text for text in found["good"])
-
-
-def test_a_node_that_has_ended_is_to_be_started(make_cluster, settings):
-    cluster = make_cluster()
-    node = cluster.followers()[0]
-    node.kill()
-    path = settings(
-        endpoint=node.endpoint,
-        node_endpoints=[each.endpoint for each in cluster.nodes],
-        cluster_id=CLUSTER_ID,
-        data_dir=str(node.data_directory),
-    )
-    found = json.loads(marble("doctor", "--json", "--config", path).stdout)["findings"]
-    (remedy,) = (each["remedy"] for each in found if each["subject"] == f"node {node.number}")
-    # What was just run isn't the next step.
-    assert "start the node" in remedy and "log" in remedy and "doctor" not in remedy
 
 
 def test_a_node_that_starts_says_so(make_cluster, settings):

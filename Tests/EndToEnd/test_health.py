@@ -2,12 +2,13 @@
 
 import json
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from data import events
 from rig.client import act, read, status_of, write
 from rig.members import Foreigner
-from rig.monitoring import readiness
+from rig.monitoring import fetch, readiness
 from rig.processes import binary, wait_until
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
@@ -30,7 +31,9 @@ def run_status(node, *flags):
 
 def overview(node):
     """The exit code of `marble status`, its table, and its JSON. The cluster's health must not change meanwhile."""
-    table, facts = run_status(node), run_status(node, "--json")
+    # Each command waits for the nodes that don't answer.
+    with ThreadPoolExecutor(2) as pool:
+        table, facts = pool.map(lambda flags: run_status(node, *flags), [[], ["--json"]])
     assert table.returncode == facts.returncode, (table, facts)
     return table.returncode, table.stdout, json.loads(facts.stdout)
 
@@ -55,6 +58,8 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
         node.pause()
     reason = wait_until(lambda: unready(leader, "leader"), 60, "the leader isn't ready")
     assert "majority" in reason
+    assert fetch(f"http://{leader.endpoint}/health/live")[1] == '{"live":true}'
+    assert not readiness(leader)[1]["ready"]
     # Its last read can expire before it steps down.
     wait_until(lambda: status_of(leader)["groups"][0]["role"] != "leader", 60, "the leader has stepped down")
     code, table, facts = overview(leader)
@@ -121,8 +126,8 @@ def unready_if_up(node, component):
 
 
 def test_a_wiped_node_is_ready_only_once_it_is_filled(make_cluster):
-    cluster = make_cluster(flags=[*FAST, "--snapshot-distance", "200"])
-    write(cluster.nodes[0], "rows", [events(i, 1) for i in range(1000)])
+    cluster = make_cluster(flags=[*FAST, "--snapshot-distance", "40"])
+    write(cluster.nodes[0], "rows", [events(i, 1) for i in range(200)])
     wiped = cluster.followers()[0]
     wiped.kill()
     wiped.wipe()
@@ -130,7 +135,7 @@ def test_a_wiped_node_is_ready_only_once_it_is_filled(make_cluster):
     wiped.start(wait=False)
     wait_until(lambda: is_ready_if_up(wiped), 60, "the wiped node is ready")
     assert status_of(wiped)["groups"][0]["applied_index"] >= index
-    assert read(wiped, "rows", consistency="stale").num_rows == 1000
+    assert read(wiped, "rows", consistency="stale").num_rows == 200
     for asked in cluster.nodes:
         code, table, facts = overview(asked)
         assert code == 0
@@ -148,7 +153,7 @@ def is_ready_if_up(node):
         return False
 
 
-@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.slow)])
 def test_the_action_says_what_the_page_says(make_cluster, size):
     cluster = make_cluster(size=size, flags=FAST)
     wait_ready(cluster)

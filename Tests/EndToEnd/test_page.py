@@ -5,10 +5,11 @@ import re
 import subprocess
 
 import pyarrow as pa
+import pytest
 from rig import placement
 from rig.client import Access, act, read, read_system, write
 from rig.page import HOSTILE
-from rig.processes import binary, wait_until
+from rig.processes import binary
 from selenium.webdriver.common.keys import Keys
 
 
@@ -29,13 +30,14 @@ def test_statements_run_on_a_follower(cluster, open_page, table):
     assert page.rows() == [["1", "2"]]
 
 
-def test_long_results_are_shown_in_parts(cluster, open_page):
+@pytest.mark.parametrize("count", [1050, pytest.param(2500, marks=pytest.mark.slow)])
+def test_long_results_are_shown_in_parts(cluster, open_page, count):
     page = open_page(cluster.nodes[0])
-    assert "2,500 rows" in page.run("select range as id from range(2500)")
+    assert f"{count:,} rows" in page.run(f"select range as id from range({count})")
     assert len(page.rows()) == 1000
-    page.click("#more")
-    page.click("#more")
-    assert len(page.rows()) == 2500
+    for _ in range(count // 1000):
+        page.click("#more")
+    assert len(page.rows()) == count
     assert not page.texts("#more")
 
 
@@ -158,7 +160,7 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
     def shards():
         return [list(row.values()) for row in page.table("#shard-details")]
 
-    wait_until(lambda: page.nodes("Leaders") == {1: "4", 2: "4", 3: "4"}, 60, "the page shows even leaders")
+    page.wait(lambda: page.nodes("Leaders") == {1: "4", 2: "4", 3: "4"}, "even leaders", 60)
     assert page.text("#shards-note") == "12 of 12 shards have a leader."
     assert page.nodes("Replicas") == {1: "12", 2: "12", 3: "12"}
     page.click("#shards summary")
@@ -219,10 +221,12 @@ def test_data_is_old_while_the_node_hangs(cluster, open_page):
     page = open_page(cluster.nodes[0])
     page.wait(lambda: page.nodes("State").get(1) == "live", "the node")
     page.mock(status=None)
+    page.advance_clock(7)
     page.wait(lambda: page.nodes("State")[1] == "was live", "that the state is old")
     page.wait(lambda: "hasn't answered" in page.text("#offline"), "that the node is silent")
 
 
+@pytest.mark.slow
 def test_a_distributed_cluster_and_its_failed_shard_are_shown(make_cluster, open_page):
     cluster = make_cluster(flags=placement.FLAGS)
     balance = placement.distribute(cluster, 5)

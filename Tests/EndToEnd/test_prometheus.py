@@ -50,7 +50,7 @@ def test_what_a_failed_call_ends_with_is_counted(cluster):
 
 
 def test_a_dead_peer_shows(make_cluster):
-    cluster = make_cluster()
+    cluster = make_cluster(size=2)
     leader = cluster.leader()
     dead = next(node for node in cluster.nodes if node is not leader)
     dead.kill()

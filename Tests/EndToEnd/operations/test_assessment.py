@@ -25,7 +25,7 @@ def readiness_answers(node):
     return {act(node, "health")["ready"], readiness(node)[0] == 200, gauges(node)["node_ready"] == 1, is_serving}
 
 
-def write_until_stalled(node, through, size=1):
+def write_until_stalled(node, through, size):
     def is_stalled():
         with contextlib.suppress(*CALL_ERRORS):
             write(through, "rows", pa.table({"value": [bytes(size)]}))
@@ -42,7 +42,9 @@ def test_the_tools_agree_in_a_cluster_without_shards(make_cluster):
     agree([other], copies=3, tolerated=1)
 
     disks[hung].hang()
-    write_until_stalled(hung, leader)
+    write(leader, "rows", pa.table({"value": [b"x"]}))
+    hung.process.wait_for_line("this node is stalled", 120)
+    wait_until(lambda: "stall" in act(hung, "health")["condition"], 120, "the node is stalled")
     agree([other, hung], 2, 0, f"node {hung.number} has been stalled for .*: its disk doesn't respond")
     assert readiness_answers(hung) == {False}
     marble("doctor", *at(other), code=2)
@@ -70,6 +72,7 @@ def test_a_reader_of_one_schema_sees_the_assessment_but_no_scrub(tmp_path):
                 act(caller, action)
 
 
+@pytest.mark.slow
 def test_the_tools_agree_on_whether_replicas_will_be_rebuilt(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     placement.distribute(cluster, 4)

@@ -38,9 +38,9 @@ def pin_of(endpoints):
     return json.loads(endpoints[0].ticket.ticket)["as_of"]
 
 
-@pytest.mark.parametrize("key", [[], ["n"]])
+@pytest.mark.parametrize("key", [["n"], pytest.param([], marks=pytest.mark.slow)])
 def test_a_flight_releases_its_pin_when_its_last_endpoint_is_read(cluster, table, key):
-    numbers = pa.table({"n": range(70_000)})
+    numbers = pa.table({"n": pa.arange(0, 70_000)})
     first = cluster.nodes[0]
     create_table(first, table, numbers.schema, key)
     write(first, table, numbers)
@@ -56,7 +56,7 @@ def test_a_flight_releases_its_pin_when_its_last_endpoint_is_read(cluster, table
 
 def test_readers_can_neither_exhaust_nor_release_the_pins_of_backups(make_cluster, tmp_path):
     (node,) = make_cluster(size=1).nodes
-    write(node, "numbers", pa.table({"n": range(70_000)}))
+    write(node, "numbers", pa.table({"n": pa.arange(0, 70_000)}))
     assert [len(plan(node, "numbers", endpoints=2)) for _ in range(101)] == [2] * 100 + [1]
     for _ in range(100):
         act(node, "pin")
