@@ -1,16 +1,21 @@
 # shellcheck shell=bash
 # Sourced: the quick build, which the demo and the tests share. CONTRIBUTING.md has the reasons.
 
-# Modules that have no loops over rows or bytes on the path of reads and writes.
-export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration CryptoExtras \
-InMemoryTracing JWTKit marble MarbleBackup NIOEmbedded NIOHTTP1 NIOHTTP2 OrderedCollections ServiceLifecycle SwiftASN1 SystemPackage X509 \
-MarbleServer MarbleSQLService MarbleViews marble_bench marble_sim counter notes flight_echo serve_table write_table"
+# Modules in which the demo and the tests spend little time. Most work per request or batch, and leave rows to other modules.
+export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration Crypto \
+CryptoBoringWrapper CryptoExtras Histogram InMemoryTracing JWTKit NIOEmbedded NIOHTTP1 NIOHTTP2 NIOSSL NIOTLS OrderedCollections \
+ServiceLifecycle SwiftASN1 SystemPackage X509 \
+MarbleAuth MarbleBackup MarbleClient MarbleDB MarbleEmbedded MarbleEngine MarbleIngest MarbleKafka MarbleNetwork MarblePostgres \
+MarbleServer MarbleSQL MarbleSQLService MarbleViews \
+marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
 
 # quick_build SCRATCH [ARGUMENT OF swift build]…: builds in that absolute folder, with the compilers of this folder.
 quick_build() (
     scratch=$1
     shift
     flags=(-c release -debug-info-format none --scratch-path "$scratch" -Xswiftc -enable-testing)
+    # Otherwise each test module is parsed twice, and the system's modules are indexed for the discovery of tests.
+    flags+=(-Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules)
     real=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
     if [ "$(uname)" = Linux ] && [ -x "$real/bin/swift-frontend" ]; then
         export MARBLE_SWIFT_FRONTEND=$real/bin/swift-frontend MARBLE_CLANG=${CC:-$real/bin/clang}
@@ -21,6 +26,8 @@ quick_build() (
         cp Scripts/compilers/swift-frontend "$scratch/toolchain/bin"
         cp Scripts/compilers/clang "$CC"
         flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$scratch/toolchain/bin/swift-frontend")
+        # It links in a third of gold's time.
+        [ ! -x "$real/bin/ld.lld" ] || flags+=(-Xswiftc -use-ld=lld)
         # clang refuses a precompiled header once the system's headers have changed.
         rm -f "$scratch"/release/*.build/precompiled.h.pch
     fi
