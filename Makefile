@@ -34,9 +34,10 @@ test-unit: ## run the unit tests that FILTER selects
 test-e2e: ## run the end-to-end tests that ARGS selects
 	@Scripts/test.sh e2e $(ARGS)
 
-TABLE_TESTS := tables writing reading streams changes types backups archived_log restarts leader_changes sql_transactions
+TABLE_TESTS := $(patsubst %,test_%.py,tables writing reading streams changes types backups archived_log restarts sql_transactions) \
+	cluster/test_leader_changes.py
 test-partitioned: ## run the end-to-end tests of tables, with partitioning
-	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(or $(ARGS),$(TABLE_TESTS:%=test_%.py))
+	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(or $(ARGS),$(TABLE_TESTS))
 
 test-rdma: ## test RDMA in three virtual machines
 	@Scripts/rdma.sh $(ARGS)

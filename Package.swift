@@ -343,6 +343,7 @@ let package = Package(
         .target(
             name: "TestPorts", dependencies: [nioCore, nioPosix], path: "Tests/TestPorts",
             swiftSettings: settings),
+        .target(name: "TestTier", path: "Tests/TestTier", swiftSettings: settings),
         .target(
             name: "TestLog", dependencies: [locks, logging], path: "Tests/TestLog",
             swiftSettings: settings),
@@ -369,20 +370,24 @@ let package = Package(
             name: "MarbleMetricsTests", dependencies: ["MarbleMetrics", coreMetrics],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleRaftTests", dependencies: ["MarbleRaft"], exclude: ["Scenarios"],
+            name: "MarbleRaftTests", dependencies: ["MarbleRaft", "TestTier"],
+            exclude: ["Scenarios"],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleEnvironmentTests", dependencies: ["MarbleEnvironment"],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleLogTests", dependencies: ["CMarbleCRC", "MarbleEnvironment", "MarbleLog"],
+            name: "MarbleLogTests",
+            dependencies: ["CMarbleCRC", "MarbleEnvironment", "MarbleLog", "TestTier"],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleQueryTests", dependencies: ["MarbleArrow", "MarbleQuery"],
+            name: "MarbleQueryTests", dependencies: ["MarbleArrow", "MarbleQuery", "TestTier"],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleStoreTests",
-            dependencies: ["MarbleArrow", "MarbleEnvironment", "MarbleQuery", "MarbleStore"],
+            dependencies: [
+                "MarbleArrow", "MarbleEnvironment", "MarbleQuery", "MarbleStore", "TestTier",
+            ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleFlightTests",

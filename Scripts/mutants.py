@@ -57,8 +57,9 @@ let package = Package(
     name: "mutant", platforms: [.macOS(.v15)],
     targets: [
         .target(name: "MarbleRaft", swiftSettings: settings),
+        .target(name: "TestTier", path: "Tests/TestTier", swiftSettings: settings),
         .testTarget(
-            name: "MarbleRaftTests", dependencies: ["MarbleRaft"], exclude: ["Scenarios"],
+            name: "MarbleRaftTests", dependencies: ["MarbleRaft", "TestTier"], exclude: ["Scenarios"],
             swiftSettings: settings),
     ]
 )
@@ -294,9 +295,11 @@ def raft_tests() -> Path:
 
 @functools.cache
 def simulator() -> Path:
-    """Builds only the modules that the simulator imports, with the flags of the quick build."""
+    """Builds only the modules that the simulator imports, with the compilers of the quick build."""
     scratch = WORK / "quick"
-    shell = ["bash", "-c", '. Scripts/compilers/flags.sh && quick_build "$@"', "bash"]
+    # The simulation runs for much longer than the compiler, so only its command line is left unoptimized.
+    script = '. Scripts/compilers/flags.sh && MARBLE_UNOPTIMIZED="ArgumentParser marble_sim" quick_build "$@"'
+    shell = ["bash", "-c", script, "bash"]
     options = ["-j", "2", "-Xswiftc", "-enforce-exclusivity=unchecked", "--product", "marble-sim"]
     build("the simulator", [*shell, scratch, "--package-path", WORK / "tree", *options])
     return scratch / "release/marble-sim"

@@ -29,14 +29,14 @@ step() {
     fi
 }
 
-# beside FUNCTION runs it in the background; join waits for it.
+# beside FUNCTION runs it in the background; join waits for all of those, and fails if one did.
 beside() {
     "$1" 9>&- &
-    background=$!
+    background+=" $!"
 }
 join() {
-    wait "$background"
-    local status=$?
+    local job status=0
+    for job in $background; do wait "$job" || status=1; done
     background=
     return $status
 }
@@ -47,7 +47,7 @@ stop() {
     for child in $(pgrep -P "$1"); do stop "$child"; done
     kill "$1" 2>/dev/null
 }
-trap '[ -z "$background" ] || stop "$background"' EXIT
+trap 'for job in $background; do stop "$job"; done' EXIT
 
 summary() {
     local failed_steps=() name
@@ -90,17 +90,24 @@ unit_step() {
 }
 grep='import re, sys; print(*filter(re.compile(sys.argv[1]).match, sys.stdin), end="")'
 
-# What only computes takes the processor time that the other tests leave while they wait for elections and timeouts.
+# The unit tests that only compute run in parallel.
 computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|Simulator|Store)Tests\.'
 # Except for suites with a time limit, which would include minutes of waiting for a cooperative thread.
 computing+='(?!RemoteRowsTests|MetricsRegistryTests|DatabaseFilesTests)'
 compute() {
-    renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     unit_step computing "unit tests that compute" "(?=$computing)"
     includes simulator || return 0
+    # The simulator takes the processor time that the other tests leave while they wait for elections and timeouts.
+    renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
+    # WorkloadSimulationTests runs the first seeds in both tiers.
+    [ "$workload_seeds" -gt 0 ] || return 0
     step "simulated workload" "$MARBLE_BIN/marble-sim" --workload --seeds "$workload_seeds" --steps 20000
 }
+
+# One at a time: a test that computes or blocks holds one of Swift's few cooperative threads, and another test's
+# heartbeats and timeouts would wait for it.
+talk() { unit_step talking "unit tests that talk" "(?!$computing)" --no-parallel; }
 
 with_oldest_duckdb() {
     local version=1.5.1 status=0
@@ -142,7 +149,7 @@ e2e)
     ;;
 usual)
     selection=(-m "not slow")
-    seeds=${MARBLE_SIM_SEEDS:-300} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-8}
+    seeds=${MARBLE_SIM_SEEDS:-200} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-0}
     ;;
 all)
     selection=(-m "")
@@ -173,10 +180,8 @@ join || exit 1
 [ $built -eq 0 ] || summary
 
 beside compute
-# One at a time: a test that computes or blocks holds one of Swift's few cooperative threads, and another test's
-# heartbeats and timeouts would wait for it.
-unit_step talking "unit tests that talk" "(?!$computing)" --no-parallel
-step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --dist loadfile --no-loadscope-reorder \
+beside talk
+step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 4 --dist loadfile --no-loadscope-reorder \
     --junitxml "$results/end-to-end.xml"
 join
 if [ "$mode" = all ]; then

@@ -20,6 +20,8 @@ _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 _PORT_COUNT = 9_000 // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 _PORTS = range(11_000 + _WORKER * _PORT_COUNT, 11_000 + (_WORKER + 1) * _PORT_COUNT)
 _unused_ports = itertools.cycle(random.SystemRandom().sample(_PORTS, len(_PORTS)))
+#: How much longer than 20 ms a wait may pause between polls. Benchmarks time their waits, so only tests raise it.
+poll_backoff_seconds_max = 0
 
 
 def build_folder():
@@ -53,14 +55,15 @@ def _is_free(port):
 
 def wait_until(condition, seconds, what):
     """Polls until `condition` returns something true, and returns it."""
-    deadline = time.monotonic() + seconds
+    started = time.monotonic()
+    deadline = started + seconds
     while True:
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise TimeoutError(f"after {seconds} s still not: {what}")
-        time.sleep(0.02)
+        time.sleep(0.02 + min((time.monotonic() - started) / 10, poll_backoff_seconds_max))
 
 
 class Process:

@@ -1,5 +1,6 @@
 """Fixtures: a shared healthy cluster, clusters of a test's own, and table names."""
 
+import gc
 import itertools
 import os
 import shutil
@@ -9,7 +10,7 @@ import zlib
 
 import partitioning
 import pytest
-from rig import network, placement, regions
+from rig import network, placement, processes, regions
 from rig.cluster import Cluster
 from rig.processes import Process, binary, build_folder
 from rig.wan import WanCluster
@@ -31,6 +32,7 @@ LONGEST = [
 # The tests compute their expected values in UTC, also with DuckDB.
 os.environ["TZ"] = "UTC"
 time.tzset()
+processes.poll_backoff_seconds_max = 0.1
 
 
 @pytest.fixture(autouse=True)
@@ -145,6 +147,11 @@ def pytest_collection_modifyitems(items):
     """The longest files start first, so that no worker is left with one at the end. The SQL files share nodes, and come last."""
     items.sort(key=lambda item: item.path.suffix == ".test")
     items.sort(key=lambda item: LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST))
+
+
+def pytest_collection_finish():
+    """The collector would otherwise traverse all imported modules and collected tests again and again."""
+    gc.freeze()
 
 
 def pytest_itemcollected(item):

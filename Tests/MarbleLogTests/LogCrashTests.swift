@@ -1,5 +1,6 @@
 import MarbleEnvironment
 import MarbleLog
+import TestTier
 import Testing
 
 @Suite("A log after a crash or a failing disk")
@@ -115,13 +116,14 @@ struct LogCrashTests {
         }
     }
 
+    static let crashes: [(VirtualCrash, UInt64, Bool)] = [
+        (.losesUnsynced, 1, false), (.keepsUnsynced, 2, false), (.tearsUnsynced, 8, true),
+        (.tearsUnsynced, 5, false), (.tearsUnsynced, 6, false), (.losesUnsynced, 7, true),
+    ]
+
     @Test(
         "keeps what was synced and invents nothing, whichever disk operation it crashed at",
-        arguments: [
-            (VirtualCrash.losesUnsynced, 1, false), (.keepsUnsynced, 2, false),
-            (.tearsUnsynced, 5, false), (.tearsUnsynced, 6, false), (.losesUnsynced, 7, true),
-            (.tearsUnsynced, 8, true),
-        ] as [(VirtualCrash, UInt64, Bool)])
+        arguments: crashes.prefix(tiered(quick: 3, slow: crashes.count)))
     func crashEverywhere(_ crash: VirtualCrash, _ seed: UInt64, _ fills: Bool) {
         let script = LogScript(seed: seed, stepCount: 260)
         var random = SplitMix64(seed: seed)

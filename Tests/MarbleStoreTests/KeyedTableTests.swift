@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleEnvironment
 import MarbleStore
+import TestTier
 import Testing
 
 @Suite struct KeyedTableTests {
@@ -30,12 +31,12 @@ import Testing
         private static func ascending(_ number: Int) -> String { "t\(100_000 + number)" }
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: seeds(20))
     func `random changes give what a dictionary gives`(seed: UInt64) throws {
         try change(StoreFixtures.keyedTable(), seed: seed)
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: seeds(40))
     func `so do those of a table whose rows lie in files`(seed: UInt64) throws {
         try change(filedTable(seed: seed), seed: seed)
     }
@@ -95,12 +96,12 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: seeds(40))
     func `a staged change counts from its end on, whatever comes in between`(seed: UInt64) throws {
         try stage(StoreFixtures.keyedTable(), seed: seed)
     }
 
-    @Test(arguments: 0..<60 as Range<UInt64>)
+    @Test(arguments: seeds(60))
     func `so does one of a table whose rows lie in files`(seed: UInt64) throws {
         try stage(filedTable(seed: seed), seed: seed)
     }

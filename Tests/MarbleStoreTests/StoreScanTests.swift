@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleEnvironment
 import MarbleStore
+import TestTier
 import Testing
 
 @Suite struct StoreScanTests {
@@ -71,7 +72,7 @@ import Testing
         #expect(counts == [1, 1, 1])
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: seeds(20))
     func `sorted chunks that overlap are merged in order`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         var chunks = [[Row]](repeating: [], count: 5)

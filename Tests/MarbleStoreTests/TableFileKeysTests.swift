@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleEnvironment
+import TestTier
 import Testing
 
 @testable import MarbleStore
@@ -11,7 +12,7 @@ import Testing
         try ArrowRowEncoder().encode(ids.map(Row.init))
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: seeds(40))
     func `keys that are counted up are found, whichever of them are missing`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let start = [-1000, .min, .max - 1999][Int(seed % 3)] as Int64

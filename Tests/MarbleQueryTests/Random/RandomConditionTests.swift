@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleQuery
+import TestTier
 import Testing
 
 @Suite struct RandomConditionTests {
@@ -35,7 +36,7 @@ import Testing
         return Sample(columns: columns, batch: batch, rows: rows)
     }
 
-    @Test(arguments: 0..<200 as Range<UInt64>)
+    @Test(arguments: seeds(200))
     func `conditions give what asking each row gives`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let sample = try sample(&random)

@@ -1,10 +1,13 @@
+import TestTier
 import Testing
 
 @testable import MarbleRaft
 
 @Suite("Random schedules keep Raft's promises")
 struct RandomScheduleTests {
-    @Test("Five nodes under loss, reordering, crashes and cuts", arguments: 0..<8)
+    @Test(
+        "Five nodes under loss, reordering, crashes and cuts",
+        arguments: 0..<tiered(quick: 2, slow: 8))
     func fiveNodes(part: Int) {
         for seed in UInt64(part * 25)..<UInt64(part * 25 + 25) {
             var schedule = RandomSchedule(seed: seed, nodeCount: 5)
@@ -14,7 +17,7 @@ struct RandomScheduleTests {
         }
     }
 
-    @Test("Three nodes without pre-vote and check-quorum", arguments: 0..<4)
+    @Test("Three nodes without pre-vote and check-quorum", arguments: 0..<tiered(quick: 1, slow: 4))
     func threePlainNodes(part: Int) {
         for seed in UInt64(10_000 + part * 25)..<UInt64(10_025 + part * 25) {
             var schedule = RandomSchedule(seed: seed, nodeCount: 3) { configuration in
@@ -27,7 +30,7 @@ struct RandomScheduleTests {
         }
     }
 
-    @Test("Five nodes whose leaders come and go", arguments: 0..<4)
+    @Test("Five nodes whose leaders come and go", arguments: 0..<tiered(quick: 1, slow: 4))
     func turbulentNodes(part: Int) {
         for seed in UInt64(30_000 + part * 25)..<UInt64(30_025 + part * 25) {
             var schedule = RandomSchedule(seed: seed, nodeCount: 5, isTurbulent: true)
@@ -37,7 +40,9 @@ struct RandomScheduleTests {
         }
     }
 
-    @Test("A member that loses its disk takes nothing committed with it", arguments: 0..<4)
+    @Test(
+        "A member that loses its disk takes nothing committed with it",
+        arguments: 0..<tiered(quick: 1, slow: 4))
     func wipedMember(part: Int) {
         for seed in UInt64(20_000 + part * 25)..<UInt64(20_025 + part * 25) {
             var schedule = RandomSchedule(seed: seed, nodeCount: 5, wipesDisks: true)
@@ -47,7 +52,9 @@ struct RandomScheduleTests {
         }
     }
 
-    @Test("A witness loses nothing, and keeps nobody from going on", arguments: 0..<4)
+    @Test(
+        "A witness loses nothing, and keeps nobody from going on",
+        arguments: 0..<tiered(quick: 1, slow: 4))
     func witness(part: Int) {
         for seed in UInt64(40_000 + part * 25)..<UInt64(40_025 + part * 25) {
             var schedule = RandomSchedule(
