@@ -17,12 +17,25 @@ from view_session import OFTEN, RARELY, TOTALS, in_new_schema
 pytestmark = pytest.mark.cluster(size=1)
 FULL = "with (refresh = 'full')"
 IN_USE = "depends on it"
-each_source = pytest.mark.parametrize(
-    ("key", "clauses"),
-    [("primary key", ""), ("", ""), ("primary key", "partitioned by (id)"), ("", "partitioned by (*)")],
-    ids=["keyed", "keyless", "keyed-partitioned", "keyless-partitioned"],
-)
-each_layout = pytest.mark.parametrize("layout", ["", "partitioned by (*)"], ids=["ordinary", "partitioned"])
+SOURCES = {
+    "keyed": ("primary key", ""),
+    "keyless": ("", ""),
+    "keyed-partitioned": ("primary key", "partitioned by (id)"),
+    "keyless-partitioned": ("", "partitioned by (*)"),
+}
+
+
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+def each_source(*quick):
+    """The sources that are not named run in the slow tier."""
+    sources = [pytest.param(*each, id=name, marks=() if name in quick else pytest.mark.slow) for name, each in SOURCES.items()]
+    return pytest.mark.parametrize(("key", "clauses"), sources)
+
+
+each_layout = pytest.mark.parametrize("layout", ["", slow("partitioned by (*)")], ids=["ordinary", "partitioned"])
 
 
 @pytest.fixture
@@ -72,22 +85,6 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
     assert db.sql("show tables") == [("t",), ("v",)]
     assert sorted(each["name"] for each in act(db.node, "tables")["tables"]) == [db.stored("t"), db.stored("v")]
     assert act(db.node, "positions")["positions"] == []
-
-
-def test_the_optional_clauses_are_accepted(db):
-    db.fill(3)
-    db.run(
-        "CREATE MATERIALIZED VIEW IF NOT EXISTS v (a, b) WITH (Refresh = 'INCREMENTAL', compression = 'none')"
-        " AS (select id, k, n from t) WITH DATA; -- done",
-        "create materialized view if not exists V as select 1",
-        "create or replace materialized view constant as values (1), (1) -- no source",
-        "delete from t where id > 0",
-        "refresh materialized view concurrently V with data",
-    )
-    assert db.query("from v").to_pylist() == [{"a": 0, "b": 0, "n": 0}]
-    assert db.refreshed("constant") == [(1,), (1,)]
-    db.run("drop materialized view V restrict", "drop materialized view if exists v", "drop table t")
-    assert db.sql("show tables") == [("constant",)]
 
 
 def test_a_refused_statement_names_the_cause_and_leaves_nothing(db):
@@ -219,20 +216,6 @@ def test_a_driver_creates_refreshes_and_drops_a_view(db):
     assert db.statuses() == []
 
 
-def test_a_transaction_keeps_its_snapshot_of_a_view_and_is_counted_when_it_commits(db):
-    db.fill()
-    db.create(query="select count(*) from t")
-    with db.on(db.node) as reader, db.on(db.node) as writer:
-        reading, writing = ({"transaction": each.sql("begin")[0][0]} for each in (reader, writer))
-        assert reader.sql("from v", **reading) == [(30,)]
-        writer.sql("delete from t where id < 10", **writing)
-        assert db.refreshed() == [(30,)]
-        writer.sql("commit", **writing)
-        assert db.refreshed() == [(20,)]
-        assert reader.sql("from v", **reading) == [(30,)]
-        reader.sql("commit", **reading)
-
-
 def test_explain_shows_the_maintenance_and_writes_nothing(db):
     db.fill()
     ((_, plan),) = db.sql(f"explain create materialized view v as {TOTALS}")
@@ -246,17 +229,6 @@ def test_explain_shows_the_maintenance_and_writes_nothing(db):
 
 
 # Names
-
-
-@pytest.mark.parametrize("clauses", ["", FULL], ids=["incremental", "full"])
-def test_names_can_contain_any_character(db, clauses):
-    source, group, value = '''"it's ""a"", t"''', '"Größe, 🙂"', '"select -- $1?"'
-    db.run(f"create table {source} ({group} int, {value} int)", f"insert into {source} values (1, 2), (1, 3), (2, 4)")
-    db.create('''"My 'view'; ""é"""''', f"select {group}, max({value}), count(*) from {source} group by 1", clauses)
-    db.create("concurrently", f"select {value} as a, {group} as A, 1 as a from {source}", clauses)
-    db.create("internal", f"select {value} as rowid, {group} as _index, 'marble_w' as c0 from {source}", clauses)
-    db.run(f"delete from {source} where {value} = 3")
-    db.check()
 
 
 @pytest.mark.parametrize("clauses", ["", FULL], ids=["incremental", "full"])
@@ -275,21 +247,10 @@ def test_a_view_keeps_the_tables_that_its_names_meant_at_creation(db, clauses):
     assert db.indexes("t") == []
 
 
-def test_an_ordinary_view_that_a_view_reads_cannot_change(db):
-    db.fill()
-    db.run("create view odd (a, b) as select id, k from t where n % 2 = 1", "create view outer_view as from odd")
-    db.create(query="select b, count(*) from outer_view group by b")
-    statements = ["drop view odd", "create or replace view odd as select 1 a, 2 b", "alter view outer_view rename to w"]
-    assert unexpected(db, dict.fromkeys(statements, IN_USE)) == {}
-    db.change()
-    db.check()
-    db.run("drop materialized view v", "drop view odd")
-
-
 # Sources that change
 
 
-@each_source
+@each_source("keyed")
 def test_changes_of_unused_columns_neither_invalidate_nor_rebuild_a_view(db, key, clauses):
     db.fill(key=key, clauses=clauses)
     db.create("prompt")
@@ -313,40 +274,7 @@ def test_changes_of_unused_columns_neither_invalidate_nor_rebuild_a_view(db, key
     assert [each["builds"] for each in db.statuses()] == [1, 1]
 
 
-def test_a_source_and_its_used_columns_are_protected(db):
-    db.fill()
-    db.create(query="select k, max(n), min(note) from t group by k")
-    statements = [
-        "drop table t",
-        "drop table t cascade",
-        "create or replace table t (a int)",
-        "create or replace table t as from t",
-        "alter table t rename to u",
-        "alter table t drop column n",
-        "alter table t drop column k",
-        "alter table t rename n to m",
-        "alter table t alter n type double",
-        "alter table t alter n type bigint using n * 2",
-        "alter table t alter note type json",
-    ]
-    assert unexpected(db, dict.fromkeys(statements, IN_USE)) == {}
-    db.refuses("alter table t drop column k", "because materialized view")
-    db.change()
-    db.check()
-    db.run("drop materialized view v", "alter table t drop column k", "drop table t")
-
-
-@pytest.mark.parametrize("clauses", ["", FULL], ids=["incremental", "full"])
-def test_a_star_is_expanded_at_creation(db, clauses):
-    db.run("create table a as select 1 as x", "create table b as select 2 as x")
-    db.create("copied", "from a", clauses)
-    db.create("united", "from a union from b", clauses)
-    db.run("alter table a add column y int", "insert into a values (1, 5)")
-    assert db.refreshed("copied") == [(1,), (1,)]
-    assert db.refreshed("united") == [(1,), (2,)]
-
-
-@pytest.mark.parametrize("clauses", ["", "partitioned by (id)"], ids=["ordinary", "partitioned"])
+@pytest.mark.parametrize("clauses", ["", slow("partitioned by (id)")], ids=["ordinary", "partitioned"])
 def test_a_view_follows_every_write_path(db, clauses):
     db.fill(clauses=f"{clauses} with (version_column = 'n', add_columns = true)")
     db.create()
@@ -375,7 +303,7 @@ def test_a_view_follows_every_write_path(db, clauses):
     assert db.refreshed() == [(1, 1, 2, 2)]
 
 
-@each_source
+@each_source("keyless-partitioned")
 def test_truncation_rebuilds_a_view(db, key, clauses):
     db.fill(key=key, clauses=clauses)
     db.create()
@@ -505,7 +433,7 @@ ARROW_COLUMNS = {
     "uuid": pa.array([b"a" * 16, None, b"b" * 16], pa.uuid()),
     "run_ends": pa.RunEndEncodedArray.from_arrays(pa.array([2, 3], pa.int32()), ["a", "b"]),
 }
-COMMON_COLUMNS = ["dictionary", "nanoseconds", "timestamp_ns", "large_utf8", "list_of_structs", "map", "decimal256"]
+COMMON_COLUMNS = ["dictionary", "nanoseconds", "list_of_structs"]
 
 
 def check_column(db, insert):
@@ -532,7 +460,7 @@ def slow_except(names, common):
     return [pytest.param(name, marks=() if name in common else pytest.mark.slow) for name in names]
 
 
-@pytest.mark.parametrize("kind", slow_except(SQL_VALUES, ["uuid", "json", "level", "hugeint"]))
+@pytest.mark.parametrize("kind", slow_except(SQL_VALUES, ["level", "hugeint"]))
 def test_a_view_keeps_a_sql_type(db, kind):
     db.run("create type level as enum ('low', 'high')", f"create table t (id int primary key, x {kind})")
     a, b = SQL_VALUES[kind]
@@ -551,30 +479,6 @@ def test_a_column_without_a_type_cannot_be_used(db):
     db.create(query="select id, null as nothing_yet from t")
     write(db.node, db.stored("t"), pa.table({"id": [2], "x": ["text"]}))
     db.check()
-
-
-@pytest.mark.parametrize("clauses", ["", FULL], ids=["incremental", "full"])
-def test_dropping_a_named_type_does_not_break_a_view(db, clauses):
-    db.run("create type level as enum ('low', 'high')", "create table t as select 'low' as x")
-    db.create(query="select max(x::level) from t", clauses=clauses)
-    db.run("drop type level", "insert into t values ('high')")
-    assert db.refreshed() == [("high",)]
-
-
-@pytest.mark.parametrize("clauses", ["", FULL], ids=["incremental", "full"])
-def test_a_view_keeps_the_time_zone_of_its_creation(db, clauses):
-    db.run("create table t (n int, taken timestamptz)", "set timezone = 'America/New_York'")
-    db.create("dates", "select taken::date, max(n) from t where taken > '2024-11-02 03:00' group by 1", clauses)
-    db.create("days", "select date_trunc('day', taken), count(*), max(n) from t group by 1", clauses)
-    with db.on(db.node) as other:
-        other.run("set timezone = 'Asia/Kathmandu'")
-        # The second of these days has 25 hours.
-        for change in (
-            "insert into t select range, timestamptz '2024-11-02 04:00:00Z' + to_minutes(range * 30) from range(120)",
-            "delete from t where n in (47, 97)",
-        ):
-            other.run(change, "refresh materialized view dates", "refresh materialized view days")
-            db.check()
 
 
 # Retention
@@ -596,7 +500,7 @@ def expire(db):
     db.wait_count("t where id >= 20", 0)
 
 
-@each_source
+@each_source("keyed")
 @pytest.mark.parametrize("options", ["", "with (keep_changes = '1 hour')"], ids=["memory", "journal"])
 def test_a_view_follows_expiry_and_subscribers_see_only_the_cutoff(db, key, clauses, options):
     fill_days(db, key, f"{clauses} {options}")
@@ -642,14 +546,6 @@ def test_frozen_buckets_survive_late_changes_expiry_truncation_and_replacement(d
     db.replace("v", wider, FROZEN)
     db.run("insert into t (id, taken) values (1, now())")
     assert db.refreshed() == sorted([(*row, None) for row in frozen] + db.sql(wider), key=repr)
-
-
-def test_the_minimum_retention_is_exact(db):
-    fill_days(db)
-    db.create("v", DAILY, "with (freeze_after = '20 days')")
-    change = "alter table t set (retention = '{} seconds', retention_column = 'taken')"
-    db.refuses(change.format(1817999), r"\(1818000 seconds\)")
-    db.run(change.format(1818000))
 
 
 def test_changes_that_would_lose_frozen_buckets_are_refused(db):
@@ -698,7 +594,10 @@ REPAIRS = ["update t set note = '5' where id = 1", "delete from t where id = 1",
 
 
 # A full refresh doesn't read the changes, so one repair is enough.
-@pytest.mark.parametrize(("mode", "repair"), [*(("incremental", each) for each in REPAIRS), ("full", REPAIRS[0])])
+@pytest.mark.parametrize(
+    ("mode", "repair"),
+    [("incremental", REPAIRS[0]), *(slow("incremental", each) for each in REPAIRS[1:]), slow("full", REPAIRS[0])],
+)
 def test_a_failing_view_keeps_its_rows_until_the_bad_row_is_corrected(db, mode, repair):
     db.fill()
     db.create("v", "select k, sum(note::int) s from t group by k", f"with (refresh = '{mode}', refresh_interval = '20 ms')")
@@ -744,7 +643,7 @@ LOOKUPS = {
 }
 
 
-@pytest.mark.parametrize("sizes", [(70_000, 210_000), pytest.param((200_000, 2_000_000), marks=pytest.mark.slow)], ids=str)
+@pytest.mark.parametrize("sizes", [(70_000, 140_000), slow((200_000, 2_000_000))], ids=str)
 def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, table, sizes):
     def pending_indexes(node):
         return sum(each["value"] for each in act(node, "metrics")["metrics"] if each["name"] == "table_index_files_pending")

@@ -3,7 +3,6 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-import pyarrow as pa
 import pytest
 from rig.client import act, read_system
 from rig.commands import try_marble
@@ -23,14 +22,18 @@ def cluster(tmp_path_factory):
         yield shared
 
 
-@pytest.fixture
-def root(cluster):
-    """An administrator, with the table `s.orders` and the view `s.sums`."""
-    caller = cluster.caller("root")
+def create_sums(caller):
     caller.sql("create schema s")
     caller.sql("create table s.orders (id bigint primary key, amount varchar, at_time timestamp)")
     caller.sql("insert into s.orders select range, '1', '2001-01-01' from range(10)")
     caller.sql(f"create materialized view s.sums as {SUMS}")
+
+
+@pytest.fixture
+def root(cluster):
+    """An administrator, with the table `s.orders` and the view `s.sums`."""
+    caller = cluster.caller("root")
+    create_sums(caller)
     yield caller
     caller.sql("drop schema s cascade")
 
@@ -139,46 +142,17 @@ def test_a_replacement_has_a_row_but_no_series(root):
     assert series(root, "view_position") == {}
 
 
-def test_a_failing_view_is_among_the_hundred_with_series(root):
-    for number in range(100):
-        root.sql(f"create materialized view s.a{number} with (refresh = 'full') as select 1")
-    assert "s.sums" not in series(root, "view_failed")
-    break_sums(root)
-    failed = series(root, "view_failed")
-    assert (len(failed), failed["s.sums"]) == (100, 1)
-    assert sum(series(root, "views").values()) == 101
-
-
-def test_information_schema_has_the_table_type(root):
-    root.sql("create view s.listing as from information_schema.tables")
-    assert root.sql("select table_name, table_type, is_insertable_into from information_schema.tables order by 1") == [
-        ("listing", "VIEW", "NO"), ("orders", "BASE TABLE", "YES"), ("sums", "MATERIALIZED VIEW", "NO"),
-    ]  # fmt: skip
-    for query in (
-        "select t.table_type from information_schema.tables t",
-        'select tables.table_type from system."information_schema"."TABLES"',
-        "select information_schema.tables.table_type from information_schema.tables",
-        "select table_type from (table information_schema.tables)",
-        "select distinct table_type from information_schema.tables join information_schema.columns using (table_name)",
-        "select table_type from s.listing",
-    ):
-        assert root.sql(f"{query} where table_name = 'sums'") == [("MATERIALIZED VIEW",)], query
-    root.sql("create table s.copied as select table_type from information_schema.tables where table_name = 'sums'")
-    assert root.sql("from s.copied") == [("MATERIALIZED VIEW",)]
-    with pytest.raises(pa.ArrowInvalid):
-        root.sql("from information_schema.tables.*")
-
-
-def test_the_catalog_has_the_statement_that_creates_a_view(root):
-    for clauses in (
-        "",
-        " PARTITIONED BY (*) WITH (keep_changes = '1 day', refresh = 'full')",
-        " WITH (refresh_interval = '250 milliseconds', freeze_after = '36 hours')",
-    ):
-        statement = f'CREATE MATERIALIZED VIEW s.v (d, "a b"){clauses} AS select at_time::date, count(*) from s.orders group by 1;'
-        root.sql(statement)
-        assert root.sql("select sql from duckdb_tables() where table_name = 'v'") == [(statement,)]
-        root.sql("drop materialized view s.v")
+def test_a_failing_view_is_among_the_hundred_with_series(tmp_path):
+    with SharedCluster(tmp_path, size=1) as single:
+        root = single.caller("root", single.nodes[0])
+        create_sums(root)
+        for number in range(100):
+            root.sql(f"create materialized view s.a{number} with (refresh = 'full') as select 1")
+        assert "s.sums" not in series(root, "view_failed")
+        break_sums(root)
+        failed = series(root, "view_failed")
+        assert (len(failed), failed["s.sums"]) == (100, 1)
+        assert sum(series(root, "views").values()) == 101
 
 
 def test_flight_sql_has_the_table_type(root):

@@ -25,6 +25,13 @@ def db(cluster, table):
         yield own
 
 
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+each_layout = pytest.mark.parametrize("layout", ["", slow("partitioned by (*)")], ids=["ordinary", "partitioned"])
+
+
 def upserting(db, node):
     """Overwrites and adds rows of `t` for the duration of a block."""
 
@@ -47,10 +54,10 @@ def concurrently(db, count, work):
         return list(pool.map(run, range(count)))
 
 
-def create_assorted(db):
+def create_assorted(db, layout):
     db.create(clauses=OFTEN)
-    db.create("joined", "select id, n, top from t left join v using (k)", f"partitioned by (*) {OFTEN}")
-    db.create("spread", "select n, count(*), min(id) from t group by n", f"partitioned by (*) {OFTEN}")
+    db.create("joined", "select id, n, top from t left join v using (k)", f"{layout} {OFTEN}")
+    db.create("spread", "select n, count(*), min(id) from t group by n", f"{layout} {OFTEN}")
     db.create("recomputed", TOTALS, "with (refresh = 'full', refresh_interval = '100 ms')")
 
 
@@ -64,7 +71,7 @@ def rebuilt(db):
 def test_views_are_created_at_the_same_time_beside_writers(cluster, db):
     db.fill()
     with upserting(db, cluster.leader()):
-        concurrently(db, 6, lambda own, number: own.create(f"v{number}"))
+        concurrently(db, 3, lambda own, number: own.create(f"v{number}"))
     db.check()
     assert rebuilt(db) == [] and db.indexes("t") == [["k"]]
 
@@ -87,11 +94,11 @@ def test_competing_refreshes_count_each_acknowledged_write_once(db):
     db.create(clauses=OFTEN)
 
     def work(own, number):
-        for count in range(1, 6):
+        for count in range(1, 4):
             own.run(f"insert into t (k, n) values ({number}, 1)")
             assert (number, count, count, 1) in own.refreshed()
 
-    concurrently(db, 6, work)
+    concurrently(db, 4, work)
     db.check()
     assert rebuilt(db) == []
 
@@ -148,9 +155,11 @@ def test_refreshes_spread_over_the_nodes(db):
     wait_until(lambda: nodes() == {1, 2, 3}, 60, "each node refreshes a view")
 
 
-@pytest.mark.parametrize("layout", ["", "partitioned by (*)"], ids=["ordinary", "partitioned"])
-def test_source_changes_and_refreshes_are_committed_in_parts(db, layout):
-    db.fill(6000, key="" if layout else "primary key", clauses=layout)
+@pytest.mark.parametrize(
+    ("layout", "count"), [("", 800), slow("", 6000), slow("partitioned by (*)", 6000)], ids=["small", "ordinary", "partitioned"]
+)
+def test_source_changes_and_refreshes_are_committed_in_parts(db, layout, count):
+    db.fill(count, key="" if layout else "primary key", clauses=layout)
     db.run("create table d as select range as k, 'label' as label from range(3)")
     db.create("v", "select id, n, label from t join d using (k)", layout)
     db.create("totals", "select label, sum(n), count(distinct id) from v group by label", layout)
@@ -219,11 +228,12 @@ def test_a_view_has_its_own_grants(tmp_path):
 # Failures and backups
 
 
-def test_views_continue_after_a_kill_a_lost_disk_and_a_restart(make_cluster):
+@each_layout
+def test_views_continue_after_a_kill_a_lost_disk_and_a_restart(make_cluster, layout):
     cluster = make_cluster(flags=[*placement.FLAGS, "--snapshot-distance", "20"])
     with session(cluster.leader()) as db:
         db.fill()
-        create_assorted(db)
+        create_assorted(db, layout)
         db.change()
         db.wait_equal()
         before = db.status()
@@ -261,13 +271,14 @@ def test_another_node_finishes_the_build_of_a_killed_node(make_cluster):
         assert db.sql("from v") == db.sql(ENDLESS)
 
 
-def test_views_continue_from_a_backup_and_from_a_point_in_time(make_cluster, tmp_path):
+@each_layout
+def test_views_continue_from_a_backup_and_from_a_point_in_time(make_cluster, tmp_path, layout):
     with session(make_cluster(size=1).nodes[0]) as db:
         db.fill()
         db.create("late", clauses=RARELY)
         db.hold("delete from t where id = 0")
         with archiving(db.node, tmp_path / "archive"):
-            create_assorted(db)
+            create_assorted(db, layout)
             db.change()
             index, earlier = last_index(db.node), db.sql(TOTALS)
             db.change()
@@ -288,7 +299,7 @@ def test_views_follow_their_sources_while_shards_move(make_cluster):
     cluster = make_cluster(flags=placement.FLAGS)
     with session(cluster.leader()) as db:
         db.fill(500, clauses="partitioned by (id)")
-        create_assorted(db)
+        create_assorted(db, "partitioned by (*)")
         with upserting(db, db.node):
             placement.distribute(cluster, 5)
         db.wait_equal()

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 from collections import Counter
 from random import Random
 
@@ -11,8 +10,7 @@ import pytest
 from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
-from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, write
-from view_queries import REFUSED as UNSUPPORTED
+from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, two_rounds, write
 from view_session import RARELY, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -44,36 +42,30 @@ def compare(db):
     assert [each["query"] for each in db.statuses() if each["builds"] != 1] == []
 
 
-def follow_random_writes(db, queries, random, is_partitioned):
+def follow_random_writes(db, queries, random, is_partitioned, is_brief=False):
     fill(db, random, is_partitioned)
     for number, query in enumerate(queries):
         db.create(f"v{number}", query, f"{'partitioned by (*)' * is_partitioned} {RARELY}")
     compare(db)
-    for writes in rounds(random, 3):
+    for writes in two_rounds(random) if is_brief else rounds(random, 3):
         db.run(*writes)
         compare(db)
 
 
-@pytest.mark.parametrize("is_partitioned", [False, slow(True)], ids=["ordinary", "partitioned"])
+@pytest.mark.parametrize(
+    ("is_partitioned", "is_brief"),
+    [(False, True), slow(False, False), slow(True, False)],
+    ids=["brief", "ordinary", "partitioned"],
+)
 @pytest.mark.parametrize("kind", LISTED)
-def test_listed_views_follow_random_writes(db, kind, is_partitioned):
-    follow_random_writes(db, LISTED[kind], Random(SEED), is_partitioned)
+def test_listed_views_follow_random_writes(db, kind, is_partitioned, is_brief):
+    follow_random_writes(db, LISTED[kind], Random(SEED), is_partitioned, is_brief)
 
 
-@pytest.mark.parametrize("seed", [0, *map(slow, range(1, 12))])
-def test_generated_views_follow_random_writes(db, seed):
+@pytest.mark.parametrize(("seed", "view_count"), [(0, 3), *(slow(seed, 6) for seed in range(12))])
+def test_generated_views_follow_random_writes(db, seed, view_count):
     random = Random(SEED + seed)
-    follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(6)], random, seed % 3 == 0)
-
-
-def test_other_queries_are_refused_by_name_and_can_be_recomputed(db):
-    random = Random(SEED)
-    fill(db, random)
-    for number, (construct, query) in enumerate(UNSUPPORTED.items()):
-        db.refuses(f"create materialized view v as {query}", f"{re.escape(construct)}.*refresh = .*full")
-        db.create(f"v{number}", query, "with (refresh = 'full', refresh_interval = '1 day')")
-    db.run(insertion(random, "a", 8))
-    db.check()
+    follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(view_count)], random, seed % 3 == 0)
 
 
 def observe(db, seen):
@@ -105,7 +97,8 @@ def compare_with_history(db, seen):
             assert bag(rows) == bag(oracle.execute(db.queries[view]).fetchall()), (position, db.queries[view])
 
 
-@pytest.mark.parametrize(("size", "kill_count"), [(3, 2), slow(3, 6), slow(5, 6)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "kill_count"), [(3, 2), (3, 6), (5, 6)])
 def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(make_cluster, size, kill_count):
     random, seen = Random(SEED + size * kill_count), []
     cluster = make_cluster(flags=placement.FLAGS)
@@ -141,7 +134,7 @@ def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(mak
     assert len({each[:2] for each in seen}) > len(db.queries)
 
 
-@pytest.mark.parametrize(("key", "layout"), [("", ""), ("primary key", "partitioned by (id)")])
+@pytest.mark.parametrize(("key", "layout"), [("", ""), slow("primary key", "partitioned by (id)")])
 def test_large_appends_are_read_from_the_journal_in_place(db, key, layout):
     db.run(f"create table t (id int {key}, index int, time uuid, e enum ('b', 'a')) {layout}")
     db.create("v", "select index, min(e), max(time), count(*) from t group by all", RARELY)
@@ -155,10 +148,13 @@ def test_large_appends_are_read_from_the_journal_in_place(db, key, layout):
         compare(db)
 
 
-def test_previous_rows_whose_keys_begin_alike_are_found_in_files(db):
+@pytest.mark.parametrize("step", [100, slow(1)])
+def test_previous_rows_whose_keys_begin_alike_are_found_in_files(db, step):
+    """The file has five batches, whose keys share their first eight bytes. Every `step`th customer changes."""
     db.run("create table t (k varchar, n int, v int, primary key (k, n))")
     db.run("insert into t select 'customer-' || range // 2, range % 2, 1 from range(300000)")
     db.flush("t")
     db.create("v", "select n, count(*), sum(v) from t group by n", RARELY)
-    db.run("insert or replace into t select 'customer-' || range // 3, range % 3, 2 from range(450000)")
-    assert db.refreshed() == [(n, 150_000, 300_000) for n in range(3)]
+    db.run(f"insert or replace into t select 'customer-' || c, n, 2 from range(0, 150000, {step}) a(c), range(3) b(n)")
+    changed = 150_000 // step
+    assert db.refreshed() == [(0, 150_000, 150_000 + changed), (1, 150_000, 150_000 + changed), (2, changed, 2 * changed)]

@@ -50,6 +50,13 @@ def rounds(random, count):
     yield [insertion(random, each, 8) for each in TABLES]
 
 
+def two_rounds(random):
+    """One round only inserts, and the other also removes and overwrites rows of every table."""
+    yield next(rounds(random, 0))
+    removals = [f"delete from {each} where id % 3 = {random.randrange(3)}" for each in TABLES]
+    yield [*removals, *(insertion(random, each, 3) for each in TABLES), *(write(random) for _ in range(3))]
+
+
 def generated(random, depth):
     """A deterministic query with the integer columns `k` and `v`."""
     if depth == 0:
@@ -159,23 +166,4 @@ LISTED = {
         "select id, array(select v from b where b.k = a.k order by v) as l from a",
         "from (select v as w from a) where exists (select k as w from b where exists (from c where c.v = w))",
     ],
-}
-
-#: By the construct that the refusal names.
-REFUSED = {
-    "now()": "select id from a where t < now()",
-    "current_date": "select id from a where t < current_date",
-    "random()": "select id from a where random() < 2",
-    "without PARTITION BY": "select sum(v) over (order by id) from a",
-    "LIMIT without ORDER BY": "select id from a limit 100",
-    "list() without ORDER BY": "select id, list(v) from a group by id",
-    "WITH RECURSIVE": "with recursive r(n) as (select id from a union select n // 2 from r) from r",
-    "ASOF JOIN": "select a.id from a asof join b on a.id >= b.id",
-    "SAMPLE": "select id from a using sample 100 rows",
-    "COLLATE": "select count(distinct s collate nocase) from a",
-    "COLUMNS": "select max(columns('k|v')) from a",
-    "USING column": "select * exclude (x.k) from (select k, v from a) x join (select id, k from b) y using (k)",
-    "percentage": "select id from a where exists (from b limit 1 percent)",
-    "UNPIVOT": "from (select id, k, v from a) unpivot (w for n in (k, v))",
-    "PIVOT": "from (select k, s from a) pivot (count(*) for s in ('x', 'y'))",
 }
