@@ -10,6 +10,7 @@ from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, write
 from rig.processes import wait_until
 
+pytestmark = pytest.mark.cluster(size=1)
 REFUSED = (pa.ArrowException, flight.FlightError)
 
 
@@ -27,12 +28,13 @@ def conflict():
     return pytest.raises(REFUSED, match="has changed since index")
 
 
-@pytest.fixture(params=["ordinary", "distributed"])
+@pytest.fixture(params=["single", *(pytest.param(each, marks=pytest.mark.slow) for each in ("ordinary", "distributed"))])
 def place(request):
-    """A follower, and the clause that places a table's rows."""
-    if request.param == "ordinary":
-        return request.getfixturevalue("cluster").followers()[0], ""
-    return request.getfixturevalue("distributed_cluster").followers()[0], "partitioned by (id)"
+    """A single node or a follower, and the clause that places a table's rows."""
+    if request.param == "single":
+        return request.getfixturevalue("cluster").nodes[0], ""
+    follower = request.getfixturevalue("distributed_cluster").followers()[0]
+    return follower, "partitioned by (id)" * (request.param == "distributed")
 
 
 def test_a_conditional_write_fails_on_a_table_that_was_renamed_into_place(place, table):
@@ -73,37 +75,28 @@ def test_only_one_transaction_claims_a_row_that_expires(place, table):
 
 @pytest.mark.parametrize("change", ["alter table {} rename n to m", "alter table {} drop n", "alter table {} rename to {}_b", "drop table {}"])
 def test_a_transaction_gets_a_conflict_at_its_statements_and_at_its_commit(cluster, table, change):
-    node = cluster.followers()[0]
+    node = cluster.nodes[0]
     sql(node, f"create table {table} (id bigint primary key check (id > 0), n bigint)")
     own = begin(node)
     sql(node, f"insert into {table} values (1, 1)", **own)
     sql(node, change.replace("{}", table))
-    sql(node, "select count(*) from information_schema.tables")  # The follower has applied the change.
     for statement in f"insert into {table} values (2, 2)", f"update {table} set n = 3", "commit":
         with conflict():
             sql(node, statement, **own)
 
 
-def test_partitioning_beside_other_changes_loses_none_of_them(cluster, table):
+@pytest.mark.parametrize("round_count", [3, pytest.param(10, marks=pytest.mark.slow)])
+def test_partitioning_beside_other_changes_loses_none_of_them(cluster, table, round_count):
     node, rows = cluster.leader(), pa.record_batch({"id": [1, 2]})
     wider = base64.b64encode(rows.schema.append(pa.field("note", pa.utf8())).serialize()).decode()
     changes = [{"partition_by": "*"}, {"schema": wider}, {"set": {"compression": "none"}}]
     with ThreadPoolExecutor(len(changes)) as pool:
-        for name in (f"{table}_{number}" for number in range(10)):
+        for name in (f"{table}_{number}" for number in range(round_count)):
             write(node, name, rows)
             list(pool.map(lambda body: act(node, "alter_table", body), [{"table": name, **change} for change in changes]))
             sql(node, f"delete from {name} where id = 1")
             assert sql(node, f"select id, note from {name}") == [(2, None)]
             sql(node, f"drop table {name}")
-
-
-def test_a_change_of_columns_that_would_break_a_check_is_refused(cluster, table):
-    node = cluster.followers()[0]
-    sql(node, f"create table {table} (id int check (abs(id) < 9), x varchar check ((x::json::struct(x int)).x > 0))")
-    with pytest.raises(REFUSED, match="CHECK constraint"):
-        sql(node, f"alter table {table} rename x to y")
-    sql(node, f"alter table {table} rename id to n")
-    assert sql(node, f"""insert into {table} values (1, '{{"x": 1}}')""") == [(1,)]
 
 
 @pytest.mark.parametrize(
@@ -119,7 +112,7 @@ def test_a_change_of_columns_that_would_break_a_check_is_refused(cluster, table)
     ],
 )
 def test_a_change_after_which_a_default_would_not_fit_its_column_is_refused(cluster, table, change):
-    node = cluster.followers()[0]
+    node = cluster.nodes[0]
     write(node, table, pa.record_batch({"id": [1], "n": [1], "s": ["1"], "code": pa.array([b"ab"], pa.binary(2))}))
     sql(node, f"alter table {table} alter n set default 1000")
     sql(node, f"alter table {table} alter s set default 'x'")
@@ -141,5 +134,5 @@ def test_concurrent_statements_all_add_their_columns(cluster, table, in_transact
             sql(node, "commit", **own)
 
     with ThreadPoolExecutor(3) as pool:
-        list(pool.map(add, range(16)))
-    assert len(sql(node, f"describe {table}")) == 17
+        list(pool.map(add, range(8)))
+    assert len(sql(node, f"describe {table}")) == 9

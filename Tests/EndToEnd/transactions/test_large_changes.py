@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import adbc_driver_flightsql.dbapi as adbc
 import duckdb
 import pyarrow as pa
+import pyarrow.compute as pc
 import pytest
 from pyarrow import flight
 from rig import placement
@@ -26,12 +27,19 @@ LAYOUTS = ["ordinary", "partitioned", "distributed"]
 KEYED, UNKEYED = ([f"{key}-{each}" for each in LAYOUTS] for key in ("keyed", "unkeyed"))
 UNDISTRIBUTED = KEYED[:2] + UNKEYED[:2]
 KEEP_CHANGES = "with (keep_changes = '1 hour')"
-#: The other four kinds already have both forms of key and all layouts. Tests of the commit itself run on all six.
-CROSSED = ["keyed-partitioned", "unkeyed-distributed"]
+#: The kinds on a single node. The others run on three nodes, or on five if they are distributed.
+ONE_KEYED, ONE_UNKEYED, ONE_KEYED_PARTITIONED, ONE_UNKEYED_PARTITIONED = (
+    f"{key}-{layout}-single" for layout in LAYOUTS[:2] for key in ("keyed", "unkeyed")
+)
 
 
-def on(kinds, slow=()):
-    return pytest.mark.parametrize("kind", [pytest.param(each, marks=[pytest.mark.slow] * (each in slow)) for each in kinds])
+def slow(*values, **options):
+    return pytest.param(*values, marks=pytest.mark.slow, **options)
+
+
+def on(*quick, others=()):
+    """Runs a test on some kinds of table, and on the others in the slow tier."""
+    return pytest.mark.parametrize("kind", [*quick, *(slow(each) for each in others if each not in quick)])
 
 
 def source(first=0, count=COUNT, note="a"):
@@ -42,7 +50,7 @@ class Twins:
     """A table in MarbleDB and in DuckDB, which statements call `$t`."""
 
     def __init__(self, cluster, name, kind, more="", options="", is_filled=True):
-        self.cluster, self.name, self.is_keyed = cluster, name, kind in KEYED
+        self.cluster, self.name, self.is_keyed = cluster, name, kind.startswith("keyed")
         self.node = (cluster.followers() or cluster.nodes)[-1]
         self.duck, self.within = duckdb.connect(), {}
         create = f"create table {name} (id bigint {'primary key' * self.is_keyed}, v int, note varchar {more})"
@@ -124,9 +132,16 @@ def distributed_cluster(tmp_path_factory):
         yield running
 
 
+@pytest.fixture(scope="module")
+def single_cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("single"), size=1, flags=SMALL_ENTRIES) as running:
+        yield running
+
+
 @pytest.fixture
 def make_twins(request, table, kind):
-    cluster = request.getfixturevalue("distributed_cluster" if "distributed" in kind else "cluster")
+    fixtures = {"single": "single_cluster", "distributed": "distributed_cluster"}
+    cluster = request.getfixturevalue(fixtures.get(kind.split("-")[-1], "cluster"))
     yield lambda **definition: Twins(cluster, table, kind, **definition)
     # Later tests back up and restore the whole cluster.
     drop_table(cluster.nodes[0], table)
@@ -140,7 +155,7 @@ def t(make_twins):
 # Statements
 
 
-@on(KEYED + UNKEYED)
+@on(ONE_KEYED, ONE_UNKEYED, "keyed-distributed", others=KEYED + UNKEYED)
 def test_inserts_updates_and_deletes_match_duckdb(make_twins):
     t = make_twins(is_filled=False)
     # DuckDB checks keys after every 2,048 rows, and would refuse `id + 1`.
@@ -157,7 +172,7 @@ def test_inserts_updates_and_deletes_match_duckdb(make_twins):
     wait_discarded(t.node, start)
 
 
-@on(KEYED, slow=CROSSED)
+@on(ONE_KEYED, others=KEYED)
 def test_a_merge_that_keeps_only_the_key_matches_duckdb(t):
     t.change(
         f"""merge into $t t using ({source(2000, note="m")}) s on t.id = s.id
@@ -166,7 +181,7 @@ def test_a_merge_that_keeps_only_the_key_matches_duckdb(t):
     t.check()
 
 
-@on(KEYED + UNKEYED, slow=CROSSED)
+@on(ONE_KEYED, ONE_UNKEYED_PARTITIONED, others=KEYED + UNKEYED)
 def test_a_merge_with_all_kinds_of_clauses_matches_duckdb(t):
     t.change(
         f"""merge into $t t using ({source(2000, note="m")}) s on t.id = s.id
@@ -183,7 +198,7 @@ def test_a_merge_with_all_kinds_of_clauses_matches_duckdb(t):
     t.check()
 
 
-@on(KEYED, slow=CROSSED)
+@on(ONE_KEYED, others=KEYED)
 def test_conflict_clauses_match_duckdb(t):
     t.change(f"insert into $t {source(5000, 3000, 'b')} on conflict do nothing")
     t.change(f"insert into $t {source(6000, 3000, 'c')} on conflict do update set note = note || excluded.note where v > 1")
@@ -191,7 +206,7 @@ def test_conflict_clauses_match_duckdb(t):
     t.check()
 
 
-@on(UNKEYED, slow=CROSSED)
+@on(ONE_UNKEYED, others=UNKEYED)
 def test_identical_rows_keep_their_number(make_twins):
     t = make_twins(is_filled=False)
     t.change("insert into $t select range % 40, 0, 'same' from range(4000)")
@@ -206,7 +221,7 @@ def test_identical_rows_keep_their_number(make_twins):
     t.check()
 
 
-@on(KEYED[:2] + UNKEYED[::2])
+@on(ONE_KEYED, others=KEYED[:2] + UNKEYED[::2])
 def test_nested_declared_and_added_columns_keep_their_values(make_twins):
     more = ", tags int[], place struct(x double, y varchar), counts map(varchar, int), u uuid, j json, e enum('a', 'b'), d decimal(20, 2)"
     t, as_text = make_twins(more=more, is_filled=False), "select columns(*)::varchar from $t"
@@ -222,7 +237,7 @@ def test_nested_declared_and_added_columns_keep_their_values(make_twins):
     t.run("select typeof(u), typeof(j), e, sum(added)::int from $t group by all")
 
 
-@on(KEYED + UNKEYED[:1], slow=CROSSED)
+@on(ONE_KEYED, others=KEYED + UNKEYED[:1])
 def test_an_index_finds_the_changed_rows(t):
     t.sql("create index $t_note on $t (note)")
     t.change("update $t set note = 'n' || id where id % 3 = 0")
@@ -230,7 +245,7 @@ def test_an_index_finds_the_changed_rows(t):
         assert rows_of(read(t.node, t.name, where=f"note = '{note}'")) == t.expected(f"from $t where note = '{note}'")
 
 
-@on(KEYED + UNKEYED[:1], slow=CROSSED)
+@on(ONE_KEYED, others=KEYED + UNKEYED[:1])
 def test_unique_values_can_move_but_not_repeat(make_twins, kind):
     t = make_twins(is_filled=False)
     # A constraint must include the partition key.
@@ -251,7 +266,7 @@ def test_unique_values_can_move_but_not_repeat(make_twins, kind):
     wait_discarded(t.node, start)
 
 
-@on(KEYED)
+@on(ONE_KEYED_PARTITIONED, others=KEYED)
 def test_a_duplicate_key_in_the_last_part_changes_nothing(t):
     for statement in (
         f"insert into $t {source(1 - COUNT)}",
@@ -264,7 +279,7 @@ def test_a_duplicate_key_in_the_last_part_changes_nothing(t):
     t.check()
 
 
-@on(["keyed-ordinary", "unkeyed-ordinary"])
+@on(ONE_KEYED, others=["keyed-ordinary", "unkeyed-ordinary"])
 def test_returning_keeps_the_limit_of_a_statement(t):
     with pytest.raises(REFUSED, match=r"RETURNING would return more than 64\.0 KiB"):
         t.sql("update $t set v = -1 returning *")
@@ -274,7 +289,7 @@ def test_returning_keeps_the_limit_of_a_statement(t):
 # Transactions
 
 
-@on(KEYED + UNKEYED)
+@on(ONE_KEYED, "unkeyed-distributed", others=KEYED + UNKEYED)
 def test_a_transaction_reads_its_small_and_large_changes(t):
     before = t.expected()
     t.sql("create table $t_audit (loads int)")
@@ -303,7 +318,7 @@ def test_a_transaction_reads_its_small_and_large_changes(t):
     assert t.sql("from $t_audit") == [(1,)]
 
 
-@on(KEYED[::2] + UNKEYED[::2])
+@on(ONE_KEYED, others=KEYED[::2] + UNKEYED[::2])
 def test_failed_statements_and_rollbacks_change_nothing(make_twins):
     t = make_twins(more=", check (v < 50)")
     t.begin()
@@ -320,7 +335,7 @@ def test_failed_statements_and_rollbacks_change_nothing(make_twins):
     t.check()
 
 
-@on(KEYED + UNKEYED, slow=CROSSED)
+@on(ONE_KEYED, others=KEYED + UNKEYED)
 def test_a_delete_and_an_ingestion_replace_the_rows_together(t):
     rows = pa.table(t.duck.sql(source(5000, 3000, "loaded")))
     with adbc.connect(t.node.location) as connection, connection.cursor() as cursor:
@@ -337,7 +352,7 @@ def test_a_delete_and_an_ingestion_replace_the_rows_together(t):
 # Other clients
 
 
-@on(KEYED + UNKEYED, slow=CROSSED)
+@on(ONE_KEYED, ONE_UNKEYED, others=KEYED + UNKEYED)
 def test_writes_of_other_rows_do_not_conflict(t):
     t.begin()
     t.run("update $t set v = -1 where id between 1000 and 3000")
@@ -351,7 +366,7 @@ def test_writes_of_other_rows_do_not_conflict(t):
     t.check()
 
 
-@on(KEYED + UNKEYED)
+@on(ONE_UNKEYED, "keyed-distributed", others=KEYED + UNKEYED)
 def test_a_write_of_the_same_row_aborts_the_commit(t):
     start = last_index(t.node)
     cases = [
@@ -371,7 +386,7 @@ def test_a_write_of_the_same_row_aborts_the_commit(t):
     wait_discarded(t.node, start)
 
 
-@on(["keyed-ordinary", "unkeyed-partitioned"])
+@on(ONE_KEYED, others=["keyed-ordinary", "unkeyed-partitioned"])
 @pytest.mark.parametrize("other", ["truncate $t", "alter table $t add column more int"])
 def test_a_redefined_table_aborts_the_commit(t, other):
     t.begin()
@@ -382,7 +397,7 @@ def test_a_redefined_table_aborts_the_commit(t, other):
     t.check()
 
 
-@on(KEYED + UNKEYED[:1], slow=CROSSED)
+@on(ONE_KEYED, others=KEYED + UNKEYED[:1])
 def test_a_statement_loses_no_update_of_a_busy_row(t):
     with repeating(lambda _: t.sql("update $t set v = v + 1 where id = 0")) as updates, in_parts(t.node):
         t.run("update $t set v = v + 1000 where id < 1500")
@@ -390,7 +405,7 @@ def test_a_statement_loses_no_update_of_a_busy_row(t):
     t.check()
 
 
-@on(KEYED + UNKEYED[1:2], slow=CROSSED)
+@on(ONE_KEYED, others=KEYED + UNKEYED[1:2])
 def test_readers_see_all_of_a_commit_or_nothing(t):
     t.sql("create table $t_moved (id bigint, v int, note varchar)")
     counts = f"select count(note), (select count(*) from {t.name}_moved) from {t.name}"
@@ -404,7 +419,7 @@ def test_readers_see_all_of_a_commit_or_nothing(t):
     assert seen == sorted(seen, reverse=True)
 
 
-@on(["keyed-distributed"])
+@on("keyed-distributed")
 def test_a_distributed_read_that_began_before_a_commit_does_not_see_it(t):
     """Sends a gateway's calls to a holder, because a real read leaves too little time between them for a commit."""
 
@@ -434,7 +449,7 @@ def replayed(feed, is_keyed):
     return sorted((row for rows in copy.values() for row in rows), key=repr)
 
 
-@on(KEYED + UNKEYED, slow=CROSSED)
+@on(ONE_KEYED, ONE_UNKEYED, others=KEYED + UNKEYED)
 @pytest.mark.parametrize("options", ["", KEEP_CHANGES], ids=["in memory", "kept"])
 def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):
     t = make_twins(options=options)
@@ -455,7 +470,7 @@ def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):
 # Limits
 
 
-@on(["keyed-ordinary", "unkeyed-partitioned"])
+@on(ONE_KEYED, others=["keyed-ordinary", "unkeyed-partitioned"])
 def test_max_transaction_bytes_limits_statements_and_transactions(t):
     def insert(first, count):
         return f"insert into $t select range, 0, repeat('x', 4000) from range({first}, {first + count})"
@@ -473,18 +488,16 @@ def test_max_transaction_bytes_limits_statements_and_transactions(t):
 
 
 @pytest.mark.skipif(not SmallDisk.is_available(), reason="needs a mount namespace for a small disk")
-@pytest.mark.parametrize("step", ["statement", "commit"])
-def test_a_change_that_does_not_fit_on_the_disk_is_refused(make_cluster, step):
+def test_a_change_that_does_not_fit_on_the_disk_is_refused(make_cluster):
     cluster = make_cluster(start=False, size=1, flags=["--max-message-bytes", str(4 << 20)])
     disk = SmallDisk(cluster.nodes[0], 600)
     t = Twins(cluster.start(), "t", "keyed-ordinary")
-    statement = "update $t set note = repeat(md5(id::varchar), 500)"
-    if step == "commit":
-        t.begin()
-        t.sql(statement)
-    disk.fill()
-    with pytest.raises(REFUSED, match="fit on the disk|is full"):
-        t.end() if step == "commit" else t.sql(statement)
+    statement, transaction = "update $t set note = repeat(md5(id::varchar), 500)", begin(t.node)
+    sql(t.node, statement.replace("$t", t.name), transaction=transaction)
+    for step in (lambda: t.sql(statement), lambda: sql(t.node, "commit", transaction=transaction)):
+        disk.fill()
+        with pytest.raises(REFUSED, match="fit on the disk|is full"):
+            step()
     t.check()
     disk.heal()
 
@@ -498,7 +511,7 @@ def test_a_change_that_does_not_fit_on_the_disk_is_refused(make_cluster, step):
 
 
 @pytest.mark.skipif(not SmallDisk.is_available(), reason="needs a mount namespace for a small disk")
-@pytest.mark.parametrize("options", ["", "with (version_column = 'v')"], ids=["plain", "versioned"])
+@pytest.mark.parametrize("options", [slow(""), "with (version_column = 'v')"], ids=["plain", "versioned"])
 def test_a_delete_whose_keys_fit_in_the_statement_buffer_works_on_a_full_disk(make_cluster, options):
     cluster = make_cluster(start=False, size=1, flags=["--max-message-bytes", str(4 << 20)])
     (node,) = cluster.nodes
@@ -506,7 +519,7 @@ def test_a_delete_whose_keys_fit_in_the_statement_buffer_works_on_a_full_disk(ma
     cluster.start()
     sql(node, f"create table t (id bigint primary key, v bigint not null) {options}")
     # The keys take 2.4 MB, and other changes are staged from 1.4 MB.
-    write(node, "t", pa.table({"id": range(300_000), "v": range(300_000)}).to_batches(50_000))
+    write(node, "t", pa.table({"id": pa.arange(0, 300_000), "v": pa.arange(0, 300_000)}).to_batches(50_000))
     with pytest.raises(REFUSED, match="is full"):
         for _ in range(600):
             disk.fill()
@@ -518,13 +531,14 @@ def test_a_delete_whose_keys_fit_in_the_statement_buffer_works_on_a_full_disk(ma
 def test_a_delete_from_a_versioned_table_can_exceed_a_log_entry(make_cluster):
     (node,) = make_cluster(size=1).nodes
     sql(node, "create table t (id varchar primary key, v bigint not null) with (version_column = 'v')")
-    # The keys take 64 MB, which fit in the statement buffer and are not staged.
-    write(node, "t", pa.table({"id": [f"{n:<1000}" for n in range(64_000)], "v": range(64_000)}).to_batches(8000))
+    # The keys take 64 MB, which fit in the statement buffer and are not staged. A lower `max_message_bytes` would stage them.
+    numbers = pa.arange(0, 64_000)
+    write(node, "t", pa.table({"id": pc.ascii_rpad(numbers.cast("string"), 1000), "v": numbers}).to_batches(8000))
     assert sql(node, "delete from t where v > 0") == [(63_999,)]
     assert sql(node, "select v from t") == [(0,)]
 
 
-@on(KEYED[:2])
+@on(ONE_KEYED, others=KEYED[:2])
 def test_deletes_around_the_size_of_the_largest_message_commit(make_twins):
     t = make_twins(is_filled=False)
     for count in (4096, 4097, 8150, 8192, 8193):
@@ -536,7 +550,7 @@ def test_deletes_around_the_size_of_the_largest_message_commit(make_twins):
 # Backups and crashes
 
 
-@on(["keyed-distributed", "unkeyed-ordinary"])
+@on(ONE_UNKEYED, others=["keyed-distributed", "unkeyed-ordinary"])
 def test_a_restore_has_all_of_a_commit_or_nothing(t, make_cluster, tmp_path):
     before, start = t.expected(), last_index(t.node)
     with archiving(t.node, tmp_path / "archive"):
@@ -553,11 +567,18 @@ def test_a_restore_has_all_of_a_commit_or_nothing(t, make_cluster, tmp_path):
         copy.kill()
 
 
-@pytest.mark.parametrize("distance", [20, 1_000_000], ids=["from a snapshot", "from the log"])
-def test_commits_survive_a_crash_and_reach_a_node_that_was_down(make_cluster, distance):
+@pytest.mark.parametrize(
+    ("distance", "kinds"),
+    [
+        pytest.param(20, [KEYED[0], UNKEYED[0]], id="ordinary tables from a snapshot"),
+        slow(20, UNDISTRIBUTED, id="from a snapshot"),
+        slow(1_000_000, UNDISTRIBUTED, id="from the log"),
+    ],
+)
+def test_commits_survive_a_crash_and_reach_a_node_that_was_down(make_cluster, distance, kinds):
     cluster = make_cluster(flags=["--max-message-bytes", "65536", "--snapshot-distance", distance, *placement.FLAGS])
     cluster.followers()[0].kill()
-    tables = [Twins(cluster, kind.replace("-", "_"), kind, options=KEEP_CHANGES) for kind in UNDISTRIBUTED]
+    tables = [Twins(cluster, kind.replace("-", "_"), kind, options=KEEP_CHANGES) for kind in kinds]
     for t in tables:
         t.run("update $t set id = -id - 1 where id < 2000")
     restart(cluster)
@@ -576,7 +597,7 @@ def fragile(tmp_path_factory):
 
 
 @pytest.mark.parametrize(
-    ("role", "kind"), [("leader", "unkeyed-partitioned"), ("gateway", "keyed-ordinary")]
+    ("role", "kind"), [("leader", "unkeyed-ordinary"), ("gateway", "keyed-ordinary"), slow("leader", "unkeyed-partitioned")]
 )
 def test_a_crash_while_staging_leaves_no_parts(fragile, table, kind, role):
     cluster, disks = fragile

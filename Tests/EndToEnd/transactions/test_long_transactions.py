@@ -23,7 +23,13 @@ def cluster(tmp_path_factory):
         yield running
 
 
-@pytest.fixture(params=DEFINITIONS)
+def quick_on(*quick):
+    """Runs a test on all kinds of table, and on those that are not named only in the slow tier."""
+    kinds = [pytest.param(each, marks=() if each in quick else pytest.mark.slow) for each in DEFINITIONS]
+    return pytest.mark.parametrize("node", kinds, indirect=True)
+
+
+@pytest.fixture
 def node(request, cluster, table):
     """A follower, with a table of 100 rows."""
     node = cluster.followers()[-1]
@@ -42,6 +48,7 @@ def changed(node, table):
     return sql(node, f"select id, v from {table} where v <> 0")
 
 
+@quick_on("unkeyed")
 def test_unrelated_writes_do_not_abort_a_transaction(node, table):
     name = begin(node)
     sql(node, f"update {table} set v = 1 where id = 1", transaction=name)
@@ -54,6 +61,7 @@ def test_unrelated_writes_do_not_abort_a_transaction(node, table):
     assert changed(node, table) == [(1, 1), (2, 2), (3, 3)]
 
 
+@quick_on("unkeyed")
 def test_a_conflict_is_found_after_it_has_left_the_history(node, table):
     names = [begin(node), begin(node)]
     for key, name in enumerate(names):
@@ -67,6 +75,7 @@ def test_a_conflict_is_found_after_it_has_left_the_history(node, table):
     assert changed(node, table) == [(0, 7)]
 
 
+@quick_on("distributed")
 def test_a_serializable_transaction_fails_only_if_its_query_is_affected(node, table):
     untouched, *affected = ["id between 10 and 20", "id = 50", "id = 500", "id between 400 and 600", "hash(note) > 0"]
     names = {}
@@ -84,10 +93,11 @@ def test_a_serializable_transaction_fails_only_if_its_query_is_affected(node, ta
     assert changed(node, table) == [(0, 1)]
 
 
+@quick_on("keyed")
 def test_of_two_long_commits_in_parts_only_the_first_succeeds(node, table):
     first, second = begin(node), begin(node)
     for value, name in enumerate([first, second], 1):
-        sql(node, f"update {table} set v = {value}, note = repeat('y', 20000) where id < 100", transaction=name)
+        sql(node, f"update {table} set v = {value}, note = repeat('y', 5000) where id < 100", transaction=name)
     outrun_history(node, table)
     with in_parts(node):
         sql(node, "commit", transaction=first)

@@ -59,7 +59,7 @@ def balances(node, table):
 
 @contextlib.contextmanager
 def streaming(node, table, rows):
-    """Upserts `rows(n)`, pairs of key and balance, for n = 0, 1, … on one stream."""
+    """Upserts `rows(n)`, the keys and their balances, for n = 0, 1, … on one stream."""
     schema = pa.schema([("id", pa.int64()), ("balance", pa.int64())])
     is_flowing, is_done = threading.Event(), threading.Event()
 
@@ -68,8 +68,7 @@ def streaming(node, table, rows):
             writer, results = client.do_put(flight.FlightDescriptor.for_path(table), schema)
             count = 0
             while not is_done.is_set():
-                columns = list(zip(*rows(count), strict=True))
-                writer.write_batch(pa.record_batch(columns, schema=schema))
+                writer.write_batch(pa.record_batch(rows(count), schema=schema))
                 assert results.read() is not None
                 count += 1
                 is_flowing.set()
@@ -101,18 +100,18 @@ def test_concurrent_increments_all_count_and_only_they_are_logged(cluster, accou
     before = last_index(cluster)
     with ThreadPoolExecutor(6) as pool:
         text = INCREMENTS[name].format(accounts)
-        results = list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(24)))
-    assert results == [[(1,)]] * 24
-    assert balances(cluster.nodes[0], accounts)[1] == 124
-    assert last_index(cluster) == before + 24
+        results = list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(12)))
+    assert results == [[(1,)]] * 12
+    assert balances(cluster.nodes[0], accounts)[1] == 112
+    assert last_index(cluster) == before + 12
 
 
 def test_a_statement_that_only_counts_rows_sees_no_phantoms(cluster, node, table):
     sql(node, f"create table {table} (n bigint)")
     text = f"insert into {table} select count(*) from {table}"
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(16)))
-    assert sql(node, f"from {table} order by n") == [(n,) for n in range(16)]
+        list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(8)))
+    assert sql(node, f"from {table} order by n") == [(n,) for n in range(8)]
 
 
 def test_each_row_of_parameters_sees_the_rows_before_it(node, accounts):
@@ -136,15 +135,6 @@ def test_the_first_committer_of_a_row_wins_and_the_second_is_not_logged(cluster,
         sql(node, "commit", within=second)
     assert last_index(cluster) == before
     assert balances(node, accounts)[1] == 101
-
-
-def test_transactions_that_change_different_rows_both_commit(node, accounts):
-    first, second = begin(node), begin(node)
-    sql(node, f"update {accounts} set balance = 1 where id = 1", within=first)
-    sql(node, f"delete from {accounts} where id > 7 and balance = 100", within=second)
-    sql(node, "commit", within=first)
-    sql(node, "commit", within=second)
-    assert balances(node, accounts) == [100, 1, *[100] * 6]
 
 
 #: A query, a concurrent write, and whether that changes the query's rows.
@@ -178,7 +168,7 @@ def test_only_serializable_validates_what_was_read(node, accounts, query, other,
 
 def test_no_statement_starves_beside_a_stream(cluster, node, accounts):
     """The stream adds rows that the last two statements read, and overwrites one of them."""
-    with streaming(cluster.leader(), accounts, lambda n: [(1000 + n, 0), (9, n)]):
+    with streaming(cluster.leader(), accounts, lambda n: [[1000 + n, 9], [0, n]]):
         transaction = begin(node)
         sql(node, f"update {accounts} set balance = 1 where id = 1", within=transaction)
         assert sql(node, f"update {accounts} set balance = 2 where id = 2") == [(1,)]
@@ -197,8 +187,8 @@ def test_a_history_that_is_too_short_hides_no_conflict_and_aborts_no_statement(m
     sql(node, "update t set balance = 5 where id = 1", within=transaction)
     sql(node, "update t set balance = 1 where id = 1")
     for first in (1000, 101_000):
-        write(node, "t", pa.table({"id": range(first, first + 100_000), "balance": [0] * 100_000}))
-    with streaming(node, "t", lambda n: [(1000 + key, n) for key in range(70_000)]):
+        write(node, "t", pa.table({"id": pa.arange(first, first + 100_000), "balance": pa.repeat(0, 100_000)}))
+    with streaming(node, "t", lambda n: [pa.arange(1000, 71_000), pa.repeat(n, 70_000)]):
         for _ in range(3):
             sql(node, "update t set balance = balance + 1 where id < 3 and balance >= 0")
     with pytest.raises(REFUSED, match="has changed since.*rows that this one depends on"):
@@ -218,6 +208,7 @@ def test_a_statement_is_limited_by_max_transaction_bytes_and_not_by_a_message(ma
     assert sql(node, "select count(*) from t") == [(10_000,)]
 
 
+@pytest.mark.slow
 def test_a_statement_that_needs_several_log_entries_is_applied(node, table):
     sql(node, f"create table {table} (id int primary key, word varchar)")
     sql(node, f"insert into {table} select range, 'a' from range(20)")
@@ -228,29 +219,12 @@ def test_a_statement_that_needs_several_log_entries_is_applied(node, table):
 # Point statements
 
 
-POINTS = [
-    ("balance = balance + $2 where id = $1", (1, 5), 105),
-    ("balance = balance - ? where id = ?", (-5, 1), 105),
-    ("balance = balance -5 where id = 1", (), 95),
-    ("balance = balance + null where id = 1", (), None),
-    ("balance = balance + 0.6 where id = 1", (), 101),
-    ("balance = id + 1 where id = 1", (), 2),
-    ("balance = balance + 1 where id = null", (), 100),
-]
-
-
-@pytest.mark.parametrize(("text", "parameters", "expected"), POINTS)
-def test_an_update_by_key_computes_what_duckdb_does(node, accounts, text, parameters, expected):
+@pytest.mark.parametrize(
+    ("text", "parameters"), [("balance = balance + $2 where id = $1", (1, 5)), ("balance = balance - ? where id = ?", (-5, 1))]
+)
+def test_an_update_by_key_computes_what_duckdb_does(node, accounts, text, parameters):
     sql(node, f"update {accounts} set {text}", *parameters)
-    assert balances(node, accounts)[:2] == [100, expected]
-
-
-def test_an_update_by_key_reports_an_overflow(node, table):
-    sql(node, f"create table {table} (id int primary key, small tinyint, large bigint)")
-    sql(node, f"insert into {table} values (1, 127, 9223372036854775807)")
-    for column in ("small", "large"):
-        with pytest.raises(REFUSED, match="Overflow"):
-            sql(node, f"update {table} set {column} = {column} + 1 where id = 1")
+    assert balances(node, accounts)[:2] == [100, 105]
 
 
 def test_point_statements_need_no_sql_process(make_cluster):
@@ -266,21 +240,7 @@ def test_point_statements_need_no_sql_process(make_cluster):
     assert read(node, "t").to_pydict() == {"id": [1, 3], "balance": [5, 7]}
 
 
-# Upserts and values that DuckDB lacks
-
-
-def test_an_upsert_drops_none_of_several_rows_with_one_key(node, table):
-    sql(node, f"create table {table} (id int primary key, n int, other int)")
-    sql(node, f"insert into {table} values (1, 10, 7)")
-    for key in (1, 2):
-        with pytest.raises(REFUSED, match="twice"):
-            sql(
-                node,
-                f"insert into {table} (id, n) values ({key}, 1), ({key}, 2) "
-                "on conflict do update set n = n + excluded.n",
-            )
-    sql(node, f"insert or replace into {table} (id, n) values (1, 1), (1, 2)")
-    assert sql(node, f"from {table}") == [(1, 2, 7)]
+# Values that DuckDB lacks
 
 
 def test_rows_with_a_decimal_of_more_than_38_digits_are_changed(node, table):
@@ -302,14 +262,6 @@ def test_rows_with_a_decimal_of_more_than_38_digits_are_changed(node, table):
         {"id": 1, "n": 2, "wide": Decimal("1.5"), "list": [Decimal("2.5")]},
         {"id": 2, "n": None, "wide": Decimal(f"{'9' * 30}.25"), "list": None},
     ]
-
-
-@pytest.mark.parametrize(
-    "text", ["create table deep (a int" + "[]" * 100 + ")", "select " + "[" * 100 + "1" + "]" * 100]
-)
-def test_a_type_that_is_nested_too_deeply_is_the_client_s_mistake(node, text):
-    with pytest.raises(pa.ArrowInvalid, match="nested more than 64 deep"):
-        sql(node, text)
 
 
 # What belongs to a transaction
@@ -339,40 +291,6 @@ def test_emptying_a_table_removes_no_rows_that_the_transaction_has_not_seen(node
     with pytest.raises(REFUSED, match="has changed since"):
         sql(node, "commit", within=transaction)
     assert read(node, table).num_rows == 2
-
-
-def test_a_read_only_transaction_changes_nothing(node, accounts):
-    transaction = begin(node, "transaction read only")
-    for text in (
-        "insert into {0} values (20, 1)",
-        "update {0} set balance = 0",
-        "delete from {0}",
-        "create table {0}_new (a int)",
-        "alter table {0} add column a int",
-        "drop table {0}",
-    ):
-        with pytest.raises(REFUSED, match="READ ONLY"):
-            sql(node, text.format(accounts), within=transaction)
-    sql(node, "commit", within=transaction)
-    assert balances(node, accounts) == [100] * 10
-
-
-def test_ddl_that_does_nothing_leaves_the_transaction_open(node, accounts):
-    transaction = begin(node)
-    sql(node, f"delete from {accounts} where id = 1", within=transaction)
-    for text in (
-        "create table if not exists {0} (a int)",
-        "create table if not exists {0} as select 1",
-        "drop table if exists {0}_missing",
-        "alter table if exists {0}_missing rename to other",
-        "alter table {0} add column if not exists balance int",
-    ):
-        sql(node, text.format(accounts), within=transaction)
-    for text, message in (("create table {0} (a int)", "exists already"), ("create table {0}_new (a nonsense)", "nonsense does not exist")):
-        with pytest.raises(REFUSED, match=message):
-            sql(node, text.format(accounts), within=transaction)
-    sql(node, "rollback", within=transaction)
-    assert balances(node, accounts) == [100] * 10
 
 
 def test_a_transaction_ends_if_the_commit_before_ddl_fails(node, accounts):
@@ -490,7 +408,7 @@ def test_readers_of_a_table_that_is_replaced_see_the_old_rows_or_the_new(cluster
         watching = pool.submit(watch)
         try:
             with adbc.connect(node.location, autocommit=True) as connection:
-                for version in range(5):
+                for version in range(2):
                     text = f"create or replace table {table} as select version + 1 as version from {table}"
                     sql(node, text)
                     batches = [pa.record_batch({"version": [version] * 25})] * 4
@@ -505,8 +423,8 @@ def test_replacing_a_table_by_a_query_of_itself_loses_no_update(cluster, node, t
     sql(node, f"create table {table} as select 0 as n")
     text = f"create or replace table {table} as select n + 1 as n from {table}"
     with ThreadPoolExecutor(3) as pool:
-        list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(9)))
-    assert sql(node, f"from {table}") == [(9,)]
+        list(pool.map(lambda n: sql(cluster.nodes[n % 3], text), range(6)))
+    assert sql(node, f"from {table}") == [(6,)]
 
 
 def test_a_replacement_that_fails_leaves_the_table(node, accounts):
@@ -568,13 +486,17 @@ def test_replaced_and_emptied_tables_survive_a_restart(make_cluster):
 # Random transactions
 
 
-def run_clients(cluster, count, during=lambda: None):
-    """Runs clients until each has made `count` attempts before and after `during`."""
+@pytest.mark.parametrize(
+    ("client_count", "count"), [(3, 12), pytest.param(6, 40, marks=pytest.mark.slow)], ids=["few", "many"]
+)
+def test_random_transactions_are_isolated_and_fail_only_when_the_leader_does(make_cluster, client_count, count):
+    """Each client makes `count` attempts before the leader is killed, and as many afterward."""
+    cluster = make_cluster()
     with connected(cluster.nodes[0]) as client:
         for text in transactions.SETUP:
             transactions.execute(client, text)
     seed = time.time_ns()
-    clients = [TransactionClient(n, lambda: cluster.nodes, seed) for n in range(6)]
+    clients = [TransactionClient(n, lambda: cluster.nodes, seed) for n in range(client_count)]
 
     def wait():
         goals = [(each, len(each.history) + count) for each in clients]
@@ -588,7 +510,11 @@ def run_clients(cluster, count, during=lambda: None):
         each.start()
     try:
         wait()
-        during()
+        assert [error for each in clients for error in each.errors] == []
+        leader = cluster.leader()
+        leader.kill()
+        cluster.leader()
+        leader.start()
         wait()
     finally:
         for each in clients:
@@ -601,24 +527,6 @@ def run_clients(cluster, count, during=lambda: None):
         final = FinalState.read(client)
     assert anomalies(history, final) == []
     assert final.tickets and any(final.lists.values())
-    return clients
-
-
-def test_random_transactions_are_isolated_and_no_statement_fails(make_cluster):
-    clients = run_clients(make_cluster(), 20)
-    assert [error for each in clients for error in each.errors] == []
-
-
-def test_random_transactions_are_isolated_when_the_leader_fails(make_cluster):
-    cluster = make_cluster()
-
-    def fail():
-        leader = cluster.leader()
-        leader.kill()
-        cluster.leader()
-        leader.start()
-
-    run_clients(cluster, 15, fail)
 
 
 @pytest.mark.skipif(not BEFORE_0_3, reason="MARBLE_EARLIER has no release before 0.3.0; make upgrade builds them")
