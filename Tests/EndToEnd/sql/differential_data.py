@@ -7,6 +7,8 @@ from duckdb_version import has_types
 
 #: The most rows in a batch of a table file.
 BATCH_ROWS = 65_536
+#: From this number of rows on, scans use column bounds and ordered ranges.
+SUMMARIZED_ROWS = 16_384
 #: Limits a batch to about 240 rows, and a file to about 4,000.
 PADDING_BYTES = 16_384
 #: Rows of `expiring` expire before this time, and no row is between it and the present.
@@ -164,7 +166,9 @@ def clustered(chance, kind, row_count):
     return Column(f"c_{kind.name}", kind, f"case when not ({nulls}) then {element(kind, values, position)} end")
 
 
-def define_tables(chance, is_partitioned):
+def define_tables(chance, is_partitioned, is_small):
+    """Small tables still have several batches if they are padded, but only one file and one run."""
+
     def table(name, row_count, key, *others, kinds=5, is_padded=False):
         columns = [
             Column("id", KINDS["bigint"], "i"),
@@ -186,10 +190,10 @@ def define_tables(chance, is_partitioned):
     expires = f"case when i % 50 <> 1 then make_timestamptz({year}, 1, 1, 0, 0, 0, 'UTC') + to_hours(i) end"
     return [
         table("expiring", 1500, ("id",), computed("expires", "timestamptz", expires)),
-        table("wide", 4400, ("id",), kinds=len(KINDS), is_padded=True),
+        table("wide", 800 if is_small else 4400, ("id",), kinds=len(KINDS), is_padded=True),
         table(
             "long",
-            2 * BATCH_ROWS + 12_000,
+            SUMMARIZED_ROWS + 4000 if is_small else 2 * BATCH_ROWS + 12_000,
             ("id",),
             computed("moment", "timestamptz", moment),
             computed("price", "double", "i / 4 + hash(i + salt) % 3"),
@@ -205,10 +209,10 @@ def define_tables(chance, is_partitioned):
         ),
         table("named", 2500, ("name",), computed("name", "varchar", name), scattered(chance, KINDS["varchar"], "code")),
         table("tagged", 2500, ("tag",), computed("tag", "uuid", "md5(i::varchar)")),
-        table("keyless", 1200, (), kinds=8, is_padded=True),
+        table("keyless", 450 if is_small else 1200, (), kinds=8, is_padded=True),
         table(
             "altered",
-            1200,
+            600 if is_small else 1200,
             ("id",),
             computed("widened", "smallint", "i - 600"),
             computed("rounded", "double", "i / 8 - 20"),
@@ -216,9 +220,9 @@ def define_tables(chance, is_partitioned):
             computed("reused", "integer", "i + 5000"),
             is_padded=True,
         ),
-        table("layered", 8400, ("id",), is_padded=True),
+        table("layered", 1000 if is_small else 8400, ("id",), is_padded=not is_small),
         # Without dead rows or rows in memory, so that the bounds of its batches are exact.
-        table("pristine", 600, ("id",), kinds=len(KINDS), is_padded=True),
+        table("pristine", 600, ("id",), kinds=5 if is_small else len(KINDS), is_padded=True),
         table("few", 60, ("id",), kinds=len(KINDS)),
     ]
 
@@ -226,10 +230,10 @@ def define_tables(chance, is_partitioned):
 class History:
     """Writes the same tables to both sides of a `Twins`."""
 
-    def __init__(self, twins, seed, is_partitioned):
+    def __init__(self, twins, seed, is_partitioned, is_small):
         self.twins, self.is_partitioned = twins, is_partitioned
         self.chance = random.Random(seed)
-        self.tables = {each.name: each for each in define_tables(self.chance, is_partitioned)}
+        self.tables = {each.name: each for each in define_tables(self.chance, is_partitioned, is_small)}
 
     def write(self):
         # `few` stays in memory.

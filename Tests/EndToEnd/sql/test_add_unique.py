@@ -23,7 +23,13 @@ def fill(node, table, definition):
     sql(node, f"insert into {table} select range % 10, range, range from range({COUNT})")
 
 
-@pytest.fixture(params=DEFINITIONS)
+def layouts(*quick):
+    """The kinds of table for the fixture `node`, of which all but the specified ones are slow."""
+    kinds = [pytest.param(each, marks=() if each in quick else pytest.mark.slow) for each in DEFINITIONS]
+    return pytest.mark.parametrize("node", kinds, indirect=True)
+
+
+@pytest.fixture
 def node(request, table):
     node = request.getfixturevalue("distributed_cluster" if request.param == "distributed" else "cluster").followers()[-1]
     fill(node, table, DEFINITIONS[request.param])
@@ -47,6 +53,7 @@ def is_accepted(change, *arguments):
     return True
 
 
+@layouts("keyed")
 def test_the_constraint_covers_the_rows_of_concurrent_writers(node, table):
     start = last_index(node)
     with repeating(lambda turn: put(node, table, COUNT + turn, COUNT + turn)) as writes:
@@ -57,6 +64,7 @@ def test_the_constraint_covers_the_rows_of_concurrent_writers(node, table):
     assert sql(node, f"select count(*) from {table}") == [(COUNT + len(writes),)]
 
 
+@layouts("keyed", "unkeyed", "partitioned")
 def test_each_attempt_judges_the_current_rows(node, table):
     put(node, table, -1, 7)
     act(node, "compact", {"table": table})
@@ -69,8 +77,10 @@ def test_each_attempt_judges_the_current_rows(node, table):
     assert not is_accepted(put, node, table, -1, 7)
 
 
-def test_a_concurrent_duplicate_and_the_constraint_never_both_succeed(node, table):
-    for code in range(6):
+@layouts("keyed")
+@pytest.mark.parametrize("codes", [range(2), pytest.param(range(2, 6), marks=pytest.mark.slow)], ids=["first", "further"])
+def test_a_concurrent_duplicate_and_the_constraint_never_both_succeed(node, table, codes):
+    for code in codes:
         start = last_index(node)
         with ThreadPoolExecutor(1) as pool:
             adding = pool.submit(is_accepted, add_unique, node, table)
@@ -83,6 +93,7 @@ def test_a_concurrent_duplicate_and_the_constraint_never_both_succeed(node, tabl
         sql(node, f"delete from {table} where id = -1" if is_written else f"drop index {table}_code")
 
 
+@layouts("keyed")
 def test_an_earlier_transaction_cannot_commit_a_duplicate(node, table):
     name = sql(node, "begin")[0][0]
     sql(node, f"insert into {table} values (7, -1, 7)", transaction=name)

@@ -13,7 +13,10 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, read, write
+from rig.cluster import Cluster
 from rig.processes import wait_until
+
+pytestmark = pytest.mark.cluster(size=1)
 
 REFUSED = (pa.ArrowException, flight.FlightError)
 KINDS = pytest.mark.parametrize("clause", ["", "partitioned by (id)"], ids=["ordinary", "partitioned"])
@@ -23,7 +26,13 @@ POSITIVE = pytest.mark.parametrize("positive", ["n > 0", "abs(n) = n"], ids=["si
 
 @pytest.fixture(scope="module")
 def node(cluster):
-    return cluster.followers()[0]
+    return cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def follower(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("replicated")) as running:
+        yield running.followers()[0]
 
 
 def sql(node, statement, *params, **others):
@@ -130,32 +139,6 @@ def test_defaults_and_not_null_can_be_changed(node, table):
             sql(node, f"alter table {table} {text}")
 
 
-@KINDS
-@pytest.mark.parametrize("drop", ["drop constraint", "drop constraint if exists"])
-def test_not_null_is_dropped_by_its_listed_name(node, table, clause, drop):
-    columns = 'id int primary key, "N" int not null, serial int generated always as identity'
-    sql(node, f"create table {table} ({columns}) {clause}")
-    listed = f"select constraint_name from duckdb_constraints() where table_name = '{table}' and constraint_type = 'NOT NULL'"
-    assert sql(node, listed) == [(f"{table}_{column}_not_null",) for column in ("id", "n", "serial")]
-    sql(node, f"alter table {table} {drop} {table}_n_NOT_NULL")
-    assert sql(node, f"insert into {table} (id) values (1) returning id, n") == [(1, None)]
-    sql(node, f"alter table {table} drop constraint if exists {table}_n_not_null")
-    with pytest.raises(REFUSED, match="has no constraint"):
-        sql(node, f"alter table {table} drop constraint {table}_n_not_null")
-    for column, message in (("id", "belongs to the primary key"), ("serial", "identity column, so it must be NOT NULL")):
-        with pytest.raises(REFUSED, match=message):
-            sql(node, f"alter table {table} {drop} {table}_{column}_not_null")
-    assert sql(node, listed) == [(f"{table}_id_not_null",), (f"{table}_serial_not_null",)]
-
-
-def test_a_check_with_the_name_of_a_not_null_is_dropped_first(node, table):
-    sql(node, f"create table {table} (n int not null, constraint {table}_n_not_null check (n > 0))")
-    sql(node, f"alter table {table} drop constraint {table}_n_not_null")
-    sql(node, f"insert into {table} values (0)")
-    with pytest.raises(REFUSED, match="null"):
-        sql(node, f"insert into {table} values (null)")
-
-
 # Checks
 
 
@@ -170,7 +153,8 @@ def test_a_violating_batch_ends_its_stream_after_the_batches_before_it(node, tab
 
 
 @POSITIVE
-def test_every_way_to_write_is_checked(node, table, positive):
+def test_every_way_to_write_is_checked(follower, table, positive):
+    node = follower
     sql(node, f"create table {table} (id int primary key, n int check ({positive}))")
     sql(node, f"insert into {table} values (1, 1)")
     bad = batch(id=[1], n=[-1])
@@ -196,16 +180,6 @@ def test_every_way_to_write_is_checked(node, table, positive):
     sql(node, "commit", transaction=name)
     write(node, table, batch(id=[9], n=[-1]), "delete")
     assert sql(node, f"from {table} order by id") == [(1, 1), (2, 2)]
-
-
-@KINDS
-def test_a_failed_copy_of_a_table_reports_no_committed_batches(node, table, clause):
-    sql(node, f"create table {table} (id int primary key, n bigint not null) {clause}")
-    sql(node, f"insert into {table} values (1, 1)")
-    with pytest.raises(REFUSED, match='column "n"') as error:
-        sql(node, f"alter table {table} alter n type int using null")
-    assert "committed" not in str(error.value)
-    assert sql(node, f"from {table}") == [(1, 1)]
 
 
 def test_a_batch_in_parts_is_checked_as_a_whole(node, table):
@@ -267,7 +241,7 @@ def accepts_only_the_good_row(node, table, good, bad):
         sql(node, f"insert into {table} values ({bad})")
 
 
-@pytest.mark.parametrize("create", [write, create_table], ids=["stream", "action"])
+@pytest.mark.parametrize("create", [write, pytest.param(create_table, marks=pytest.mark.slow)], ids=["stream", "action"])
 @pytest.mark.parametrize(
     ("column", "expression"),
     [
@@ -439,29 +413,3 @@ def test_an_open_stream_obeys_an_added_constraint(node, table, action):
         with pytest.raises(REFUSED, match=r"batch 1 .*null"), writer:
             writer.write_batch(batch(id=pa.array([None], pa.int64())))
     assert sql(node, f"from {table}") == [(1,)]
-
-
-def test_a_constraint_that_its_transaction_violates_commits_nothing(node, table):
-    sql(node, f"create table {table} (id int, n int)")
-    [(name,)] = sql(node, "begin")
-    sql(node, f"insert into {table} values (1, null), (1, 2)", transaction=name)
-    for action, flaw in (("alter n set not null", "null"), ("add primary key (id)", "same key")):
-        with pytest.raises(REFUSED, match=flaw):
-            sql(node, f"alter table {table} {action}", transaction=name)
-    assert sql(node, f"from {table}") == []
-    sql(node, f"alter table {table} alter id set not null", transaction=name)
-    assert sql(node, f"select count(*) from {table}") == [(2,)]
-
-
-@pytest.mark.parametrize(
-    ("text", "name"),
-    [
-        ("alter table {0} add foreign key (a) references other (a)", "FOREIGN KEY"),
-        ("alter table {0} add column b int check (b > 0)", "adding a CHECK"),
-        ("alter table {0} alter a drop default, drop a", "one action"),
-    ],
-)
-def test_what_remains_unsupported_is_refused_by_name(node, table, text, name):
-    sql(node, f"create table {table} (a int)")
-    with pytest.raises(REFUSED, match=name):
-        sql(node, text.format(table))

@@ -1,7 +1,8 @@
 """Random statements return what plain DuckDB returns for the same rows, whichever rows the scans skip.
 
-`SEED=n` selects other rows and statements, and `QUERY_COUNT=n` the number of queries. The tests of one layout share
-their tables and change them, so repeat a failure with all of them, as in `-k ordinary`.
+`SEED=n` selects other rows and statements, and `QUERY_COUNT=n` the number of queries, of which the layout `small` runs a
+quarter. The tests of one layout share their tables and change them, so repeat a failure with all of them, as in
+`-k ordinary`.
 """
 
 import contextlib
@@ -81,6 +82,7 @@ class Twins:
         #: Runs a statement on the node, in the open transaction if there is one.
         self.ours = db.sql
         self.tables = {}
+        self.query_count = QUERY_COUNT // 4 if layout == "small" else QUERY_COUNT
         self.set_zone("UTC")
 
     def run(self, text):
@@ -167,7 +169,7 @@ class Twins:
                 reports += filter(None, [self.mismatch(statement, expected)])
         if reports:
             pytest.fail(f"{len(reports)} of {count} queries differ.\n\n" + "\n\n".join(sorted(reports, key=len)[:10]), False)
-        assert count < 100 or compared > count * 0.7, "DuckDB rejects too many of the generated queries"
+        assert count < 50 or compared > count * 0.7, "DuckDB rejects too many of the generated queries"
 
     def check_table(self, table, cause="loading"):
         """Compares a hash of all values in each range of 16 rows, or of 1,024 in a large table."""
@@ -202,19 +204,22 @@ class Twins:
         return [each for each in self.tables.values() if each.name != "expiring"]
 
 
-@pytest.fixture(scope="module", params=["ordinary", "distributed"])
+@pytest.fixture(
+    scope="module",
+    params=["small", pytest.param("ordinary", marks=pytest.mark.slow), pytest.param("distributed", marks=pytest.mark.slow)],
+)
 def twins(request, tmp_path_factory):
-    """Ordinary tables on one node, or partitioned tables through a node that lacks two fifths of their shards."""
+    """Small or large tables on one node, or partitioned tables through a node that lacks two fifths of their shards."""
     is_distributed = request.param == "distributed"
     with contextlib.ExitStack() as stack:
         if is_distributed:
             cluster = request.getfixturevalue("distributed_cluster")
         else:
-            cluster = stack.enter_context(Cluster(tmp_path_factory.mktemp("ordinary"), size=1))
+            cluster = stack.enter_context(Cluster(tmp_path_factory.mktemp(request.param), size=1))
         db = stack.enter_context(marbledb.connect(cluster.nodes[-1].endpoint, timeout=120))
         reference = stack.enter_context(duckdb.connect(config=REFERENCE_SETTINGS))
         made = Twins(request.param, cluster, db, reference)
-        history = History(made, f"{SEED} {request.param}", is_distributed)
+        history = History(made, f"{SEED} {request.param}", is_distributed, is_small=request.param == "small")
         history.write()
         made.tables = history.tables
         yield made
@@ -226,15 +231,15 @@ def test_the_tables_have_the_same_rows(twins):
 
 
 def test_queries_return_the_same_rows(twins):
-    twins.check_queries(twins.generator("queries"), QUERY_COUNT)
+    twins.check_queries(twins.generator("queries"), twins.query_count)
 
 
 def test_changes_leave_the_same_rows(twins):
     generator = twins.generator("changes")
-    for _ in range(max(1, QUERY_COUNT // 15)):
+    for _ in range(max(1, twins.query_count // 15)):
         twins.set_zone(generator.pick(ZONES))
         twins.check_change(generator, generator.pick(twins.changeable))
-    twins.check_queries(generator, QUERY_COUNT // 10)
+    twins.check_queries(generator, twins.query_count // 10)
 
 
 def test_a_transaction_reads_its_own_writes(twins):
@@ -246,11 +251,11 @@ def test_a_transaction_reads_its_own_writes(twins):
             for table in generator.favourites:
                 for _ in range(3):
                     twins.check_change(generator, table)
-            twins.check_queries(generator, 25, vary_zone=False)
+            twins.check_queries(generator, min(25, twins.query_count // 5), vary_zone=False)
         finally:
             twins.ours = twins.db.sql
 
-    for _ in range(max(1, QUERY_COUNT // 100)):
+    for _ in range(max(1, twins.query_count // 100)):
         twins.set_zone(generator.pick(ZONES))
         generator.favourites = generator.chance.sample(twins.changeable, 2)
         twins.db.transact(change_and_read, isolation=generator.pick(("snapshot", "serializable")))

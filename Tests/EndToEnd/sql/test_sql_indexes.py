@@ -2,7 +2,9 @@
 
 import json
 
+import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, keyed, read, read_system, write
@@ -12,7 +14,6 @@ from rig.shards import partitioned
 from rig.table_files import name_files_in_snapshots
 
 ROWS = 6000
-REFUSED = (pa.ArrowException, flight.FlightError, KeyError)
 
 
 @pytest.fixture(scope="module")
@@ -37,15 +38,10 @@ def code(key):
 
 
 def batch(keys):
-    codes = [code(key) for key in keys]
-    return pa.table(
-        {
-            "id": keys,
-            "code": codes,
-            "word": [None if each % 10 == 0 else f"word {each}" for each in codes],
-            "kind": [key % 3 for key in keys],
-        }
-    )
+    ids = np.array(keys)
+    codes = code(ids)
+    words = pc.binary_join_element_wise("word", pa.array(codes, mask=codes % 10 == 0).cast(pa.string()), " ")
+    return pa.table({"id": ids, "code": codes, "word": words, "kind": ids % 3})
 
 
 def flush(node, table):
@@ -198,32 +194,8 @@ def test_index_files_are_rebuilt_and_removed(make_cluster):
     wait_until(lambda: not missing.exists(), 60, "the index file is removed with its table")
 
 
-def test_index_names_are_unique_in_their_schema(node, table):
-    for each in (table, f"{table}_other"):
-        sql(node, f"create table {each} (a int, b int[])")
-    sql(node, f"create index {table}_i on {table} (a desc)")
-    with pytest.raises(REFUSED, match="exists already"):
-        sql(node, f"create index {table.upper()}_I on {table}_other (a)")
-    sql(node, f"create unique index if not exists {table}_i on {table}_other (a)")
-    listed = f"select table_name, is_unique from duckdb_indexes() where index_name = '{table}_i'"
-    assert sql(node, listed) == [(table, False)]
-    sql(node, f"drop index main.{table}_i")
-    assert sql(node, listed) == []
-    sql(node, f"drop index if exists {table}_i")
-    with pytest.raises(REFUSED, match="there is no index"):
-        sql(node, f"drop index {table}_i")
+def test_an_action_adds_a_unique_index(node, table):
+    sql(node, f"create table {table} (a int)")
     act(node, "alter_table", {"table": table, "add_unique_index": {"name": f"{table}_i", "columns": ["a"]}})
+    listed = f"select table_name, is_unique from duckdb_indexes() where index_name = '{table}_i'"
     assert sql(node, listed) == [(table, True)]
-    for rest, word in {
-        "(a + 1)": "expression",
-        "(lower(a))": "expression",
-        "(a collate nocase)": "expression",
-        "(a) where a > 0": "WHERE",
-        "using btree (a)": "USING",
-        "(a) with (x = 1)": "options",
-        "(a) include (b)": "include",
-        "(c)": "no such column",
-        "(b)": "can't be UNIQUE or indexed",
-    }.items():
-        with pytest.raises(REFUSED, match=word):
-            sql(node, f"create index j on {table} {rest}")

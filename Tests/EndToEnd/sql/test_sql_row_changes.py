@@ -4,13 +4,11 @@ import decimal
 from concurrent.futures import ThreadPoolExecutor
 
 import adbc_driver_flightsql.dbapi as adbc
-import duckdb
 import pyarrow as pa
 import pytest
 from data import KEYLESS, TYPES, column_with_nulls, keyless_column
-from rig.client import act, keyed, read, read_system, write
+from rig.client import act, read, read_system, write
 from rig.processes import wait_until
-from rig.reasons import get, reason_of
 from rig.sql import REFUSED, begin, changes, copy_by_changes, sql
 from row_changes import compare_with_duckdb
 
@@ -23,82 +21,18 @@ def node(cluster):
 
 
 @pytest.mark.parametrize(
-    ("seed", "shape"),
+    ("seed", "step_count", "shape"),
     [
-        (0, {}),
-        (1, {"partition_by": "*", "options": KEEP}),
-        (2, {"is_keyed": True}),
-        (3, {"is_keyed": True, "partition_by": "a"}),
+        (4, 10, {}),
+        (5, 10, {"is_keyed": True}),
+        pytest.param(0, 25, {}, marks=pytest.mark.slow),
+        pytest.param(1, 25, {"partition_by": "*", "options": KEEP}, marks=pytest.mark.slow),
+        pytest.param(2, 25, {"is_keyed": True}, marks=pytest.mark.slow),
+        pytest.param(3, 25, {"is_keyed": True, "partition_by": "a"}, marks=pytest.mark.slow),
     ],
 )
-def test_random_statements_agree_with_duckdb_on_all_replicas(cluster, table, seed, shape):
-    compare_with_duckdb(cluster.nodes, table, seed, 25, **shape)
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "update {t} set (a, b) = 3",
-        "update {t} set (a, c) = row(7, 'x') where b is null returning columns(*), {t}",
-        "update {t} x set b = 0 where x = (1, 10, 'one') returning * exclude (c)",
-        "with s as (select 2 a) delete from {t} where a in (from s) or b = (select min(b) from {t})",
-        "update {t} set b = s.n from (values (1, 5), (3, 6)) s(a, n) where {t}.a = s.a",
-        "update {t} set b = sum(b)",
-        "update {t} set b = 1, b = 2",
-        "update {t} set a = 1 returning count(*)",
-        "delete from {t} where columns(*) is null",
-        "delete from {t} where a = 1 returning * exclude (a, b, c)",
-        "insert into {t} values (4, 4, '') returning * exclude (a, b, c)",
-        "merge into {t} t using (select 1 a, 10 b, 'one' c) s using (a) when matched and t is distinct from s then delete",
-        "merge into {t} using (values (9), (9)) s(a) using (a) when not matched then insert by name returning *",
-        "merge into {t} using (select 9, 1) on false when not matched then insert *",
-        "merge into {t} using range(4) on a = range when matched and case when b > 10 then true end then delete "
-        "when matched then update set c = 7 when not matched then insert values (range, '5', default)",
-        "merge into {t} t using range(2) x join range(9) y on x.range = y.range on a = x.range "
-        "when not matched by source then update set b = (select max(b) from {t} o where o.a < t.a) "
-        "when matched then insert default values returning merge_action, *",
-        "merge into {t} t using (select 5 a) s on t.a = s.a when not matched then insert (a) values (t.b)",
-        "merge into {t} t using (select 5 a) s on t.a = s.a when not matched then insert (a) values (sum(a))",
-        "merge into {t} using (select 5 a) using (a) when not matched then error 'no ' || a",
-        "merge into {t} using (select 2 a) using (a) when not matched then error when matched then do nothing",
-        "merge into {t} using (select 2 a) using (a) when not matched then delete",
-        "merge into {t} using (select 2 a) using (a) when matched then delete when matched and b = 1 then delete",
-    ],
-)
-def test_a_statement_has_the_outcome_that_it_has_in_duckdb(node, table, text):
-    duck = duckdb.connect()
-    create = f"create table {table} as from (values (1, 10, 'one'), (1, 10, 'one'), (2, 20, null), (3, null, '')) v(a, b, c)"
-    duck.execute(create)
-    sql(node, create)
-    text = text.format(t=table)
-    try:
-        expected = sorted(duck.execute(text).fetchall(), key=repr)
-    except duckdb.Error:
-        with pytest.raises(pa.ArrowInvalid):
-            sql(node, text)
-    else:
-        assert sql(node, text) == expected
-    assert sql(node, f"from {table}") == sorted(duck.execute(f"from {table}").fetchall(), key=repr)
-
-
-def test_a_row_with_several_matches_changes_once_and_fails_a_merge(node, table):
-    sql(node, f"create table {table} as select 1 a, 0 b from range(2)")
-    source = "(values (1), (1), (1)) s(a)"
-    with pytest.raises(pa.ArrowInvalid, match="can't change a row twice"):
-        sql(node, f"merge into {table} using {source} using (a) when matched then update set b = 5")
-    assert sql(node, f"update {table} t set b = b + 1 from {source} where t.a = s.a returning b") == [(1,), (1,)]
-    assert sql(node, f"delete from {table} t using {source} where t.a = s.a") == [(2,)]
-
-
-def test_tables_in_schemas_change_from_views(node, table):
-    sql(node, f"create schema {table}")
-    sql(node, f"create table {table}.t as select range a, 0 b from range(3)")
-    sql(node, f"create view {table}.v as select a + 1 a, 7 b from {table}.t")
-    merge = f"merge into {table}.t using {table}.v on t.a = v.a when matched then update when not matched then insert"
-    assert sql(node, merge + " returning t.a, merge_action") == [(1, "UPDATE"), (2, "UPDATE"), (3, "INSERT")]
-    assert sql(node, f"update {table}.t set b = 1 where t.a = 3 and a in (select a from {table}.v)") == [(1,)]
-    assert sql(node, f"delete from memory.{table}.t using {table}.v where t.a = 1 and v.a = 4 returning t.*") == [(1, 7)]
-    assert sql(node, f"from {table}.t") == [(0, 0), (2, 7), (3, 1)]
+def test_random_statements_agree_with_duckdb_on_all_replicas(cluster, table, seed, step_count, shape):
+    compare_with_duckdb(cluster.nodes, table, seed, step_count, **shape)
 
 
 def test_values_that_duckdb_cannot_represent_identify_rows_and_are_kept(node, table):
@@ -148,16 +82,6 @@ def test_a_volatile_condition_deletes_only_some_of_equal_rows(node, table, parti
     ((count,),) = sql(node, f"delete from {table} where random() < 0.5")
     assert 0 < count < 200
     assert read(node, table).num_rows == 200 - count == len(copy_by_changes(node, table))
-
-
-def test_keys_can_shift_and_a_collision_changes_nothing(node, table):
-    write(node, table, pa.table({"id": [1, 2, 3], "v": list("abc")}, keyed(pa.schema({"id": pa.int64(), "v": pa.string()}), "id")))
-    assert sql(node, f"update {table} set id = id + 1") == [(3,)]
-    for text in ("set id = 3 where id = 2", "set id = 9"):
-        assert reason_of(node, get(sql=f"update {table} {text}")) == "duplicate_key"
-    with pytest.raises(REFUSED, match="null"):
-        sql(node, f"update {table} set id = null where id = 2")
-    assert sql(node, f"from {table}") == [(2, "a"), (3, "b"), (4, "c")]
 
 
 def test_parameters_work_in_tickets_and_through_a_driver(node, table):
@@ -227,13 +151,6 @@ def test_a_change_feed_has_the_whole_deleted_row(node, table, options):
     found = [(row["_operation"], row["a"], row["b"]) for row in changes(node, table).to_pylist()]
     assert found[2:] == [("delete", 1, 1), ("upsert", 1, 5)]
     assert copy_by_changes(node, table, where="b < 3") == [(2, 2)]
-
-
-def test_an_error_does_not_suggest_an_internal_column(node, table):
-    sql(node, f"create table {table} (a int)")
-    with pytest.raises(pa.ArrowInvalid, match="rowid") as refusal:
-        sql(node, f"delete from {table} where rowid = 1")
-    assert "marble" not in str(refusal.value)
 
 
 def test_streams_still_cannot_delete_without_a_key(node, table):

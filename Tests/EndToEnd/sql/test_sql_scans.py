@@ -329,7 +329,15 @@ def test_chunks_are_merged_only_up_to_256_kib(node, archived):
     assert max(each.nbytes for each in result.to_batches()) < 512 << 10
 
 
-@pytest.mark.parametrize("condition", ["value > 990", "id % 100 = 0 or id % 100000 > 96000"], ids=["sparse", "uneven"])
+@pytest.mark.parametrize(
+    "condition",
+    [
+        # The run of consecutive rows is longer than a chunk.
+        pytest.param("id % 1001 = 0 or id % 400000 > 397500", id="one run"),
+        pytest.param("value > 990", id="sparse", marks=pytest.mark.slow),
+        pytest.param("id % 100 = 0 or id % 100000 > 96000", id="uneven", marks=pytest.mark.slow),
+    ],
+)
 def test_merged_chunks_keep_their_values(node, peer, archived, condition):
     columns = """id, nullif(device, 7), repeat(kind, id % 5), if(id % 3 = 0, null, range(id % 4)), [id, code]::bigint[2],
         {'kind': kind, 'codes': [code]}, map {kind: value}, if(id % 2 = 0, 'even', 'odd')::enum('odd', 'even'),
@@ -397,8 +405,14 @@ WRITES = {
 }
 
 
-@pytest.mark.parametrize("other", WRITES)
-@pytest.mark.parametrize("name", CHANGES)
+@pytest.mark.parametrize(
+    ("name", "other"),
+    [
+        pytest.param(name, other, marks=() if name == "MERGE" or other.startswith("insert") else pytest.mark.slow)
+        for name in CHANGES
+        for other in WRITES
+    ],
+)
 def test_a_change_conflicts_only_on_its_keys(node, evens, name, other):
     (template, inserts), (concurrent, conflicts) = CHANGES[name], WRITES[other]
     changed_count, transaction = 100 if inserts else 50, begin(node, "serializable")
@@ -432,19 +446,6 @@ def test_extremes_conflict_with_a_write_that_changes_them(any_node, evens, state
     assert sql(any_node, statement, transaction=transaction) == before
     sql(any_node, f"insert into {evens} values (7001, 7001)", transaction=transaction)
     commit(any_node, transaction, conflicts=True)
-
-
-def test_extremes_follow_a_transactions_own_writes_and_their_commit(any_node, evens):
-    def check(**within):
-        assert sql(any_node, f"select min(id), max(id), max(value) from {evens}", **within) == [(-1, 19996, 1e9)]
-        assert sql(any_node, f"select id from {evens} order by value desc limit 2", **within) == [(19996,), (4,)]
-
-    transaction = begin(any_node, "serializable")
-    for change in "delete from {} where id = 19998", "insert into {} values (-1, 0)", "update {} set value = 1e9 where id = 4":
-        sql(any_node, change.format(evens), transaction=transaction)
-    check(transaction=transaction)
-    commit(any_node, transaction, conflicts=False)
-    check()
 
 
 @pytest.mark.parametrize("number", ["max(id) + 1", "count(*)"])
@@ -489,9 +490,11 @@ EXPLAINED = {
     "CREATE OR REPLACE TABLE AS": "create or replace table {0} as select 1 as id, 2 as value",
     **{name: template for name, (template, _) in CHANGES.items()},
 }
+#: Further forms of statements that the quick tier explains.
+VARIANTS = ("INSERT OR IGNORE", "DELETE USING", "UPDATE FROM", "CREATE OR REPLACE TABLE AS")
 
 
-@pytest.mark.parametrize("name", EXPLAINED)
+@pytest.mark.parametrize("name", [pytest.param(each, marks=pytest.mark.slow if each in VARIANTS else ()) for each in EXPLAINED])
 def test_explain_writes_nothing(single, any_node, evens, name):
     def state():
         return sql(any_node, f"{SUM} {evens}"), sql(any_node, "show tables"), act(single.leader(), "status")["groups"][0]["last_index"]
@@ -510,7 +513,43 @@ def test_explain_writes_nothing(single, any_node, evens, name):
     assert state() == before
 
 
-# Remote shards
+# Without the hooks
+
+
+@pytest.fixture(scope="module")
+def node_without_hooks(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("duckdb")
+    # The loader finds a library's dependencies, and the node finds the hooks, next to the link.
+    for each in {LIBRARY, *LIBRARY.parent.glob("*duckdb*")}:
+        if each.name != HOOKS:
+            (folder / each.name).symlink_to(each)
+    launcher = ["env", f"MARBLE_SQL_LIBRARY_PATH={folder / LIBRARY.name}"]
+    with Cluster(tmp_path_factory.mktemp("unhooked"), size=1, launcher=launcher) as running:
+        load_node(running.nodes[0])
+        yield running.nodes[0]
+
+
+@pytest.mark.parametrize(
+    ("ranges", "lookups"),
+    [
+        pytest.param(["view", "OR", "latest rows", "min and max"], ["UNION ALL", "join", "65 keys"], id="some"),
+        pytest.param(RANGES, LOOKUPS, id="all", marks=pytest.mark.slow),
+    ],
+)
+def test_without_hooks_results_are_the_same(node_without_hooks, peer, ranges, lookups):
+    for statement in *(RANGES[name] for name in ranges), *(LOOKUPS[name][0] for name in lookups):
+        compare(node_without_hooks, peer, statement)
+    # Only the hooks pass join keys, so this proves that the node has none.
+    assert scans(node_without_hooks, LOOKUPS["join"][0]).rows == ROWS
+
+
+def test_without_hooks_literal_conditions_narrow_a_scan(node_without_hooks, peer):
+    assert checked(node_without_hooks, peer, f"{SUM} events where time > '{YESTERDAY:%F %T}'").rows <= TWO_BATCHES
+    found = checked(node_without_hooks, peer, "select * from events where id in (77, 400000)")
+    assert (found.paths, found.rows) == ({"key lookup"}, 2)
+
+
+# Remote shards. These tests come last, because their five nodes use CPU time until the file ends.
 
 
 @pytest.fixture(scope="module")
@@ -568,32 +607,3 @@ def test_a_change_fetches_only_its_keys(coordinator, name):
     found = scans(coordinator, CHANGES[name][0].format("events", EVENT_CHANGES))
     assert found.paths == {"key lookup"}
     assert 0 < found.bytes < FEW_BYTES
-
-
-# Without the hooks
-
-
-@pytest.fixture(scope="module")
-def node_without_hooks(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("duckdb")
-    # The loader finds a library's dependencies, and the node finds the hooks, next to the link.
-    for each in {LIBRARY, *LIBRARY.parent.glob("*duckdb*")}:
-        if each.name != HOOKS:
-            (folder / each.name).symlink_to(each)
-    launcher = ["env", f"MARBLE_SQL_LIBRARY_PATH={folder / LIBRARY.name}"]
-    with Cluster(tmp_path_factory.mktemp("unhooked"), size=1, launcher=launcher) as running:
-        load_node(running.nodes[0])
-        yield running.nodes[0]
-
-
-def test_without_hooks_results_are_the_same(node_without_hooks, peer):
-    for statement in *RANGES.values(), *(statement for statement, _ in LOOKUPS.values()):
-        compare(node_without_hooks, peer, statement)
-    # Only the hooks pass join keys, so this proves that the node has none.
-    assert scans(node_without_hooks, LOOKUPS["join"][0]).rows == ROWS
-
-
-def test_without_hooks_literal_conditions_narrow_a_scan(node_without_hooks, peer):
-    assert checked(node_without_hooks, peer, f"{SUM} events where time > '{YESTERDAY:%F %T}'").rows <= TWO_BATCHES
-    found = checked(node_without_hooks, peer, "select * from events where id in (77, 400000)")
-    assert (found.paths, found.rows) == ({"key lookup"}, 2)

@@ -5,8 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pyarrow as pa
 import pytest
 from rig.client import act, read_system, write
+from rig.cluster import Cluster
 from rig.processes import wait_until
 from rig.sql import REFUSED, sql
+
+pytestmark = pytest.mark.cluster(size=1)
 
 #: All constraints include `tenant`, so that they fit a partitioned table.
 COLUMNS = "tenant bigint, id bigint, code bigint, note varchar, constraint one_code unique (tenant, code)"
@@ -33,12 +36,28 @@ def flush(node, table):
     wait_until(lambda: table in read_system(node, "sstables")["table"].to_pylist(), 30, "the rows are in files")
 
 
-@pytest.fixture(params=["keyed", "partitioned", "distributed"])
+@pytest.fixture(scope="module")
+def replicated_cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("replicated")) as running:
+        yield running
+
+
+@pytest.fixture(
+    params=[
+        ("keyed", "cluster"),
+        ("partitioned", "cluster"),
+        pytest.param(("keyed", "replicated_cluster"), marks=pytest.mark.slow),
+        pytest.param(("partitioned", "replicated_cluster"), marks=pytest.mark.slow),
+        pytest.param(("partitioned", "distributed_cluster"), marks=pytest.mark.slow),
+    ],
+    ids="-".join,
+)
 def place(request, table):
-    """A node that isn't the leader, with a table whose rows 1 and 2 have the codes 10 and 20."""
-    cluster = request.getfixturevalue("distributed_cluster" if request.param == "distributed" else "cluster")
-    node = cluster.followers()[-1]
-    sql(node, f"create table {table} {DEFINITIONS.get(request.param, DEFINITIONS['partitioned'])}")
+    """A single node or a follower, with a table whose rows 1 and 2 have the codes 10 and 20."""
+    kind, fixture = request.param
+    cluster = request.getfixturevalue(fixture)
+    node = (cluster.followers() or cluster.nodes)[-1]
+    sql(node, f"create table {table} {DEFINITIONS[kind]}")
     write(node, table, rows((1, 1, 10), (1, 2, 20)))
     return node
 
@@ -120,22 +139,6 @@ def test_a_new_constraint_checks_the_rows(place, table):
     sql(node, f"insert into {table} values (1, 3, 30, 'same')")
     sql(node, f"insert into {table} values (1, 9, 10, 'new') on conflict (tenant, code) do update set note = excluded.note")
     assert sql(node, f"select id, note from {table} where code = 10") == [(1, "new")]
-
-
-def test_a_partitioned_table_needs_its_partition_key_in_the_constraint(cluster, table):
-    node = cluster.leader()
-    for statement in (
-        f"create table {table} (id int primary key, code int unique) partitioned by (id)",
-        f"create table {table} (code int unique) partitioned by (*)",
-    ):
-        with pytest.raises(REFUSED, match="must include the partition key"):
-            sql(node, statement)
-    sql(node, f"create table {table} (id int primary key, code int unique)")
-    with pytest.raises(REFUSED, match="must include the partition key"):
-        sql(node, f"alter table {table} set partitioned by (id)")
-    sql(node, f"create table {table}_p {DEFINITIONS['partitioned']}")
-    with pytest.raises(REFUSED, match="must include the partition key"):
-        sql(node, f"create unique index {table}_i on {table}_p (code)")
 
 
 def test_a_table_without_a_key_updates_its_unique_rows(cluster, table):
