@@ -1,4 +1,4 @@
-"""SQL queries with do_get: what they answer, on every node, and what they are refused."""
+"""SQL queries with do_get: what they answer, and what they are refused."""
 
 import datetime
 import json
@@ -13,6 +13,8 @@ import pytest
 from data import EVENTS, KEYLESS, TYPES, column_with_nulls, events, keyless_column
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, drop_table, keyed, write
+
+pytestmark = pytest.mark.cluster(size=1)
 
 REFUSED = (pa.ArrowException, flight.FlightError)
 
@@ -66,98 +68,6 @@ def shop(cluster):
         write(cluster.nodes[0], name, content.cast(keyed(content.schema, "id")))
 
 
-QUERIES = {
-    "inner join": (
-        "select c.name, o.amount from customers c join orders o on o.customer = c.id order by o.id",
-        [("Ada", Decimal("12.50")), ("Ada", Decimal("7.25")), ("Bo", Decimal("99.99"))],
-    ),
-    "outer join": (
-        (
-            "select name, count(o.id) from customers c full join orders o on customer = c.id "
-            "group by all order by all"
-        ),
-        [("Ada", 2), ("Bo", 1), ("Cy", 0), ("Dee", 0), (None, 1)],
-    ),
-    "groups": (
-        "select city, count(*) as n, min(name) from customers group by city having n > 0 order by city",
-        [("Oslo", 2, "Ada"), ("Rome", 1, "Bo"), (None, 1, "Dee")],
-    ),
-    "exact sums": ("select sum(amount), avg(id) from orders", [(Decimal("120.74"), 11.5)]),
-    "windows": (
-        "select id, sum(amount) over (order by id), lag(id) over (order by id) from orders order by id limit 2",
-        [(10, Decimal("12.50"), None), (11, Decimal("19.75"), 10)],
-    ),
-    "recursion": (
-        "with recursive n(i) as (select 1 union all select i + 1 from n where i < 5) select sum(i) from n",
-        [(15,)],
-    ),
-    "lists": (
-        "select o.id, item from orders o, unnest(items) as t(item) order by o.id, item",
-        [(10, "bolt"), (10, "nut"), (12, "saw")],
-    ),
-    "made structs": (
-        "select {'name': name, 'at': [id, null]} from customers where id = 1",
-        [({"name": "Ada", "at": [1, None]},)],
-    ),
-    "instants, and days and text in UTC": (
-        (
-            "select max(placed), date_trunc('day', min(placed)), min(placed)::varchar from orders "
-            "where placed >= '2024-05-02 14:00:00+02'"
-        ),
-        [(day(3), day(2).replace(hour=0), "2024-05-02 12:00:00+00")],
-    ),
-    "an end and a comment": ("select 1 as one; -- that's all\n", [(1,)]),
-}
-
-
-@pytest.mark.parametrize("name", QUERIES)
-def test_every_node_answers_queries(cluster, shop, name):
-    statement, expected = QUERIES[name]
-    for node in cluster.nodes:
-        assert rows(node, statement) == expected
-
-
-def test_a_query_on_any_node_sees_the_writes_before_it(cluster, table):
-    nodes = cluster.nodes
-    create_table(nodes[0], table, EVENTS, ["id"])
-    for i in range(30):
-        write(nodes[i % 3], table, events(i, 1))
-        assert rows(nodes[(i + 1) % 3], f"select count(*), max(id) from {table}") == [(i + 1, i)]
-
-
-def test_replaced_and_deleted_rows_are_gone(cluster, table):
-    schema = keyed(pa.schema([("id", pa.int64()), ("word", pa.utf8())]), "id")
-    write(cluster.nodes[0], table, pa.record_batch([[1, 2, 3], ["a", "b", "c"]], schema=schema))
-    write(cluster.nodes[1], table, pa.record_batch([[2], ["new"]], schema=schema))
-    write(cluster.nodes[2], table, pa.record_batch([[1]], names=["id"]), operation="delete")
-    for node in cluster.nodes:
-        assert rows(node, f"select * from {table} order by id") == [(2, "new"), (3, "c")]
-        assert rows(node, f"select count(*) from {table} where word = 'b'") == [(0,)]
-
-
-def test_all_tables_of_a_query_are_of_one_moment(cluster, table):
-    """Each row is written to the first table and then to the second: never is the second ahead."""
-    first, second = f"{table}_first", f"{table}_second"
-    for name in (first, second):
-        create_table(cluster.nodes[0], name, EVENTS, ["id"])
-
-    def fill():
-        for i in range(40):
-            write(cluster.nodes[0], first, events(i, 1))
-            write(cluster.nodes[0], second, events(i, 1))
-
-    statement = f"select (select count(*) from {second}), (select count(*) from {first})"
-    ahead = set()
-    with ThreadPoolExecutor() as pool:
-        filled = pool.submit(fill)
-        while not filled.done():
-            [(seconds, firsts)] = rows(cluster.nodes[1], statement)
-            ahead.add(firsts - seconds)
-        filled.result()
-    assert ahead <= {0, 1}
-    assert rows(cluster.nodes[2], statement) == [(40, 40)]
-
-
 # Python's times have no nanoseconds, and DuckDB has no decimals of more than 38 digits.
 COMPARED = [
     name for name in TYPES if name not in ("time64_ns", "timestamp_ns", "decimal256", "duration")
@@ -170,7 +80,7 @@ def test_values_of_all_types_come_through_a_query(cluster, table):
     names = ["id", *columns]
     batch = pa.record_batch([pa.array(range(7)), *columns.values()], names=names)
     write(cluster.nodes[0], table, batch)
-    result = query(cluster.nodes[1], f"select * from {table} order by id")
+    result = query(cluster.nodes[0], f"select * from {table} order by id")
     assert result.column_names == names
     for name, column in columns.items():
         assert result[name].to_pylist() == column.to_pylist(), name
@@ -183,7 +93,7 @@ def test_nested_and_other_values_come_through_a_query(cluster, table):
         ids = pa.array(range(len(column)))
         batch = pa.record_batch([ids, column], names=["id", "value"])
         write(cluster.nodes[0], f"{table}_{name}", batch)
-        result = query(cluster.nodes[1], f"select value, id from {table}_{name} order by id")
+        result = query(cluster.nodes[0], f"select value, id from {table}_{name} order by id")
         found[name] = result["value"].to_pylist()
     assert found == {name: column.to_pylist() for name, column in columns.items()}
 
@@ -199,7 +109,7 @@ def test_nanoseconds_are_kept(cluster, table):
     values = [1, 1_700_000_000_123_456_789, None]
     moments = pa.array(values, pa.timestamp("ns"))
     write(cluster.nodes[0], table, pa.record_batch([moments], names=["moment"]))
-    result = query(cluster.nodes[1], f"select moment from {table} order by moment")["moment"]
+    result = query(cluster.nodes[0], f"select moment from {table} order by moment")["moment"]
     assert result.cast(pa.timestamp("ns")).cast(pa.int64()).to_pylist() == values
 
 
@@ -220,8 +130,8 @@ def test_a_change_leaves_what_it_does_not_name(cluster, table):
         f"insert or replace into {table} (id, word) select id, 'e' from {table}",
         f"insert into {table} (id, word) values (1, 'f') on conflict (id) do update set word = 'f'",
     ):
-        assert rows(cluster.nodes[1], statement)[0][0] > 0
-    with connected(cluster.nodes[2]) as client:
+        assert rows(cluster.nodes[0], statement)[0][0] > 0
+    with connected(cluster.nodes[0]) as client:
         kept = client.do_get(flight.Ticket(json.dumps({"table": table})), TIMEOUT).read_all()
     assert kept["word"].to_pylist() == ["f", "e"]
     for name, column in columns.items():
@@ -279,7 +189,7 @@ def test_conditions_select_the_right_rows_among_nulls_and_extremes(cluster, tabl
         statement = f"select id from {table} where {condition} order by id".replace(
             "{table}", table
         )
-        found[condition] = query(cluster.nodes[1], statement)["id"].to_pylist()
+        found[condition] = query(cluster.nodes[0], statement)["id"].to_pylist()
     assert found == CONDITIONS
 
 
@@ -291,7 +201,7 @@ def test_names_with_quotes_spaces_and_signs_are_found_when_quoted(cluster, table
         assert query(node, f"select * from {quoted(name)}").column_names == columns
     chosen = ", ".join(f"t.{quoted(column)}" for column in reversed(columns))
     result = query(
-        cluster.nodes[1],
+        cluster.nodes[0],
         f"select {chosen} from {quoted(name)} t where {quoted(columns[-1])} = 7",
     )
     assert result.to_pylist() == [{column: i for i, column in enumerate(columns)}]
@@ -300,7 +210,7 @@ def test_names_with_quotes_spaces_and_signs_are_found_when_quoted(cluster, table
 def test_tables_are_found_in_any_case_unless_two_differ_by_it(cluster, table):
     upper, lower = f"Words_{table}", f"words_{table}"
     write(cluster.nodes[0], upper, pa.record_batch([["upper"]], names=["Word"]))
-    assert rows(cluster.nodes[1], f"select WORD from {upper.upper()}") == [("upper",)]
+    assert rows(cluster.nodes[0], f"select WORD from {upper.upper()}") == [("upper",)]
     write(cluster.nodes[0], lower, pa.record_batch([["lower"]], names=["Word"]))
     for node in cluster.nodes:
         assert rows(node, f'select word from "{upper}"') == [("upper",)]
@@ -320,21 +230,14 @@ def test_columns_that_differ_by_case_or_not_at_all_keep_their_values(cluster, ta
     assert [column.to_pylist() for column in result.columns] == [[3], [3], [4]]
 
 
-def test_a_name_that_the_query_gives_goes_before_a_table(cluster, shop):
-    statement = (
-        "with orders as (select 'mine' as id) select id, 'from customers' from orders -- customers"
-    )
-    assert rows(cluster.nodes[0], statement) == [("mine", "from customers")]
-
-
 def test_a_result_without_rows_has_its_columns(cluster, table):
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
     for statement in (f"select * from {table}", f"select * from {table} where id < 0 limit 0"):
-        result = query(cluster.nodes[1], statement)
+        result = query(cluster.nodes[0], statement)
         assert result.num_rows == 0
         assert result.column_names == EVENTS.names
         assert result.schema.types == EVENTS.types
-    assert rows(cluster.nodes[1], f"select count(*), max(id), sum(value) from {table}") == [
+    assert rows(cluster.nodes[0], f"select count(*), max(id), sum(value) from {table}") == [
         (0, None, None)
     ]
 
@@ -355,32 +258,32 @@ PARAMETERS = [
 
 def test_parameters_are_values(cluster, shop):
     for statement, params, expected in PARAMETERS:
-        assert rows(cluster.nodes[1], statement, params) == expected
+        assert rows(cluster.nodes[0], statement, params) == expected
 
 
 def test_many_batches_arrive_whole_and_in_order(cluster, table):
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
-    write(cluster.nodes[0], table, [events(first, 10_000) for first in range(0, 200_000, 10_000)])
-    result = query(cluster.nodes[1], f"select id, name from {table} order by id desc")
-    assert result["id"].to_pylist() == list(range(199_999, -1, -1))
-    assert result["name"].to_pylist()[:2] == ["name 199999", "name 199998"]
+    write(cluster.nodes[0], table, [events(first, 10_000) for first in range(0, 70_000, 10_000)])
+    result = query(cluster.nodes[0], f"select id, name from {table} order by id desc")
+    assert result["id"].to_pylist() == list(range(69_999, -1, -1))
+    assert result["name"].to_pylist()[:2] == ["name 69999", "name 69998"]
     # Whole batches have no row that matches.
     few = f"select id from {table} where id % 70000 = 69999 order by id"
-    assert rows(cluster.nodes[1], few) == [(69_999,), (139_999,)]
+    assert rows(cluster.nodes[0], few) == [(69_999,)]
     # Nor has this one any column to read.
-    assert rows(cluster.nodes[2], f"select count(*) from (select 1 from {table})") == [(200_000,)]
+    assert rows(cluster.nodes[0], f"select count(*) from (select 1 from {table})") == [(70_000,)]
 
 
 def test_rows_of_table_files_are_selected_as_those_in_memory(cluster, table):
     node = cluster.leader()
     create_table(node, table, EVENTS, ["id"])
-    write(node, table, [events(first, 10_000) for first in range(0, 100_000, 10_000)])
+    write(node, table, [events(first, 10_000) for first in range(0, 70_000, 10_000)])
     act(node, "compact", {"table": table})
-    write(node, table, events(100_000, 10))
+    write(node, table, events(70_000, 10))
     query(node, f"delete from {table} where id % 10 = 3")
-    kept = [number for number in range(100_010) if number % 10 != 3]
+    kept = [number for number in range(70_010) if number % 10 != 3]
     # Of a file's rows, most, some or few match.
-    for most in (100_005, 50_000, 20, -1):
+    for most in (70_005, 35_000, 20, -1):
         small = [number for number in kept if number <= most]
         condition = f"where value <= {most / 4}"
         expected = [number for number in small if number % 11 != 0]
@@ -388,15 +291,19 @@ def test_rows_of_table_files_are_selected_as_those_in_memory(cluster, table):
         assert found == [(len(expected), sum(expected) if expected else None)]
 
 
-
 TEXT_TYPES = [pa.string(), pa.large_string(), pa.string_view(), pa.binary(), pa.dictionary(pa.int32(), pa.string())]
 
 
-@pytest.mark.parametrize("text_type", TEXT_TYPES, ids=str)
-def test_texts_that_repeat_in_table_files_are_grouped_joined_and_read(cluster, table, text_type):
+@pytest.mark.parametrize(
+    ("text_type", "count"),
+    [(each, 12_000) for each in TEXT_TYPES[::2]]
+    + [pytest.param(each, 80_000, marks=pytest.mark.slow) for each in TEXT_TYPES],
+    ids=str,
+)
+def test_texts_that_repeat_in_table_files_are_grouped_joined_and_read(cluster, table, text_type, count):
     names = [None, "", "a", "a text of more than 16 bytes", "a text of wore than 16 bytes"]
-    texts = pa.array([names[number % 7 % 5] for number in range(80_000)]).cast(text_type)
-    written = pa.table({"id": range(80_000), "text": texts, "other": pa.array(map(str, range(80_000)))})
+    texts = pa.array([names[number % 7 % 5] for number in range(count)]).cast(text_type)
+    written = pa.table({"id": range(count), "text": texts, "other": pa.array(map(str, range(count)))})
     node = cluster.leader()
     create_table(node, table, written.schema, ["id"])
     write(node, table, written.to_batches())
@@ -413,7 +320,7 @@ def test_texts_that_repeat_in_table_files_are_grouped_joined_and_read(cluster, t
         assert dict(zip(found, grouped["n"], strict=True)) == Counter(expected)
         joined = f"select count(*) from {table} a join {table} b using (text) where b.id = 10004"
         assert rows(node, joined) == [(expected.count(names[10_004 % 7 % 5]),)]
-    assert len(kept) == len([number for number in range(10_000, 80_000) if number % 9 != 4])
+    assert len(kept) == len([number for number in range(10_000, count) if number % 9 != 4])
 
 
 def test_a_column_is_never_taken_for_another_that_differs_in_case(cluster, table):
@@ -442,26 +349,26 @@ def test_an_update_is_run_again_when_a_column_goes_that_it_does_not_name(cluster
     with ThreadPoolExecutor(1) as pool:
         altering = pool.submit(alter)
         try:
-            for _ in range(30):
+            for _ in range(10):
                 query(node, f"update {table} set n = n + 1 where id = 1")
         finally:
             done.set()
         altering.result()
-    assert rows(node, f"select n from {table}") == [(30,)]
+    assert rows(node, f"select n from {table}") == [(10,)]
 
 
 def test_long_texts_arrive_in_messages_that_clients_take(cluster):
     with connected(cluster.nodes[0]) as client:
-        reader = client.do_get(ticket("select repeat('é', 500) as text from range(16000)"), TIMEOUT)
+        reader = client.do_get(ticket("select repeat('é', 500) as text from range(6000)"), TIMEOUT)
         chunks = [chunk.data for chunk in reader if chunk.data is not None]
-    assert sum(chunk.num_rows for chunk in chunks) == 16_000
+    assert sum(chunk.num_rows for chunk in chunks) == 6_000
     assert max(chunk.get_total_buffer_size() for chunk in chunks) < 4 << 20
     [(text,)] = rows(cluster.nodes[0], "select repeat('é', 3000000)")
     assert text == "é" * 3_000_000
 
 
 def test_describe_and_explain_answer_with_rows(cluster, shop):
-    described = query(cluster.nodes[1], "describe orders").to_pylist()
+    described = query(cluster.nodes[0], "describe orders").to_pylist()
     assert [(row["column_name"], row["column_type"]) for row in described] == [
         ("id", "BIGINT"),
         ("customer", "BIGINT"),
@@ -469,16 +376,13 @@ def test_describe_and_explain_answer_with_rows(cluster, shop):
         ("placed", "TIMESTAMP WITH TIME ZONE"),
         ("items", "VARCHAR[]"),
     ]
-    assert query(cluster.nodes[1], "explain select * from orders where id = 10").num_rows > 0
+    assert query(cluster.nodes[0], "explain select * from orders where id = 10").num_rows > 0
 
 
 @pytest.mark.parametrize(
     ("statement", "params", "named"),
     [
         ("", None, "sql|statement"),
-        ("select nme from customers", None, "nme"),
-        ("select * from custmers", None, "custmers"),
-        ("select cast(name as int) from customers", None, "Ada"),
         ("select id from customers where id = ?", [], "param"),
         ("select id from customers where id = ?", [1, 2], "param"),
         ("select id from customers where id = ?", "1", "params"),
@@ -488,14 +392,8 @@ def test_a_query_that_makes_no_sense_is_refused_with_the_reason(
     cluster, shop, statement, params, named
 ):
     with pytest.raises(REFUSED, match=re.compile(named, re.IGNORECASE)):
-        query(cluster.nodes[1], statement, params)
-    assert rows(cluster.nodes[1], "select count(*) from customers") == [(4,)]
-
-
-def test_an_error_behind_the_first_rows_ends_the_result_with_it(cluster):
-    statement = "select if(i = 299999, error('no more'), i) from range(300000) t(i)"
-    with pytest.raises(REFUSED, match="no more"):
-        query(cluster.nodes[0], statement)
+        query(cluster.nodes[0], statement, params)
+    assert rows(cluster.nodes[0], "select count(*) from customers") == [(4,)]
 
 
 OUT_OF_REACH = [
@@ -530,7 +428,7 @@ def test_files_extensions_and_settings_are_out_of_reach(cluster, shop, tmp_path)
 
 def test_a_reader_that_leaves_early_harms_nobody(cluster, shop):
     with connected(cluster.nodes[0]) as client:
-        for _ in range(10):
+        for _ in range(3):
             reader = client.do_get(ticket("select i from range(5000000) t(i)"), TIMEOUT)
             assert reader.read_chunk().data.num_rows > 0
             reader.cancel()

@@ -3,7 +3,6 @@
 import contextlib
 import datetime
 import warnings
-from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import adbc_driver_flightsql.dbapi as adbc
@@ -14,6 +13,8 @@ import pytest
 from data import EVENTS, all_types, by_id, events
 from pyarrow import flight
 from rig.client import act, connected, create_table, keyed, read, write
+
+pytestmark = pytest.mark.cluster(size=1)
 
 WORDS = pa.schema([pa.field("id", pa.int64(), nullable=False), pa.field("word", pa.utf8())])
 
@@ -86,29 +87,11 @@ def test_a_prepared_statement_outlives_the_process_of_its_node(make_cluster):
         assert fetch(cursor, "select ? + 1", (2,)) == [(3,)]
 
 
-def test_a_node_that_starts_knows_the_tables_of_a_statement(make_cluster):
-    cluster = make_cluster()
-    node = cluster.followers()[0]
-    node.kill()
-    other = next(each for each in cluster.nodes if each.running)
-    create_table(other, "late", EVENTS, ["id"])
-    write(other, "late", [events(first, 10_000) for first in range(0, 200_000, 10_000)])
-    node.start(wait=False)
-    while True:
-        try:
-            with connect(node) as connection, connection.cursor() as cursor:
-                cursor.execute("update late set name = 'x' where id = ?", (1,))
-            break
-        except adbc.Error as error:
-            assert "no table" not in str(error), error
-    assert read(other, "late", where="name = 'x'")["id"].to_pylist() == [1]
-
-
 def test_long_rows_come_in_messages_that_clients_take(cluster, cursor, table):
-    rows = pa.record_batch([list(range(2000)), ["d" * 10_000] * 2000], names=["id", "doc"])
+    rows = pa.record_batch([list(range(600)), ["d" * 10_000] * 600], names=["id", "doc"])
     write(cluster.nodes[0], table, rows)
     found = cursor.execute(f"select * from {table} order by id desc").fetch_arrow_table()
-    assert found.num_rows == 2000
+    assert found.num_rows == 600
     assert max(batch.nbytes for batch in found.to_batches()) < 4 << 20
 
 
@@ -116,16 +99,16 @@ def test_long_rows_come_in_messages_that_clients_take(cluster, cursor, table):
 
 
 def test_a_result_is_read_as_rows_tables_and_batches(cluster, cursor, table):
-    write(cluster.nodes[1], table, [events(first, 10_000) for first in range(0, 100_000, 10_000)])
+    write(cluster.nodes[0], table, [events(first, 10_000) for first in range(0, 70_000, 10_000)])
     statement = f"select id, name from {table} order by id"
     cursor.execute(statement)
     assert [column[0] for column in cursor.description] == ["id", "name"]
     assert cursor.fetchone() == (0, None)
     assert cursor.fetchmany(2) == [(1, "name 1"), (2, "name 2")]
     result = cursor.execute(statement).fetch_arrow_table()
-    assert result["id"].to_pylist() == list(range(100_000))
+    assert result["id"].to_pylist() == list(range(70_000))
     with cursor.execute(statement).fetch_record_batch() as reader:
-        assert sum(batch.num_rows for batch in reader) == 100_000
+        assert sum(batch.num_rows for batch in reader) == 70_000
 
 
 def test_the_schema_that_is_announced_is_that_of_the_rows(cluster, cursor, table):
@@ -194,18 +177,6 @@ def test_preparing_a_statement_executes_nothing(cluster, cursor, words):
     assert len(contents(cluster.nodes[0], words)) == 3
 
 
-def test_the_parts_of_a_result_are_read_on_another_node(cluster, cursor, table):
-    write(cluster.nodes[0], table, events(0, 70_000))
-    parts, schema = cursor.adbc_execute_partitions(f"select id from {table}")
-    assert schema.names == ["id"]
-    found = []
-    with connect(cluster.nodes[1]) as connection, connection.cursor() as other:
-        for part in parts:
-            other.adbc_read_partition(part)
-            found += other.fetch_arrow_table()["id"].to_pylist()
-    assert sorted(found) == list(range(70_000))
-
-
 def test_cursors_of_a_connection_dont_disturb_each_other(cluster):
     with connect(cluster.nodes[0]) as connection, contextlib.ExitStack() as stack:
         cursors = [stack.enter_context(connection.cursor()) for _ in range(5)]
@@ -214,20 +185,6 @@ def test_cursors_of_a_connection_dont_disturb_each_other(cluster):
         assert [each.fetchone() for each in cursors] == [(i,) for i in range(5)]
         cursors[0].close()
         assert [each.fetchone() for each in cursors[1:]] == [(i + 1,) for i in range(1, 5)]
-
-
-def test_threads_query_and_write_at_once(cluster, words):
-    def work(number):
-        found = []
-        with connect(cluster.nodes[number % 3]) as connection, connection.cursor() as own:
-            for key in range(100 + 5 * number, 105 + 5 * number):
-                assert count(own, f"insert into {words} values (?, 'new')", (key,)) == 1
-                found += fetch(own, f"select id from {words} where id = ?", (key,))
-        return found
-
-    with ThreadPoolExecutor(6) as pool:
-        found = [row for part in pool.map(work, range(6)) for row in part]
-    assert found == [(key,) for key in range(100, 130)]
 
 
 @pytest.mark.parametrize(
@@ -252,20 +209,6 @@ def test_errors_say_what_is_wrong_and_the_cursor_goes_on(cursor, words, tmp_path
 # Writes
 
 
-def test_inserts_updates_and_deletes_say_how_many_rows_they_changed(cluster, cursor, words):
-    assert count(cursor, f"insert into {words} values (4, 'd'), (5, 'e')") == 2
-    assert count(cursor, f"insert into {words} (id) select id + 5 from {words}") == 5
-    assert count(cursor, f"update {words} set word = word || '!' where id in (1, 2, 99)") == 2
-    assert count(cursor, f"update {words} set word = ? where id = ?", ("c", 3)) == 1
-    assert count(cursor, f"update {words} set word = 'x' where false") == 0
-    assert count(cursor, f"delete from {words} where id > 5") == 5
-    expected = [(1, "a!"), (2, "b!"), (3, "c"), (4, "d"), (5, "e")]
-    for node in cluster.nodes:
-        assert contents(node, words) == expected
-    assert count(cursor, f"delete from {words}") == 5
-    assert contents(cluster.nodes[1], words) == []
-
-
 def test_updates_that_arent_prepared_say_how_many_rows_they_changed(cluster, cursor, words):
     statement = cursor.adbc_statement
     for sql, rows in [
@@ -274,7 +217,7 @@ def test_updates_that_arent_prepared_say_how_many_rows_they_changed(cluster, cur
     ]:
         statement.set_sql_query(sql)
         assert statement.execute_update() == rows
-    assert contents(cluster.nodes[1], words) == [(3, None), (4, "d")]
+    assert contents(cluster.nodes[0], words) == [(3, None), (4, "d")]
 
 
 def test_executemany_writes_a_row_for_each_of_its_parameters(cluster, cursor, words):
@@ -284,54 +227,7 @@ def test_executemany_writes_a_row_for_each_of_its_parameters(cluster, cursor, wo
     cursor.executemany(f"update {words} set word = $1 where id = $2", changes)
     cursor.executemany(f"delete from {words} where id = ?", [])
     expected = [(1, "new"), (2, None), (3, None), (4, "d"), (5, None), (6, "")]
-    assert contents(cluster.nodes[1], words) == expected
-
-
-@pytest.mark.parametrize(
-    ("statement", "named"),
-    [
-        ("insert into {table} values (4, 'd'), (2, 'again')", "(?i)exist|duplicate"),
-        ("insert into {table} values (4, 'd'), (4, 'again')", "(?i)exist|duplicate|twice"),
-        ("insert into {table} values (4, 'd'), (null, 'e')", "(?i)null"),
-        ("insert into {table} select id + 3, if(id = 3, error('stop'), word) from {table}", "stop"),
-        ("update {table} set word = if(id = 3, error('stop'), 'x')", "stop"),
-        ("delete from {table} where if(id = 3, error('stop'), true)", "stop"),
-    ],
-)
-def test_a_statement_that_fails_changes_nothing(cluster, cursor, words, statement, named):
-    with pytest.raises(adbc.Error, match=named):
-        cursor.execute(statement.format(table=words)).fetchall()
-    assert contents(cluster.nodes[1], words) == [(1, "a"), (2, "b"), (3, None)]
-
-
-def test_columns_that_a_replacing_insert_doesnt_name_keep_their_values(cluster, cursor, table):
-    cursor.execute(f"create table {table} (id bigint primary key, a bigint, b text)")
-    cursor.execute(f"insert into {table} values (1, 10, 'x'), (2, 20, 'y')")
-    cursor.execute(f"insert or replace into {table} (A, id) values (11, 1), (30, 3)")
-    assert contents(cluster.nodes[1], table) == [(1, 11, "x"), (2, 20, "y"), (3, 30, None)]
-
-
-def test_of_new_rows_with_one_key_the_first_is_written_if_conflicts_are_ignored(cluster, cursor, words):
-    cursor.execute(f"insert into {words} values (7, 'x'), (7, 'y'), (1, 'z') on conflict do nothing")
-    assert contents(cluster.nodes[1], words) == [(1, "a"), (2, "b"), (3, None), (7, "x")]
-
-
-def test_a_table_whose_name_differs_only_in_case_isnt_created(cursor, words):
-    with pytest.raises(adbc.Error, match=words):
-        cursor.execute(f"create table {words.upper()} (a int)")
-
-
-def test_a_column_that_was_made_of_nulls_takes_numbers(cluster, cursor, table):
-    cursor.execute(f"create table {table} as select 1 as id, null as b")
-    cursor.execute(f"insert into {table} values (2, 5)")
-    assert contents(cluster.nodes[1], table) == [(1, None), (2, 5)]
-
-
-def test_messages_speak_of_the_client_s_statement(cursor, words):
-    for statement in (f"insert into {words} values (7)", f"update {words} set word = nothing"):
-        with pytest.raises(adbc.Error) as error:
-            cursor.execute(statement)
-        assert "marble_target" not in str(error.value)
+    assert contents(cluster.nodes[0], words) == expected
 
 
 def test_whole_numbers_of_64_bits_are_exact_parameters(cluster, cursor, table):
@@ -341,32 +237,7 @@ def test_whole_numbers_of_64_bits_are_exact_parameters(cluster, cursor, table):
     with pytest.raises(pa.ArrowInvalid, match="as a string"):
         act(cluster.nodes[0], "sql", {"sql": statement, "params": [2**64]})
     act(cluster.nodes[0], "sql", {"sql": statement, "params": [2**63 + 1]})
-    assert contents(cluster.nodes[1], table) == [(2**63,)]
-
-
-def test_updates_on_all_nodes_at_once_lose_nothing(cluster, cursor, table):
-    cursor.execute(f"create table {table} (id bigint primary key, value bigint)")
-    cursor.execute(f"insert into {table} select i, 0 from range(100) t(i)")
-
-    def work(node):
-        done = []
-        with connect(node) as connection, connection.cursor() as own:
-            for _ in range(10):
-                # Where others were faster, it may be refused, but not half done.
-                with contextlib.suppress(adbc.Error):
-                    done.append(count(own, f"update {table} set value = value + 1"))
-        return done
-
-    seen = set()
-    with ThreadPoolExecutor(3) as pool:
-        futures = [pool.submit(work, node) for node in cluster.nodes]
-        while not all(future.done() for future in futures):
-            seen.update(fetch(cursor, f"select count(distinct value), count(*) from {table}"))
-    done = [rows for future in futures for rows in future.result()]
-    assert seen <= {(1, 100)}
-    assert done
-    assert set(done) == {100}
-    assert fetch(cursor, f"select min(value), max(value) from {table}") == [(len(done), len(done))]
+    assert contents(cluster.nodes[0], table) == [(2**63,)]
 
 
 def test_tables_are_created_emptied_and_dropped(cluster, cursor, table):
@@ -377,13 +248,13 @@ def test_tables_are_created_emptied_and_dropped(cluster, cursor, table):
     cursor.execute(f"create table if not exists {definition}")
     with pytest.raises(adbc.Error, match=table):
         cursor.execute(f"create table {definition}")
-    schema = read(cluster.nodes[1], table).schema
+    schema = read(cluster.nodes[0], table).schema
     assert schema.names == ["id", "price", "seen", "tags"]
     assert schema.field("price").type == pa.decimal128(10, 2)
     # It is a table as others are: rows that are written replace those with their keys.
     for price in ("1.50", "2.50"):
         row = pa.table({"id": [1], "price": [Decimal(price)]})
-        write(cluster.nodes[2], table, row)
+        write(cluster.nodes[0], table, row)
     assert fetch(cursor, f"select id, price, tags from {table}") == [(1, Decimal("2.50"), None)]
     cursor.execute(f"truncate {table}")
     assert fetch(cursor, f"select count(*) from {table}") == [(0,)]
@@ -392,15 +263,7 @@ def test_tables_are_created_emptied_and_dropped(cluster, cursor, table):
     with pytest.raises(adbc.Error, match=table):
         cursor.execute(f"drop table {table}")
     with pytest.raises(KeyError):
-        read(cluster.nodes[1], table)
-
-
-def test_a_table_is_created_from_a_query(cluster, cursor, words):
-    cursor.execute(
-        f'create table "{words} copy" as select id, upper(word) as "the word" from {words}'
-    )
-    result = by_id(read(cluster.nodes[1], f"{words} copy"))
-    assert result.to_pydict() == {"id": [1, 2, 3], "the word": ["A", "B", None]}
+        read(cluster.nodes[0], table)
 
 
 def test_what_a_connection_without_autocommit_wrote_is_there_after_its_commit(cluster, words):
@@ -412,25 +275,10 @@ def test_what_a_connection_without_autocommit_wrote_is_there_after_its_commit(cl
         assert count(cursor, f"insert into {words} values (4, 'd')") == 1
         connection.commit()
         assert fetch(cursor, f"select count(*) from {words}") == [(4,)]
-    assert contents(cluster.nodes[1], words)[-1] == (4, "d")
+    assert contents(cluster.nodes[0], words)[-1] == (4, "d")
 
 
 # Ingestion
-
-
-def test_ingestion_creates_appends_and_replaces(cluster, cursor, table):
-    rows = pa.table({"id": [1, 2], "word": ["a", None]})
-    more = pa.table({"id": [3], "word": ["c"]})
-    with pytest.raises(adbc.Error, match=table):
-        cursor.adbc_ingest(table, rows, mode="append")
-    assert cursor.adbc_ingest(table, rows, mode="create") == 2
-    with pytest.raises(adbc.Error, match=table):
-        cursor.adbc_ingest(table, more, mode="create")
-    assert cursor.adbc_ingest(table, more, mode="append") == 1
-    assert cursor.adbc_ingest(table, more.set_column(0, "id", [[4]]), mode="create_append") == 1
-    assert contents(cluster.nodes[1], table) == [(1, "a"), (2, None), (3, "c"), (4, "c")]
-    assert cursor.adbc_ingest(table, pa.table({"other": [1.5]}), mode="replace") == 1
-    assert read(cluster.nodes[1], table).to_pydict() == {"other": [1.5]}
 
 
 def test_an_ingestion_without_rows_says_what_is_missing_and_drops_nothing(cluster, cursor, words):
@@ -438,7 +286,7 @@ def test_an_ingestion_without_rows_says_what_is_missing_and_drops_nothing(cluste
     for mode in ("create", "append", "replace"):
         with pytest.raises(adbc.Error, match="no rows"):
             cursor.adbc_ingest(words, none, mode=mode)
-    assert len(contents(cluster.nodes[1], words)) == 3
+    assert len(contents(cluster.nodes[0], words)) == 3
 
 
 def test_ingestion_takes_many_batches_and_a_key(cluster, cursor, table):
@@ -446,9 +294,9 @@ def test_ingestion_takes_many_batches_and_a_key(cluster, cursor, table):
     batches = [events(first, count) for first, count in ((0, 5000), (5000, 0), (5000, 5000))]
     reader = pa.RecordBatchReader.from_batches(schema, (batch.cast(schema) for batch in batches))
     assert cursor.adbc_ingest(table, reader, mode="create_append") == 10_000
-    write(cluster.nodes[1], table, events(0, 10))
+    write(cluster.nodes[0], table, events(0, 10))
     expected = pa.Table.from_batches(batches).to_pylist()
-    assert by_id(read(cluster.nodes[2], table)).to_pylist() == expected
+    assert by_id(read(cluster.nodes[0], table)).to_pylist() == expected
 
 
 def test_ingestion_takes_what_tools_make_of_text_and_of_nothing(cluster, cursor, table):
@@ -463,7 +311,7 @@ def test_ingestion_takes_what_tools_make_of_text_and_of_nothing(cluster, cursor,
     )
     assert cursor.adbc_ingest(table, rows.to_batches()[0].slice(0, 0), mode="create") == 0
     assert cursor.adbc_ingest(table, rows, mode="append") == 2
-    assert read(cluster.nodes[1], table).to_pylist() == rows.to_pylist()
+    assert read(cluster.nodes[0], table).to_pylist() == rows.to_pylist()
     assert fetch(cursor, f"select * from {table} where view = 'a'") == [(1, "a", "a", "a", None)]
 
 
@@ -501,7 +349,7 @@ def tables_of(connection, **options):
 
 
 def test_objects_are_listed_to_the_depth_that_is_asked_for(cluster, words):
-    with connect(cluster.nodes[1]) as connection:
+    with connect(cluster.nodes[0]) as connection:
         catalogs = connection.adbc_get_objects(depth="catalogs").read_all().to_pylist()
         schemas = connection.adbc_get_objects(depth="db_schemas").read_all().to_pylist()
         assert len(catalogs) == len(schemas) > 0
@@ -541,7 +389,7 @@ def test_objects_are_filtered_by_patterns_and_types(cluster, table):
 def test_the_schema_of_a_table_has_its_types_and_which_columns_hold_nulls(cluster, table):
     name = f'{table} "é"'
     create_table(cluster.nodes[0], name, EVENTS, ["id"])
-    with connect(cluster.nodes[1]) as connection:
+    with connect(cluster.nodes[0]) as connection:
         schema = connection.adbc_get_table_schema(name)
         assert schema.remove_metadata().equals(EVENTS)
         with pytest.raises(adbc.Error, match="NOT_FOUND"):

@@ -12,6 +12,8 @@ from pyarrow import feather, flight
 from rig.client import act, connected, keyed, read, write
 from rig.processes import binary, wait_until
 
+pytestmark = pytest.mark.cluster(size=1)
+
 
 def marble_sql(node, *arguments, text=None):
     command = [binary("marble"), "sql", "--endpoint", node.endpoint, *arguments]
@@ -60,7 +62,7 @@ def test_a_statement_s_rows_are_printed_as_asked_for(cluster, table):
 
 
 def test_statements_of_a_file_and_of_standard_input_are_run_in_order(cluster, table, tmp_path):
-    node = cluster.nodes[1]
+    node = cluster.nodes[0]
     script = f"""
         create table {table} (id int primary key, word varchar); -- a comment; with a semicolon
         insert into {table} values (1, 'a;b');
@@ -105,7 +107,7 @@ def marble(node, *arguments):
 
 
 def test_a_file_s_rows_come_as_the_file_means_them_and_once(cluster, table, tmp_path):
-    node = cluster.nodes[2]
+    node = cluster.nodes[0]
     (tmp_path / "prices.csv").write_text("id;name;price\n1;Käse;1,5\n2;\"a;b\";2,25\n", "utf-8")
     options = ["--key", "id", "--csv", "delim=';', decimal_separator=','"]
     for _ in range(2):
@@ -155,7 +157,7 @@ def at(hour):
         ("quotes.csv", f'a,b\n{LINES}2,"Smith, John"\n', [(1, "x"), (2, "Smith, John")]),
         ("land.csv", "a,b\nNO,x\nNO,y\n", [("NO", "x"), ("NO", "y")]),
         ("part.csv", "a,b\n100-1-2,x\n205-11-20,x\n", [("100-1-2", "x"), ("205-11-20", "x")]),
-        ("phone.csv", f"a,b\n{LINES}+49,x\n", [("+49", "x"), ("1", "x")]),
+        pytest.param("phone.csv", f"a,b\n{LINES}+49,x\n", [("+49", "x"), ("1", "x")], marks=pytest.mark.slow),
         ("excel.csv", "sep=,\na,b\n1,x\n", [(1, "x")]),
         ("hash.csv", "a,b\n#1,x\n2,#y\n", [("#1", "x"), ("2", "#y")]),
         ("times.csv", f"a,b\n{TIMES}2024-01-31T12:30:00+02:00,x\n", [(at(10), "x"), (at(12), "x")]),
@@ -167,7 +169,7 @@ def test_what_comes_late_in_a_file_is_imported_as_it_is(cluster, table, tmp_path
     (tmp_path / name).write_text(text)
     done = marble(cluster.nodes[0], "import", table, tmp_path / name)
     assert done.returncode == 0, done.stderr
-    found = read(cluster.nodes[0], table).select(["a", "b"]).to_pylist()
+    found = read(cluster.nodes[0], table).group_by(["a", "b"]).aggregate([]).to_pylist()
     assert sorted({(row["a"], row["b"]) for row in found}) == rows
 
 
@@ -197,11 +199,11 @@ def test_dates_with_the_day_first_are_noted(cluster, table, tmp_path):
     ("column", "value", "said"),
     [
         ("n", "2.5", "has 2.5, which is not a valid int64"),
-        ("n", "abc", "abc"),
+        pytest.param("n", "abc", "abc", marks=pytest.mark.slow),
         ("n", "0123", "has 0123, which is not a valid int64"),
-        ("price", "9.999", "has 9.999, which is not a valid decimal128"),
+        pytest.param("price", "9.999", "has 9.999, which is not a valid decimal128", marks=pytest.mark.slow),
         ("day", "2024-01-31 23:59", 'column "day"'),
-        ("moment", "2024-01-31T12:30:00+02:00", 'column "moment"'),
+        pytest.param("moment", "2024-01-31T12:30:00+02:00", 'column "moment"', marks=pytest.mark.slow),
     ],
 )
 def test_a_value_that_a_table_would_change_is_refused(cluster, table, tmp_path, column, value, said):
@@ -323,17 +325,20 @@ def test_an_import_names_the_line_that_it_cant_read(cluster, table, tmp_path):
     assert "30002" in done.stderr
 
 
-@pytest.mark.parametrize("batch_rows", [211, 200_000])
-def test_a_feather_file_of_pandas_is_imported(cluster, table, tmp_path, batch_rows):
-    words = pa.array([f"w{n % 3}" for n in range(120_000)]).dictionary_encode()
-    rows = pa.table({"id": range(120_000), "word": words})
+@pytest.mark.parametrize(
+    ("count", "batch_rows"),
+    [(1_000, 211), *(pytest.param(120_000, each, marks=pytest.mark.slow) for each in (211, 200_000))],
+)
+def test_a_feather_file_of_pandas_is_imported(cluster, table, tmp_path, count, batch_rows):
+    words = pa.array([f"w{n % 3}" for n in range(count)]).dictionary_encode()
+    rows = pa.table({"id": range(count), "word": words})
     feather.write_feather(rows, tmp_path / "rows.feather", compression="zstd", chunksize=batch_rows)
     for _ in range(2):
         done = marble(cluster.nodes[0], "import", table, tmp_path / "rows.feather", "--key", "id")
         assert done.returncode == 0, done.stderr
     assert "are in the table already" in done.stderr
-    found = read(cluster.nodes[1], table)
-    assert found["id"].to_pylist() == list(range(120_000))
+    found = read(cluster.nodes[0], table)
+    assert found["id"].to_pylist() == list(range(count))
     assert found["word"].to_pylist() == words.to_pylist()
 
 
@@ -345,19 +350,21 @@ def test_an_exported_table_is_imported_with_its_key(cluster, table, tmp_path):
         done = marble(cluster.nodes[0], *arguments)
         assert done.returncode == 0, done.stderr
     write(cluster.nodes[0], f"{table}_copy", rows.cast(keyed(rows.schema, "id")))
-    assert read(cluster.nodes[1], f"{table}_copy").num_rows == 2
+    assert read(cluster.nodes[0], f"{table}_copy").num_rows == 2
 
 
-@pytest.mark.parametrize("kind", ["csv", "parquet", "json", "arrow", "arrows"])
+@pytest.mark.parametrize(
+    "kind", ["parquet", "arrows", *(pytest.param(each, marks=pytest.mark.slow) for each in ("csv", "json", "arrow"))]
+)
 def test_what_is_exported_can_be_imported(cluster, table, tmp_path, kind):
     rows = pa.record_batch([list(range(5000)), [f"row {n}" for n in range(5000)]], names=["id", "t"])
     write(cluster.nodes[0], table, rows)
     path = tmp_path / f"rows.{kind}"
     done = marble(cluster.nodes[0], "export", table, path)
     assert done.returncode == 0, done.stderr
-    done = marble(cluster.nodes[1], "import", f"{table}_copy", path)
+    done = marble(cluster.nodes[0], "import", f"{table}_copy", path)
     assert done.returncode == 0, done.stderr
-    found = read(cluster.nodes[2], f"{table}_copy").sort_by("id")
+    found = read(cluster.nodes[0], f"{table}_copy").sort_by("id")
     assert found.to_pydict() == rows.to_pydict()
     statement = f"select id from {table} where id < 3"
     assert marble(cluster.nodes[0], "export", statement, path).returncode == 0

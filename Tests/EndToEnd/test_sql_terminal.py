@@ -13,6 +13,8 @@ import time
 import pytest
 from rig.processes import binary
 
+pytestmark = pytest.mark.cluster(size=1)
+
 
 class Terminal:
     """A terminal of 80 columns with a program in it."""
@@ -78,7 +80,7 @@ def test_a_person_types_statements(terminal, table):
 
 def test_ctrl_c_ends_a_statement_and_not_the_shell(terminal):
     shell = terminal()
-    endless = "select count(*) from range(1000000) a, range(1000000) b where a.range * b.range = 7;\n"
+    endless = "select count(sleep_ms(20)) from range(1000000000);\n"
     for _ in range(2):
         shell.type(endless)
         shell.expect("1 s")

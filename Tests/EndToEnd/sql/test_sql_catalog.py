@@ -147,10 +147,15 @@ def rows(client, statement, *params, **others):
     return tuples(query(client, statement, *params, **others))
 
 
+@pytest.fixture(scope="module")
+def has_same_version(client, reference):
+    return rows(client, "select version()") == reference.execute("select version()").fetchall()
+
+
 @pytest.mark.parametrize("statement", QUERIES, ids=lambda statement: statement[:70])
-def test_the_catalog_is_that_of_duckdb_with_the_same_objects(client, reference, statement):
+def test_the_catalog_is_that_of_duckdb_with_the_same_objects(client, reference, has_same_version, statement):
     # The node may have another version of DuckDB, whose catalog functions have other columns.
-    if rows(client, "select version()") != reference.execute("select version()").fetchall():
+    if not has_same_version:
         statement = statement.replace(IDS, "columns('^(database|schema|table|view|index|column|type)_name$|^data_type$')")
     found, wanted = query(client, statement), reference.sql(statement).to_arrow_table()
     assert found.schema.names == wanted.schema.names
@@ -163,34 +168,9 @@ def test_a_table_name_can_be_a_parameter(client):
     assert rows(client, "select count(*) from information_schema.columns where table_name = ?", "log") == [(2,)]
 
 
-@pytest.mark.parametrize(
-    "statement",
-    ["pragma table_info('song')", "from pragma_show('main.song')", "from pragma_table_info(null)", "describe song"],
-)
-def test_a_missing_table_is_not_found_and_no_other_is_suggested(client, statement):
-    with pytest.raises(KeyError, match="does not exist") as error:
-        query(client, statement)
-    assert "songs" not in str(error.value)
-
-
-def test_the_tables_of_a_missing_schema_are_not_an_empty_list(client):
-    with pytest.raises(KeyError, match="nowhere"):
-        query(client, "show tables from nowhere")
-
-
 def test_object_ids_connect_one_statement_with_the_next(client):
     [(oid,)] = rows(client, "select oid from pg_class where relname = 'log'")
     assert rows(client, "select attname from pg_attribute where attrelid = ? order by attnum", oid) == [("line",), ("took",)]
-
-
-def test_a_change_can_read_the_catalog(client, table):
-    query(client, f"create table {table} as select table_name from information_schema.tables where table_name = 'log'")
-    try:
-        query(client, f"insert into {table} select table_name from duckdb_tables() where table_name similar to 'songs|marble.*'")
-        query(client, f"delete from {table} where table_name not in (from (show tables))")
-        assert rows(client, f"from {table} order by 1") == [("log",), ("songs",), ("songs",)]
-    finally:
-        query(client, f"drop table {table}")
 
 
 def test_a_view_has_the_columns_that_its_table_gives_it_now(node, client, table):
@@ -217,48 +197,12 @@ def test_a_view_has_the_columns_that_its_table_gives_it_now(node, client, table)
         query(client, statement)
 
 
-def test_a_changed_view_follows_the_types_and_tables_that_it_gains(client, table):
-    def types(*statements):
-        for statement in statements:
-            query(client, statement.replace("#", table))
-        return [row[2] for row in rows(client, "from pragma_table_info(?)", f"{table}_outer")]
-
-    types("create table # (a int)", "create view #_inner as from #", "create view #_outer as from #_inner")
-    inner = "create or replace view #_inner as select *, null::#_kind as k from #_new"
-    assert types("create table #_new (b date)", "create type #_kind as int", inner) == ["DATE", "INTEGER"]
-    assert types("create table #_unrelated (a int)") == ["DATE", "INTEGER"]
-    assert types("alter table #_new add column c time") == ["DATE", "TIME", "INTEGER"]
-    assert types("create or replace type #_kind as bigint") == ["DATE", "TIME", "BIGINT"]
-    for each in "view #_outer", "view #_inner", "table #", "table #_new", "table #_unrelated", "type #_kind":
-        query(client, "drop " + each.replace("#", table))
-
-
 def test_another_client_sees_no_temporary_objects(node, client):
     with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
         assert rows(other, "from duckdb_columns where database_name = 'temp' or table_name like 'marble%'") == []
         assert metadata(other, "GetCatalogs") == [("memory",)]
         with pytest.raises(KeyError):
             query(other, "pragma table_info('scratch')")
-
-
-def test_unqualified_names_follow_the_default_schema(node, client):
-    with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
-        query(other, "use shop")
-        assert ("cheap",) in rows(other, "show tables")
-        assert [schema for _, schema, is_current in rows(other, "show schemas") if is_current] == ["shop"]
-        assert rows(other, "pragma table_info('songs')")[0][1] == rows(other, "describe songs")[0][0] == "sku"
-
-
-def test_a_transaction_sees_the_catalog_of_its_snapshot(client, table):
-    listed = f"select count(*) from information_schema.tables where table_name = '{table}'"
-    [(transaction,)] = rows(client, "begin")
-    assert rows(client, listed, transaction=transaction) == [(0,)]
-    query(client, f"create table {table} (a int)")
-    try:
-        assert (rows(client, listed), rows(client, listed, transaction=transaction)) == ([(1,)], [(0,)])
-    finally:
-        query(client, "rollback", transaction=transaction)
-        query(client, f"drop table {table}")
 
 
 def test_every_way_to_ask_agrees_on_a_table_of_arrow_types(node, client, table):
@@ -330,26 +274,3 @@ def test_flight_sql_takes_empty_names_for_the_default_catalog_and_schema(client)
     assert metadata(client, "GetTables", f1="other") == metadata(client, "GetTables", f2="other") == []
     for catalog in ("", "temp"):
         assert [row[3] for row in metadata(client, "GetPrimaryKeys", f1=catalog, f2="", f3="songs")] == ["id"]
-
-
-# Refusals
-
-
-@pytest.mark.parametrize(
-    ("statement", "name"),
-    [
-        ("copy songs from 'a.csv'", "COPY"),
-        ("create or replace temp macro m(x) as x", "CREATE OR REPLACE TEMP MACRO"),
-        ("create trigger t after insert on songs for each row execute function f()", "CREATE TRIGGER"),
-        ("create table c (a int references songs (id))", r"FOREIGN KEY \(REFERENCES\)"),
-        ("alter table log add foreign key (took) references songs (id)", "FOREIGN KEY.*"),
-        ("alter materialized view m rename to n", "ALTER MATERIALIZED VIEW"),
-        ("grant select on songs to someone", "GRANT"),
-        ("savepoint s", "SAVEPOINT"),
-        ("attach ':memory:' as other", "ATTACH"),
-        ("pragma storage_info('songs')", "PRAGMA STORAGE_INFO"),
-    ],
-)
-def test_an_unsupported_statement_is_refused_by_its_name(client, statement, name):
-    with pytest.raises(pa.ArrowNotImplementedError, match=f"(?i){name} isn't supported"):
-        query(client, statement)

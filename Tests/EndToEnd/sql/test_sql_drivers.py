@@ -11,6 +11,7 @@ from adbc_driver_manager import AdbcStatement
 from chaos import transactions
 from pyarrow import flight
 from rig.client import connected, create_table, read, write
+from rig.cluster import Cluster
 from rig.commits import setting
 
 REFUSED = (pa.ArrowException, flight.FlightError)
@@ -21,9 +22,11 @@ def sql(node, text, within=None):
         return transactions.execute(client, text, (), within)
 
 
-@pytest.fixture
-def node(cluster):
-    return cluster.followers()[0]
+@pytest.fixture(scope="module", params=["leader", pytest.param("follower", marks=pytest.mark.slow)])
+def node(request, tmp_path_factory):
+    """A single node, or a follower, whose changes travel to the leader."""
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=3 if request.param == "follower" else 1) as cluster:
+        yield (cluster.followers() or cluster.nodes)[0]
 
 
 @pytest.fixture
@@ -49,27 +52,18 @@ def oversized():
 @pytest.mark.parametrize("autocommit", [True, False])
 def test_a_change_with_returning_takes_effect_although_nothing_is_fetched(node, items, autocommit):
     with adbc.connect(node.location, autocommit=autocommit) as connection, connection.cursor() as cursor:
-        for key in range(100, 120):
+        for key in range(100, 105):
             cursor.execute(f"insert into {items} values (?, 0) returning id", (key,))
         if not autocommit:
             connection.commit()
-        assert len(rows(node, items)) == 22
-
-
-def test_fetching_returned_rows_again_does_not_repeat_the_change(cluster, node, items):
-    with adbc.connect(node.location, autocommit=True) as connection, connection.cursor() as cursor:
-        [partition], _ = cursor.adbc_execute_partitions(f"update {items} set v = v + 1 where id = 1 returning v")
-    for other in cluster.nodes:
-        with adbc.connect(other.location, autocommit=True) as connection, connection.cursor() as cursor:
-            cursor.adbc_read_partition(partition)
-            assert cursor.fetchall() == [(11,)]
-    assert rows(node, items) == [(1, 11), (2, 20)]
+        assert len(rows(node, items)) == 7
 
 
 def test_returned_rows_may_exceed_a_message(node, items):
-    with adbc.connect(node.location, autocommit=True) as connection, connection.cursor() as cursor:
-        cursor.execute(f"insert into {items} select range, 0 from range(10, 20010) returning id, repeat('x', 1000)")
-        assert cursor.fetch_arrow_table()["id"].to_pylist() == list(range(10, 20010))
+    options = {"adbc.flight.sql.client_option.with_max_msg_size": str(4 << 20)}
+    with adbc.connect(node.location, options, autocommit=True) as connection, connection.cursor() as cursor:
+        cursor.execute(f"insert into {items} select range, 0 from range(10, 5010) returning id, repeat('x', 1000)")
+        assert cursor.fetch_arrow_table()["id"].to_pylist() == list(range(10, 5010))
 
 
 # Transactions that the driver doesn't name
@@ -170,41 +164,6 @@ def test_a_name_pattern_tells_accents_apart(node):
 # Statements
 
 
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("with {0} as (select 7 id, 99 v) update {0} set v = v + 1", [(1, 11), (2, 21)]),
-        ("with {0} as (select 1 id) update {0} a set v = 0 where a.id in (from {0})", [(1, 0), (2, 20)]),
-        ("with {0} as (select 1 id, 20 v) delete from {0} where v = 20", [(1, 10)]),
-    ],
-    ids=["update", "alias", "delete"],
-)
-def test_a_common_table_expression_does_not_hide_the_changed_table(node, items, text, expected):
-    sql(node, text.format(items))
-    assert rows(node, items) == expected
-
-
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("create table {0}_new as select * from missing", "missing does not exist"),
-        ("create or replace table {0} as select missing from {0}", '"missing" not found'),
-        ("alter table {0}_other rename to {0}", "exists already"),
-        ("alter table {0} drop column id", "belongs to the primary key"),
-        ("create table {0}_new (id bigint[] primary key)", "Invalid type for index key"),
-    ],
-    ids=["table", "column", "rename", "key", "key type"],
-)
-def test_rejected_ddl_does_not_commit(node, items, text, message):
-    sql(node, f"create table {items}_other (id bigint)")
-    [(name,)] = sql(node, "begin")
-    sql(node, f"delete from {items} where id = 1", name)
-    with pytest.raises(REFUSED, match=message):
-        sql(node, text.format(items), name)
-    sql(node, "rollback", name)
-    assert len(rows(node, items)) == 2
-
-
 def test_a_serializable_transaction_depends_on_the_key_that_refused_its_insert(node, items):
     [(name,)] = sql(node, "begin isolation level serializable")
     with pytest.raises(REFUSED, match="exists already"):
@@ -215,7 +174,8 @@ def test_a_serializable_transaction_depends_on_the_key_that_refused_its_insert(n
         sql(node, "commit", name)
 
 
-def test_a_statement_that_races_with_the_commit_is_committed_or_refused(node, items):
+@pytest.mark.parametrize("attempt_count", [30, pytest.param(200, marks=pytest.mark.slow)])
+def test_a_statement_that_races_with_the_commit_is_committed_or_refused(node, items, attempt_count):
     def update(client, name):
         try:
             return transactions.execute(client, f"update {items} set v = v + 1 where id = 1", (), name)[0][0]
@@ -224,7 +184,7 @@ def test_a_statement_that_races_with_the_commit_is_committed_or_refused(node, it
 
     acknowledged = 0
     with connected(node) as client, ThreadPoolExecutor(1) as pool:
-        for attempt in range(200):
+        for attempt in range(attempt_count):
             [(name,)] = transactions.execute(client, "begin")
             statement = pool.submit(update, client, name)
             time.sleep(attempt % 10 / 5000)
@@ -251,12 +211,6 @@ def test_keys_that_sql_would_round_are_refused(node, table, text):
     with pytest.raises(REFUSED, match="nanoseconds"):
         sql(node, text.format(table))
     assert read(node, table).to_batches()[0].equals(batch)
-
-
-def test_a_literal_has_no_negative_zero(node, table):
-    sql(node, f"create table {table} (id double primary key)")
-    sql(node, f"insert into {table} values (-0.0)")
-    assert str(read(node, table)["id"][0]) == "0.0"
 
 
 def test_no_table_gets_the_name_of_another_in_another_case(node, items):

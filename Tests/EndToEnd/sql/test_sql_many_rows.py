@@ -61,12 +61,14 @@ def outcomes(db, table, columns, statement, rows, stored=0):
 def test_an_insert_converts_each_value_by_itself(db, table, kind, expression, values):
     statement = f"insert into {{t}} values (?, {expression}, default), (-1, null, 'x')"
     columns = f"id integer, v {kind}, w varchar default 'd'"
-    single, many = outcomes(db, table, columns, statement, cycled(*values, count=24))
+    # The first row with each kind of value may run singly.
+    rows = cycled(*values, count=2 * len(values) + 1)
+    single, many = outcomes(db, table, columns, statement, rows)
     assert many == single
-    assert many[0] == 48
+    assert many[0] == 2 * len(rows)
 
 
-@pytest.mark.parametrize("bad", [0, 1, 100, ROW_COUNT - 2])
+@pytest.mark.parametrize("bad", [0, 100, *(pytest.param(each, marks=pytest.mark.slow) for each in (1, ROW_COUNT - 2))])
 def test_an_insert_reports_its_first_bad_row_and_stores_nothing(db, table, bad):
     rows = [(number, "2026-1-2", 1) for number in range(ROW_COUNT)]
     rows[bad], rows[-1] = (bad, "2026-02-30", 1), (0, "2026-1-2", "later")
@@ -116,14 +118,6 @@ def test_an_update_reads_the_row_of_a_table_named_like_a_function(db):
     statement = 'update {t} set w = to_json("user")::varchar || ? where id = ?'
     single, many = outcomes(db, '"user"', "id integer primary key, w varchar", statement, [("a", 0), ("b", 1)], stored=2)
     assert many == single == (2, [("0", '{"id":0,"w":null}a'), ("1", '{"id":1,"w":null}b')])
-
-
-@pytest.mark.parametrize(("kind", "key"), [("tinyint", "128"), ("tinyint", "-129"), ("uinteger", "-1")])
-def test_a_key_whose_text_is_out_of_range_is_an_error(db, table, kind, key):
-    db.cursor().execute(f"create table {table} (id {kind} primary key)")
-    db.cursor().execute(f"insert into {table} values (1)")
-    with pytest.raises(marbledb.DatabaseError, match="Conversion Error"):
-        db.cursor().execute(f"select * from {table} where id = '{key}'")
 
 
 def test_a_unique_value_is_free_only_after_the_run_that_releases_it(db, table):

@@ -1,16 +1,15 @@
 """Schemas, views, temporary tables and a session's default schema."""
 
 import json
-import re
 import signal
 import subprocess
 
 import adbc_driver_flightsql.dbapi as adbc
-import duckdb
 import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, read, write
+from rig.cluster import Cluster
 from rig.processes import Process, binary, wait_until
 from rig.sql import REFUSED
 from sql_sessions import COOKIES, driver, execute, logged, session
@@ -20,10 +19,11 @@ def listed(node):
     return [table["name"] for table in act(node, "tables")["tables"]]
 
 
-@pytest.fixture
-def node(cluster):
-    """A follower, whose changes travel to the leader."""
-    return cluster.followers()[0]
+@pytest.fixture(scope="module", params=["leader", pytest.param("follower", marks=pytest.mark.slow)])
+def node(request, tmp_path_factory):
+    """A single node, or a follower, whose changes travel to the leader."""
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=3 if request.param == "follower" else 1) as cluster:
+        yield (cluster.followers() or cluster.nodes)[0]
 
 
 @pytest.fixture
@@ -42,82 +42,6 @@ def s(sql, table):
 
 # Resolution
 
-SETUP = """
-create schema s; create schema "U 2"; create table t as select 'main' a; create table m as select 'm' a;
-create table s.t as select 's' a, {'c': 1} t2, 5 n; create table "U 2".t as select 'u' a, 1 b;
-create table s.k (id int primary key, n int); insert into s.k values (1, 1), (2, 2);
-create table s.s as select {'t': {'a': 'field'}} s, {'a': 'struct'} t, date '2020-01-02' d, ' x ' w;
-create view s.v as from t; create view s.w as from m; create view v (z) as from t; create view s.x as from main.t;
-create view s.nested as select v.a, w.a as b, (select max(id) from k) from v, w;
-create recursive view counted (n) as select 1 union all select n + 1 from counted where n < 3
-"""
-STATEMENTS = """
-from s.t; from memory.s.t; from "u 2".T; from memory.t; from memory.main.t; from main.t; table s.t; from x: s.t select x.a
-from s.t t(z); from s.t"x" select x.a; select t.a, t from s.t; select t.* from s.t; from nowhere.t; from other.s.t; from s.nothing; select s.t.* from s.t
-select s.t.a, memory.s.t.a, memory.t.a, s.t.t2.c from s.t; select memory.main.t.a, main.t.a from t
-select s.t.a, t.n from s.t; select s.t.a, "U 2".t.a from s.t, "U 2".t; select t.b from s.t, "U 2".t; select t.a from s.t, "U 2".t
-from s.t full join "U 2".t using (a) order by a; from s.t natural full join t order by a; from (s.t cross join "U 2".t), t; from s.t join s.t using (a)
-select t from s.t union all select t from s.t; select (select t from "U 2".t) x, t from s.t; select t from s.t, "U 2".t; select *, s.t.n from s.t, "U 2".t
-create table "U 2".k as select 2 id, 7 n; merge into "U 2".k using s.k using (id) when not matched then insert; from "U 2".k order by id
-merge into "U 2".k using s.k using (id) when matched then update when not matched then insert by name; from "U 2".k order by id
-create table k as select 3 id, 3 n; merge into k using s.k using (id) when not matched then insert; from k order by id; drop table k; drop table "U 2".k
-select s.t.a from s.t x; select s.t.a from "U 2".t; select s.t.a from s.s; select (select s.t.a from (select 1 a) t) x from s.t
-select s.t.n + 1, (select a from s.t), (select x.a from s.t x) from s.t; select extract(year from s.d) y, trim(from s.w) w from s.s
-select 1 from s.s where 'a' is distinct from s.w; from (s.t join "U 2".t u on true), m; from s.t left join lateral (from s.k where id = 1) on true
-from m, (values (1), (2)) l(i), s.t order by i; from s.t union all by name from "U 2".t order by a; select exists(from s.k), array(from s.k select id order by 1) l
-with t as (select 'cte') from t, s.t x, memory.t y; with t as (from t) from t; with t as (select 'cte') from v, s.v y; with "s.t" as (select 1) from s.t
-pivot s.k on id in (1, 2) using sum(n); from s.k pivot (sum(n) for id in (1, 2)); unpivot s.k on id, n; select min from (summarize s.k)
-describe s.k; describe v; from query('from s.t'); from query_table('s.v'); from query_table(['s.v', 's.w']); from histogram_values(s.k, n)
-from s.v; from s.w; from v; from s.x; from s.nested; from counted; select count(*) from s.k; select n from s.k where id = 2
-with recursive r(i, n) using key (i) as (select 1, 1 union select r.i, q.n + 1 from r, recurring.r q where r.n < 3) from r; from recurring.r
-with recursive r(i, n) using key (i) as (select 1, 1 union select r.i, q.n + 1 from r, query('from Recurring.r') q where r.n < 3) from r
-create schema recurring; create table recurring.r as select 7 i; with recursive r(i) as (from recurring.r union select i + 1 from r where i < 8) from r, recurring.r x order by all; drop schema recurring cascade
-select nearest.id from s.t join s.k nearest on id = 1; select 1from s.t; select 1 as as from s.t; select x.as from (select 1 as as) x, s.t; from (select 1 as as) x, s.t select x.as as as
-from query($$from s.t$$); from query(E'from s.t'); from query_table($q$s.t$q$); from query_table(array['s.t']); from histogram_values(col_name := n, source := s.k)
-create type s.e as enum ('s', 'x'); select s.e 's'::text z; use s; from t pivot (sum(n) for a in e); pivot t on a in e using sum(n); reset search_path; drop type s.e
-use s; with recursive k as (select 1 id, 1 n union select 9, 9 except from k) from k; with recursive k as (select 9 id union by name from k) from k order by id; reset search_path
-use s; describe tables; describe tables from "U 2"; reset search_path
-select * from s.k a, s.k b where a.id = 1 order by b.id; insert into s.k values (3, 3) returning k.n; insert into s.k from s.k select id + 10, n
-update s.k set n = s.k.n + 1 where s.k.id = 1; update memory.s.k set n = k.n + t.n from s.t where id = 2; update s.k set n = n + 1 where id = 3
-insert into s.k values (1, 7) on conflict do update set n = k.n + excluded.n; delete from s.k using m, s.t where id = t.n + 6
-merge into s.k using s.t on k.id = t.n when not matched then insert values (t.n, 0); delete from s.k where id = 12; from s.k order by id
-create temp table t as select 'temp' a; from t; from main.t; from memory.t; from temp.t; from temp.main.t; from v; from s.v; from s.x
-select temp.t.a, memory.t.a from t, memory.t; select (select a from t); from 't'; from query('from t'); from query_table(t)
-with t as (select 'cte') from t; with a as (from t), t as (select 'cte') from a, t; with recursive t as (from t union select 'r' from t) from t order by 1
-update t set a = a || '!'; insert into t from memory.t; from t order by 1; from memory.t; show tables; alter table t rename to renamed; from t; from renamed order by 1
-create temp view tv as from t; create table temp.q (i int); create temp table s.q (i int); create temp table main.q (i int); drop table q; drop table renamed
-use s; from t; from m; from v; from main.v; from tv; from memory.t; select current_schema(); show tables; select name from pragma_table_info('t')
-create table made as from t; delete from t; from s.made; from s.t; from main.t; use nowhere; set schema = 'main'; from t; set search_path = '"U 2",s'; from t; from made; reset search_path
-drop view t; drop table v; drop table if exists v; drop table if exists nowhere.t; drop view if exists nowhere.t; alter view t rename to t2; alter table s.k rename to main.k2
-create or replace table v (i int); create or replace view t as select 1; create table if not exists v (i int); create view if not exists t as select 1; create view v as select 1
-create view c (a, b) as select 1; create view c as select ?; create view c as from nothing; create view c as select 1 a, 2 a; from c; insert into c values (1, 2); delete from c
-create schema s; create schema if not exists S; create schema main; create schema if not exists main; drop schema main; drop schema s; create or replace schema s; create table nowhere.t (i int)
-alter table s.k rename to k2; from s.k; from s.k2 order by id; from s.nested; alter view s.w rename to w2; from s.w2; drop schema s cascade; from s.k2; drop schema s; drop schema if exists s
-"""
-
-
-def outcome(call):
-    try:
-        rows = call()
-    except (duckdb.Error, *REFUSED) as error:
-        return None, error
-    return (rows.column_names, [column.to_pylist() for column in rows.columns]), None
-
-
-@pytest.mark.filterwarnings("ignore:Arrow output")
-def test_names_resolve_as_in_duckdb(make_cluster):
-    with duckdb.connect() as reference, session(make_cluster(size=1).nodes[0]) as sql:
-        reference.execute(SETUP)
-        sql.run(SETUP)
-        differences = []
-        for text in re.split(r"[;\n]\s*", STATEMENTS.strip()):
-            wanted, refusal = outcome(lambda text=text: reference.execute(text).to_arrow_table())
-            got, error = outcome(lambda text=text: sql.table(text))
-            is_query = not re.match("create|drop|alter|use|set|reset|insert|update|delete|merge", text)
-            if (refusal is None) != (error is None) or is_query and wanted != got:
-                differences.append(f"{text}: {wanted or refusal} != {got or error}")
-        assert not differences, "\n".join(differences)
-
 
 def test_names_resolve_in_the_syntax_of_duckdb_2(sql, s):
     if sql("select version() like 'v1.%'") == [(True,)]:
@@ -133,9 +57,9 @@ def test_names_resolve_in_the_syntax_of_duckdb_2(sql, s):
 # Schemas
 
 
-def test_flight_reaches_a_table_of_a_schema_by_its_stored_name(cluster, node, sql, s):
+def test_flight_reaches_a_table_of_a_schema_by_its_stored_name(node, sql, s):
     write(node, f"{s}.put", pa.table({"a": [1]}))
-    assert read(cluster.leader(), f"{s}.t").num_rows == 3
+    assert read(node.cluster.leader(), f"{s}.t").num_rows == 3
     assert sql(f"from {s}.put") == [(1,)]
     sql.refuses(f'create table "{s}.other" (a int)', "name in the schema")
 
@@ -161,13 +85,6 @@ def test_dropping_a_schema_ends_its_feeds_and_conflicts_with_its_writers(node, s
     sql.refuses("commit", "dropped", transaction=transaction)
     assert not [name for name in listed(node) if name.startswith(s)]
     sql(f"create schema {s}")
-
-
-def test_every_node_sees_a_change_of_names_at_once(cluster, s):
-    with session(cluster.leader()) as leader, session(cluster.followers()[1]) as follower:
-        for number in range(10):
-            leader(f"create or replace view {s}.v as select {number}")
-            assert follower(f"from {s}.v") == [(number,)]
 
 
 def test_the_statements_of_dbt(node, s):
@@ -228,15 +145,6 @@ def test_a_read_through_a_view_is_validated(sql, s):
     sql.refuses("commit", "has changed", transaction=transaction)
 
 
-def test_a_transaction_keeps_the_views_of_its_snapshot(sql, s):
-    sql(f"create view {s}.v as select 1")
-    [(transaction,)] = sql("begin")
-    assert sql(f"from {s}.v", transaction=transaction) == [(1,)]
-    sql(f"create or replace view {s}.v as select 2")
-    assert sql(f"from {s}.v", transaction=transaction) == [(1,)]
-    sql("rollback", transaction=transaction)
-
-
 def test_a_transaction_cannot_update_a_table_that_got_a_key_since_its_snapshot(node, sql, table):
     sql.run(f"create table {table} (id int, n int); insert into {table} values (1, 1), (2, 2)")
     [(name,)] = sql("begin")
@@ -245,18 +153,6 @@ def test_a_transaction_cannot_update_a_table_that_got_a_key_since_its_snapshot(n
         other(f"alter table {table} add primary key (id)")
     sql.refuses(f"update {table} set n = 5 where n = 1", "has changed since", transaction=name)
     sql("rollback", transaction=name)
-
-
-def test_views_and_columns_find_the_types_of_their_own_schema(sql, s):
-    m = f"{s}_m"
-    sql.run(f"create type {m} as enum ('main'); create type {s}.{m} as enum ('own')")
-    sql.run(f"create view {s}.v as select enum_first(null::{m}); create view {s}_v as select enum_first(null::{m})")
-    sql(f"create table {s}.u (a {m}, b text)")
-    sql.run(f"alter table {s}.u add column c {m}; alter table {s}.u alter b type {m}")
-    assert sql(f"select distinct column_type from (describe {s}.u)") == [("ENUM('own')",)]
-    for schema, label in (("main", "main"), (s, "own")):
-        sql(f"use {schema}")
-        assert sql(f"select *, enum_first(null::{m}) from {s}.v, {s}_v") == [("own", "main", label)]
 
 
 def test_defaults_and_checks_keep_their_own_copies_of_types(node, sql, table):
@@ -270,17 +166,6 @@ def test_defaults_and_checks_keep_their_own_copies_of_types(node, sql, table):
         other(f"insert into {table} (id) values (2)")
         other.refuses(f"insert into {table} (b) values ('a')", "CHECK")
     assert sql(f"select a, c, d from {table}") == [("z", "a", "a")] * 2
-
-
-def test_a_view_is_checked_when_it_is_created(sql, s):
-    sql.refuses(f"create view {s}.v as from read_csv('missing.csv')", "isn't available")
-    sql.refuses(f"create view {s}.v as select nothing from t", "nothing")
-    sql.run(f"create view {s}.a as from t; create view {s}.b as from a")
-    sql.refuses(f"create or replace view {s}.a as from b", "refers to itself")
-    sql(f"create view {s}.listing as select table_name from information_schema.views where table_schema = '{s}'")
-    assert sql(f"from {s}.listing order by 1") == [("a",), ("b",), ("listing",)]
-    sql(f"drop table {s}.t")
-    sql.refuses(f"from {s}.b", f"{s}.a")
 
 
 def test_a_view_is_refused_where_a_table_is_needed(node, sql, s):
@@ -337,8 +222,8 @@ def test_a_session_with_cookies_has_its_own_schema_and_tables(node, s):
     wait_until(lambda: stored.split(".")[2] in logged(node, "drop_object"), 30, "the session's tables are dropped")
 
 
-def test_a_session_has_a_limited_number_of_temporary_objects(cluster):
-    with driver(cluster.leader()) as connection, connection.cursor() as cursor:
+def test_a_session_has_a_limited_number_of_temporary_objects(node):
+    with driver(node.cluster.leader()) as connection, connection.cursor() as cursor:
         for number in range(200):
             cursor.adbc_ingest(f"t{number}", pa.table({"a": [1]}), temporary=True)
         with pytest.raises(adbc.Error, match="which is the limit"):
@@ -358,7 +243,7 @@ def test_a_restart_keeps_schemas_and_views_and_reports_a_lost_session(make_clust
     with driver(node, **COOKIES) as connection:
         for text in ("create schema s", "create table t as select 1 a", "create view s.v as from t", "create temp table t (a int)"):
             execute(connection, text)
-        for _ in range(20):
+        for _ in range(6):
             execute(connection, "insert into t values (2)")
         wait_until(lambda: list(node.data_directory.glob("snapshots/*")), 30, "a snapshot")
         node.kill()

@@ -31,6 +31,8 @@ COLUMN_TYPES = [
     "timestamp_ns[]", "struct(a integer, b varchar)", "map(varchar, integer)", "union(n integer, s varchar)",
     "geometry",
 ]  # fmt: skip
+#: A number, a string of bytes, a time and a nested type. The other types are slow tests.
+QUICK_TYPES = ["bigint", "blob", "timestamp_ns", "struct(a integer, b varchar)"]
 NANOS = "2026-01-01 00:00:00.123456789"
 #: The column types that hold fewer digits of a second.
 COARSE_TYPES = ["date", "time", "timetz", "timestamp_s", "timestamp_ms", "timestamp", "timestamptz"]
@@ -192,7 +194,10 @@ def texts(cursor, table):
     return dict(cursor.execute(f"select id, v::varchar from {table}").fetchall())
 
 
-@pytest.mark.parametrize("column_type", [each for each in COLUMN_TYPES if has_types(each)])
+@pytest.mark.parametrize(
+    "column_type",
+    [pytest.param(each, marks=() if each in QUICK_TYPES else pytest.mark.slow) for each in COLUMN_TYPES if has_types(each)],
+)
 def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, table, column_type):
     cursor, insert = db.cursor(), f"insert into {table} values (?, ?)"
     for each in cursor, reference:
@@ -255,7 +260,7 @@ def test_a_write_keeps_all_values_of_a_mixed_column(db, reference, table, column
 
 
 @pytest.mark.parametrize("value", [pd.Timestamp("2026-12-31"), pd.Timestamp("1960-12-31", tz="UTC")], ids=str)
-@pytest.mark.parametrize("column_type", ["timestamp", "timestamptz", "date"])
+@pytest.mark.parametrize("column_type", ["timestamp", pytest.param("timestamptz", marks=pytest.mark.slow), "date"])
 def test_nanoseconds_are_truncated_like_those_of_a_string(db, table, column_type, value):
     value += pd.Timedelta("23:59:59.999999999")
     cursor = db.cursor().execute(f"create table {table} (id integer primary key, v {column_type})")

@@ -184,7 +184,14 @@ def test_a_query_returns_what_it_returns_with_literals(client, reference, case):
     assert Prepared(client, text).execute(values) == reference.execute(with_literals(text, values)).fetchall()
 
 
-@pytest.mark.parametrize(("case", "key"), [(each, key) for each in CHANGES for key in ("primary key", "")] + [(each, "primary key") for each in KEYED])
+@pytest.mark.parametrize(
+    ("case", "key"),
+    [
+        *((each, "primary key") for each in CHANGES + KEYED),
+        *((each, "") for each in CHANGES[:2]),
+        *(pytest.param(each, "", marks=pytest.mark.slow) for each in CHANGES[2:]),
+    ],
+)
 def test_a_change_stores_what_it_stores_with_literals(client, reference, table, case, key):
     fill(client, reference, table, key)
     text, values = case[0].format(t=table), case[1:]

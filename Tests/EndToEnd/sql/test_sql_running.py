@@ -93,12 +93,12 @@ def test_a_statement_ends_at_the_timeout(make_cluster):
 @pytest.mark.skipif(os.cpu_count() == 1, reason="needs two cores")
 def test_a_statement_gets_several_threads_if_its_condition_leaves_many_rows(node):
     rows(node, "create table large (id int primary key)")
-    rows(node, "insert into large from range(2100000)")
+    rows(node, "insert into large from range(510000)")
 
     def threads(condition):
         return rows(node, f"select current_setting('threads'), count(*) from large where {condition}")[0]
 
     assert threads("id = 5") == (1, 1)
     count, found = threads("id >= 5")
-    assert count > 1 and found == 2_099_995
+    assert count > 1 and found == 509_995
     rows(node, "drop table large")

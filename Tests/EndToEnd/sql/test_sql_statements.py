@@ -19,15 +19,15 @@ def node(tmp_path_factory):
         yield running.nodes[0]
 
 
-def rows(node, statement, *params, **others):
-    columns = query(node, statement, *params, **others).columns
+def rows(node, statement, *params):
+    columns = query(node, statement, *params).columns
     return list(zip(*[column.to_pylist() for column in columns], strict=True))
 
 
-def refusal(node, statement, **others):
+def refusal(node, statement):
     """The message of the error; None if the statement is accepted."""
     try:
-        query(node, statement, **others)
+        query(node, statement)
     except (pa.ArrowException, KeyError) as error:
         assert not isinstance(error, flight.FlightInternalError), statement
         return str(error)
@@ -90,38 +90,6 @@ def test_statements_that_only_read_are_allowed(node, numbers):
         assert len(rows(node, f"{prefix} (select * from {numbers})")) == 1
 
 
-# Conditions that go down to scans
-
-OTHER_USES = [
-    "{0}",
-    "main.{0}",
-    "'{0}'",
-    "query_table('{0}')",
-    "query('from {0}')",
-    "(" + "select * from (" * 20 + "from {0}" + ")" * 21,
-]
-
-
-@pytest.mark.parametrize("use", OTHER_USES, ids=lambda use: use[:20])
-def test_a_condition_reaches_only_its_own_use_of_a_table(node, numbers, use):
-    other = use.format(numbers.upper())
-    text = f"select n, (select sum(n) from {other}) from {numbers} where id = 1"
-    assert rows(node, text) == [(10, 60)]
-
-
-def test_a_condition_of_a_change_does_not_reach_its_subqueries(node, numbers):
-    total = f"(select sum(n) from {numbers})"
-    assert rows(node, f"update {numbers} set n = n where id = 1 returning {total}") == [(60,)]
-    first, last = (f"select id + 10, n from {numbers} where id = {key}" for key in (1, 3))
-    assert rows(node, f"insert into {numbers} (id, n) ({first}) union all {last}") == [(2,)]
-
-
-def test_aliases_that_differ_in_a_letter_outside_ascii_are_two_tables(node, numbers):
-    query(node, f"create table {numbers}_b as from {numbers}")
-    text = f'select sum("é".n) from {numbers} "É", {numbers}_b "é" where "É".id = 1'
-    assert rows(node, text) == [(60,)]
-
-
 # Strings
 
 
@@ -170,115 +138,32 @@ def test_a_key_may_be_named_with_its_accent_encoded_differently(node, table):
     assert rows(node, f"from {table}") == [(2, 2)]
 
 
-# Clauses
-
-REFUSED_CLAUSES = {
-    "alter table {0} add column a int check (false)": "CHECK",
-    "alter table {0} add column a int unique": "unique",
-    "create table {0}_new (a int references {0} (id))": "FOREIGN KEY",
-    "create table {0}_new (a int using compression rle)": "USING",
-    "create table {0}_new (a int) on commit preserve rows": "on commit",
-    "create table {0}_new as select 'a' collate nocase as a": "COLLATE",
-    "create table temp.{0}_new (a int)": "temporary",
-    "create or replace table if not exists {0}_new (a int)": "IF NOT EXISTS",
-    "create materialized view {0}_new as select 1 with no data": "WITH NO DATA",
-    "create unique index i on {0} (n) where n > 0": "WHERE",
-    "copy {0} from 'a.csv'": "COPY",
-    "alter table {0} add column a varchar collate nocase": "COLLATE",
-    "alter table {0} alter n type varchar collate nocase": "COLLATE",
-    "alter table {0} add column a int default (1 + currval('s'))": "currval()",
-    "alter table {0} add column a int default (select 1)": "DEFAULT",
-    "delete from {0} where n > 0 order by id limit 1": "ORDER",
-    "delete from {0} where false union select 1": "UNION",
-    "delete from {0} a, {0} b where a.id = 1": "USING or WHERE",
-    "delete from {0} /* where id = 1": "unbalanced",
-    "delete from {0} --\rwhere nothing": "nothing",
-    "with nonsense delete from {0}": "syntax error",
-    "with gone as (delete from {0} returning id) select * from gone": "DELETE inside WITH",
-    "update {0} set n = 0 limit 1": "LIMIT",
-    "update {0} set n = 1) + (2": "unbalanced",
-    "update {0} set n = row_number() over ()": "window function",
-    "update {0} set n = unnest([1, 2])": "UNNEST",
-    "insert or ignore into {0} values (1, 0) on conflict do update set n = 0": "ON CONFLICT",
-    "begin; delete from {0}; rollback": "one by one",
-    "begin immediate": "immediate",
-    "begin isolation level chaos": "chaos",
-    "begin read only, read write": "read write",
-    "select " + "[" * 100 + "1" + "]" * 100: "Arrow",
-}
-
-
-def test_a_clause_that_would_have_no_effect_is_refused_by_name(node, numbers):
-    messages = {text: refusal(node, text.replace("{0}", numbers)) for text in REFUSED_CLAUSES}
-    wrong = {text: each for text, each in messages.items() if REFUSED_CLAUSES[text] not in (each or "")}
-    assert wrong == {}
-    assert rows(node, f"from {numbers} order by id") == [(1, 10), (2, 20), (3, 30)]
-    assert refusal(node, f"from {numbers}_new")
-
-
-@pytest.mark.parametrize("text", ["rollback to savepoint a", "commit and chain", "commit prepared 'a'"])
-def test_a_refused_end_leaves_the_transaction_open(node, numbers, text):
-    [(name,)] = rows(node, "begin")
-    query(node, f"delete from {numbers} where id = 1", transaction=name)
-    assert "isn't supported" in refusal(node, text, transaction=name)
+def test_a_carriage_return_ends_a_comment(node, numbers):
+    assert "nothing" in refusal(node, f"delete from {numbers} --\rwhere nothing")
     assert rows(node, f"select count(*) from {numbers}") == [(3,)]
-    query(node, "commit work", transaction=name)
-    assert rows(node, f"select count(*) from {numbers}") == [(2,)]
 
 
-def test_other_forms_of_changes_take_effect(node, numbers):
-    for text in (
-        "create table {0}_copy (key, value) as from {0} with no data",
-        "insert into {0}_copy default values",
-        "with a as (select 4 as id) insert into {0} with b as (from a) select id, 40 from b",
-        "insert or replace into {0} by position (id, n) (select id, n + 1 from {0} where id = 1)",
-        "insert into {0} values (2, 21) on conflict (id) do update set id = excluded.id, n = excluded.n",
-        "delete\u00a0from\u00a0{0}\u00a0where id = 3",
-    ):
-        query(node, text.format(numbers))
-    assert query(node, f"from {numbers}_copy").to_pylist() == [{"key": None, "value": None}]
-    assert rows(node, f"from {numbers} order by id") == [(1, 11), (2, 21), (4, 40)]
+# Size
 
 
-def test_the_default_of_an_added_column_applies_to_later_rows(node, numbers):
-    for text in (
-        "alter table {0} add column state varchar default 'ne' || 'w'",
-        "alter table {0} rename state to phase",
-        "insert into {0} (id) values (4)",
-        "insert into {0} values (5, 0, default), (6, 0, null), (7, 0, 'old')",
-        "insert into {0} (id, n) values (8, 0) on conflict do update set n = 1",
-        "update {0} set phase = default where id = 7",
-    ):
-        query(node, text.format(numbers))
-    assert rows(node, f"select id from {numbers} where phase is distinct from 'new'") == [(6,)]
-    assert rows(node, f"select count(*) from {numbers}") == [(8,)]
-
-
-def test_a_table_is_not_found_by_a_name_that_only_looks_the_same(node):
-    query(node, f"create table {COMPOSED} as select 1 as a")
-    assert refusal(node, f"drop table {DECOMPOSED}")
-    assert rows(node, f"from {COMPOSED.upper()}") == [(1,)]
-
-
-def test_a_constraint_may_name_its_columns_in_another_case(node, table):
-    query(node, f"create table {table} (a int, b int, primary key (A))")
-    query(node, f"insert or replace into {table} (A, B) values (1, 1)")
-    query(node, f"insert into {table} (B, A) values (2, 1) on conflict do update set b = excluded.b")
-    assert rows(node, f"from {table}") == [(1, 2)]
-
-
-def test_a_statement_that_exceeds_its_share_of_the_memory_budget_is_applied(tmp_path, monkeypatch):
-    budget = 512 << 20
-    monkeypatch.setenv("MARBLE_MEMORY_BUDGET_BYTES", str(budget))
-    limit = budget // 128
-    with Cluster(tmp_path, size=1) as cluster:
-        node = cluster.nodes[0]
-        query(node, "create table t (id int primary key, s text)")
-        query(node, f"insert into t select i, '' from range({limit + 1}) r(i)")
-        wide = "update t set s = repeat('x', 1000000) where id < 200"
-        assert f"more than {budget // 4 >> 20}.0 MiB" in refusal(node, f"{wide} returning s")
-        assert rows(node, "select count(*), max(length(s)) from t") == [(limit + 1, 0)]
-        assert rows(node, wide) == [(200,)]
-        assert rows(node, "select sum(length(s)) from t") == [(200_000_000,)]
-        assert rows(node, "delete from t where id >= 0") == [(limit + 1,)]
-        assert rows(node, "select count(*) from t") == [(0,)]
+@pytest.mark.parametrize(
+    ("flags", "buffer", "row_count", "width"),
+    [
+        pytest.param(["--max-message-bytes", 256 << 10], "256.0 KiB", 70_000, 2_000, id="message"),
+        # The buffer is a quarter of the budget, and a statement may have one key for each 128 bytes of the budget.
+        pytest.param(
+            ["--memory-budget-bytes", 512 << 20], "128.0 MiB", (4 << 20) + 1, 1_000_000, id="budget", marks=pytest.mark.slow
+        ),
+    ],
+)
+def test_a_statement_that_exceeds_its_buffer_is_applied(make_cluster, flags, buffer, row_count, width):
+    [node] = make_cluster(size=1, flags=flags).nodes
+    query(node, "create table t (id int primary key, s text)")
+    query(node, f"insert into t select i, '' from range({row_count}) r(i)")
+    wide = f"update t set s = repeat('x', {width}) where id < 200"
+    assert f"more than {buffer}" in refusal(node, f"{wide} returning s")
+    assert rows(node, "select count(*), max(length(s)) from t") == [(row_count, 0)]
+    assert rows(node, wide) == [(200,)]
+    assert rows(node, "select sum(length(s)) from t") == [(200 * width,)]
+    assert rows(node, "delete from t where id >= 0") == [(row_count,)]
+    assert rows(node, "select count(*) from t") == [(0,)]

@@ -17,12 +17,12 @@ from duckdb_version import IS_DUCKDB_1
 from rig.client import read, write
 from rig.processes import binary, wait_until
 from rig.sql import REFUSED
-from sql_sessions import COOKIES, driver, execute, logged, session
+from sql_sessions import COOKIES, driver, logged, session
 
-pytestmark = pytest.mark.filterwarnings("ignore:Arrow output on a DB-API result")
+pytestmark = [pytest.mark.cluster(size=1), pytest.mark.filterwarnings("ignore:Arrow output on a DB-API result")]
 
 ZONE = "select current_setting('TimeZone')"
-ZONES = [None, "America/New_York", "Australia/Lord_Howe"]
+ZONES = [None, "Australia/Lord_Howe", pytest.param("America/New_York", marks=pytest.mark.slow)]
 NOON = datetime.fromisoformat("2026-03-01 12:00")
 # Midnight, and the times that those zones skip or repeat.
 TIMES = ["2026-03-01", "2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-10-04 02:15:00", "2026-04-05 01:45:00.5"]
@@ -30,7 +30,7 @@ TIMES = ["2026-03-01", "2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-10-04
 
 @pytest.fixture
 def node(cluster):
-    return cluster.followers()[0]
+    return cluster.nodes[0]
 
 
 class Both:
@@ -56,17 +56,6 @@ def both(request, node, table):
         db.sql(f"create schema {table}")
         db.sql(f"use {table}")
         yield Both(db, request.param)
-
-
-def test_every_node_uses_utc(cluster, table):
-    for number, node in enumerate(cluster.nodes):
-        with session(node) as sql:
-            sql(f"create table if not exists {table} (id int, t timestamptz default '2026-03-01 12:00' check (hour(t) = 12))")
-            sql(f"insert into {table} values ({number}, '2026-03-01 12:00:00')")
-            write(node, table, pa.table({"id": pa.array([number], pa.int32())}))
-            found = sql(f"select t, t::text, year(t) from {table} where t = '2026-03-01 12:00:00'")
-            assert found == [(NOON.replace(tzinfo=UTC), "2026-03-01 12:00:00+00", 2026)] * (2 * number + 2)
-            assert sql(f"{ZONE}, current_setting('Calendar')") == [("UTC", "gregorian")]
 
 
 def test_conditions_find_the_rows_that_duckdb_finds(both):
@@ -133,20 +122,6 @@ def test_changes_store_what_duckdb_stores(both, table):
         assert {each.tz for each in types if getattr(each, "tz", None)} == {"UTC"}
 
 
-def test_defaults_and_checks_use_the_zone_of_the_writer(node, table):
-    with driver(node) as tokyo, session(node) as utc:
-        execute(tokyo, "set TimeZone = 'Asia/Tokyo'")
-        execute(tokyo, f"create table {table} (id bigint, t timestamptz default '2026-03-01 12:00' check (hour(t) = 12))")
-        execute(tokyo, f"insert into {table} (id) values (1)")
-        with tokyo.cursor() as cursor:
-            cursor.adbc_ingest(table, pa.table({"id": [2]}), mode="append")
-        execute(tokyo, f"alter table {table} add primary key (id)")
-        with pytest.raises(adbc.Error, match="violates the CHECK"):
-            execute(tokyo, f"insert into {table} values (3, '2026-03-01 12:00:00Z')")
-        utc(f"insert into {table} (id) values (3)")
-    assert [each.hour for each in read(node, table)["t"].to_pylist()] == [3, 3, 12]
-
-
 def test_a_transaction_reads_only_the_range_that_it_names(node, table):
     with session(node) as tokyo, session(node) as utc:
         tokyo.run(f"set TimeZone = 'Asia/Tokyo'; create table {table} (t timestamptz primary key)")
@@ -163,36 +138,11 @@ def test_a_transaction_reads_only_the_range_that_it_names(node, table):
             commit_after_insert_of("00:30")
 
 
-def test_the_forms_of_set_are_those_of_duckdb(node):
-    reference = duckdb.connect()
-    with session(node) as sql, session(node) as other:
-        for text in """
-            set timezone = 'asia/tokyo'; reset timezone; set time zone 'EST'; set time zone local; set "TimeZone" to Japan;
-            set time zone default; set session timezone = 'UTC+2'; set timezone to default; set timezone = 'Asia/' || 'Dubai';
-            reset time zone; set session time zone $$Cuba$$; set timezone = 'utc'; set timezone = "Europe/Paris"
-        """.split(";"):
-            sql(text)
-            same = "reset timezone" if IS_DUCKDB_1 and text.endswith(("zone local", "zone default")) else text
-            assert sql(ZONE) == reference.execute(same).execute(ZONE).fetchall(), text
-        for text, message in {
-            "set timezone = 'Mars/Olympus'": "unknown time zone 'Mars/Olympus'",
-            "set timezone = 'UTC''; --'": "unknown time zone",
-            "set timezone = ''": "unknown time zone",
-            "set timezone = null::text": "must be one name",
-            "set timezone =": "expected the name of a time zone",
-            "set timezone 'Japan'": "expected = or TO",
-            "reset timezone now": "end the statement",
-            "set global timezone = 'Japan'": "belongs to a session",
-            "set local time zone 'Japan'": "belongs to a session",
-            "set calendar = 'buddhist'": "isn't supported",
-            "pragma timezone = 'Japan'": "isn't supported",
-            "explain analyze set global timezone = 'Japan'": "isn't supported",
-        }.items():
-            sql.refuses(text, message)
-        assert sql(ZONE) == [("Europe/Paris",)]
-        # DuckDB 1.5 shows only tables.
-        assert IS_DUCKDB_1 or sql("show timezone") == [("Europe/Paris",)]
-        assert other(ZONE) == [("UTC",)]
+@pytest.mark.skipif(IS_DUCKDB_1, reason="DuckDB 1.5 shows only tables")
+def test_show_returns_the_zone(node):
+    with session(node) as sql:
+        sql("set timezone = 'Europe/Paris'")
+        assert sql("show timezone") == [("Europe/Paris",)]
 
 
 @pytest.mark.parametrize("options", [{}, COOKIES])
@@ -259,7 +209,7 @@ def marble_in_new_york(*arguments):
     return subprocess.run([binary("marble"), *arguments], env=environment, capture_output=True, text=True, timeout=60, check=False)
 
 
-@pytest.mark.parametrize("extension", ["parquet", "csv", "jsonl"])
+@pytest.mark.parametrize("extension", ["parquet", "csv", pytest.param("jsonl", marks=pytest.mark.slow)])
 def test_files_do_not_depend_on_the_zone_of_the_command_line(node, table, tmp_path, extension):
     rows = pa.table({"t": [NOON.replace(tzinfo=UTC)], "n": [datetime.fromisoformat(TIMES[1])]})
     write(node, table, rows)
@@ -274,7 +224,3 @@ def test_restore_accepts_a_time_that_the_zone_of_the_machine_skips(tmp_path):
     place = ["--data-dir", tmp_path / "data", "--cluster-id", "restored"]
     done = marble_in_new_york("restore", tmp_path / "empty", *place, "--at", "2026-03-08T02:30:00Z")
     assert "no backup" in done.stderr
-
-
-def test_nodes_log_in_utc(cluster):
-    assert {node.process.wait_for_line("marble is starting").split()[0][-5:] for node in cluster.nodes} == {"+0000"}

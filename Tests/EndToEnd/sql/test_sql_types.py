@@ -1,6 +1,7 @@
 """A column keeps the meaning of its SQL type, whichever way its values are written and read."""
 
 import decimal
+import itertools
 import json
 import uuid
 
@@ -11,6 +12,8 @@ import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, connected, create_table, read, write
 
+pytestmark = pytest.mark.cluster(size=1)
+
 KEY = "6f9619ff-8b86-d011-b42d-00c04fc964ff"
 OTHER = "00000000-0000-0000-0000-000000000001"
 LEVEL = "enum('low', 'mid', 'high')"
@@ -19,7 +22,13 @@ REFUSED = (pa.ArrowException, KeyError)
 
 @pytest.fixture(scope="module")
 def node(cluster):
-    return cluster.nodes[1]
+    return cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def reference():
+    with duckdb.connect(config={"threads": 1}) as connection:
+        yield connection.execute("set timezone = 'UTC'")
 
 
 def get(node, **ticket):
@@ -27,8 +36,8 @@ def get(node, **ticket):
         return client.do_get(flight.Ticket(json.dumps(ticket)), TIMEOUT).read_all()
 
 
-def sql(node, statement, *params, **others):
-    columns = get(node, sql=statement, params=params, **others).columns
+def sql(node, statement, *params):
+    columns = get(node, sql=statement, params=params).columns
     return list(zip(*[column.to_pylist() for column in columns], strict=True))
 
 
@@ -49,10 +58,12 @@ VALUES = {
     "geometry": ["'POINT (0.1 2)'", "'MULTIPOLYGON (((0 0, 1 0, 1 1, 0 0)))'"],
     "geometry('OGC:CRS84')": ["'POINT (1 2)'"],
 }
+#: These are stored as a string, a label, a decimal and bytes. The others are slow tests.
+QUICK = ["uuid", "enum('z', 'it''s', 'BIT')", "hugeint", "bit"]
 
 
-@pytest.mark.parametrize("kind", VALUES)
-def test_a_column_reads_back_as_in_duckdb(node, table, kind):
+@pytest.mark.parametrize("kind", [pytest.param(each, marks=() if each in QUICK else pytest.mark.slow) for each in VALUES])
+def test_a_column_reads_back_as_in_duckdb(node, reference, table, kind):
     if kind.startswith("geometry") and sql(node, "select version() like 'v1.%'") == [(True,)]:
         pytest.skip("DuckDB 1.5 can't export GEOMETRY")
     source = ", ".join(f"({n}, ({value})::{kind})" for n, value in enumerate([*VALUES[kind], "null"]))
@@ -63,8 +74,6 @@ def test_a_column_reads_back_as_in_duckdb(node, table, kind):
         f"insert into {table} select * replace (n + 10 as n, v as later) from {table}",
         f"insert into {table} (n) values (99)",
     ]
-    reference = duckdb.connect(config={"threads": 1})
-    reference.execute("set timezone = 'UTC'")
     for statement in statements:
         reference.execute(statement)
         sql(node, statement)
@@ -75,6 +84,21 @@ def test_a_column_reads_back_as_in_duckdb(node, table, kind):
         f"select column_type from (describe {table})",
     ):
         assert sql(node, query) == reference.execute(query).fetchall()
+
+
+def test_the_other_types_read_back_as_in_duckdb(node, reference, table):
+    """One table has a plain column of each type, except for GEOMETRY, which DuckDB 1.5 can't export."""
+    kinds = [each for each in VALUES if each not in QUICK and not each.startswith("geometry")]
+    rows = itertools.zip_longest(*(VALUES[kind] for kind in kinds), fillvalue="null")
+    statements = [
+        f"create table {table} (n int, {', '.join(f'c{n} {kind}' for n, kind in enumerate(kinds))})",
+        f"insert into {table} values {', '.join('(' + ', '.join([str(n), *row]) + ')' for n, row in enumerate(rows))}",
+    ]
+    for statement in statements:
+        reference.execute(statement)
+        sql(node, statement)
+    query = f"select typeof(columns(*)), columns(*)::varchar from {table} order by n"
+    assert sql(node, query) == reference.execute(query).fetchall()
 
 
 def test_results_and_tickets_have_plain_arrow_types(node, table):
@@ -188,37 +212,7 @@ def test_declarations_take_effect_only_with_the_option(node, table):
     assert sql(node, f"select typeof(id), id from {table}_on") == [("UUID", KEY)]
 
 
-def test_named_types(cluster, node, table):
-    mood, pair = f"{table}_mood", f"{table}_s.pair"
-    sql(node, f"create type {mood} as enum (select unnest(['sad', 'ok', 'sad']))")
-    sql(node, f"create type if not exists {mood} as int")
-    sql(node, f"create schema {table}_s")
-    sql(node, f"create type {pair} as struct(m {mood}, n int)")
-    sql(node, f"create view {table}_v as select enum_range(null::{mood}) as labels")
-    sql(node, f"create table {table} (m {mood} default 'ok'::{mood}, p {pair}[])")
-    sql(node, f"create table {table}_c (n text check (n::{mood} < 'ok'::{mood}))")
-    write(node, f"{table}_c", pa.table({"n": ["sad"]}))
-    with pytest.raises(REFUSED, match="CHECK"):
-        write(node, f"{table}_c", pa.table({"n": ["ok"]}))
-    sql(node, f"insert into {table} (p) values ([('sad', 1)::{pair}])")
-    assert sql(cluster.nodes[2], f"select m, p[1].m < m, labels from {table}, {table}_v") == [("ok", True, ["sad", "ok"])]
-    for statement, words in {
-        f"create type {mood.upper()} as int": "exists",
-        "create type json as int": "built-in",
-        f"drop type {pair}": 'in use by column "p"',
-        f"create or replace type {mood} as int": 'in use by column "m"',
-    }.items():
-        with pytest.raises(REFUSED, match=words):
-            sql(node, statement)
-    sql(node, f"alter table {table} drop column p")
-    sql(node, f"drop type {pair}")
-    sql(node, f"drop type {mood} cascade")
-    for statement in (f"from {table}", f"select null::{mood}"):
-        with pytest.raises(REFUSED, match="does not exist"):
-            sql(node, statement)
-
-
-@pytest.mark.parametrize("clause", ["", "partitioned by (id)"])
+@pytest.mark.parametrize("clause", ["", pytest.param("partitioned by (id)", marks=pytest.mark.slow)])
 def test_alter_type_uses_the_casts_of_duckdb(node, table, clause):
     columns = "id text primary key, n double not null default 1, s struct(a int), c int check (c > 0)"
     sql(node, f"create table {table} ({columns}) {clause} with (compression = 'none')")

@@ -1,5 +1,6 @@
 """A statement neither fails because of a column that it doesn't use, nor changes it, whatever the column's type."""
 
+import itertools
 from decimal import Decimal
 
 import pyarrow as pa
@@ -72,10 +73,13 @@ STATEMENTS = [
     "alter table {t} rename extra to other",
     "alter table {t} drop other",
 ]
+QUICK = [("plain", False), ("map_of_arrays", True)]
+LAYOUTS = [
+    pytest.param(*each, marks=() if each in QUICK else pytest.mark.slow) for each in itertools.product(SHAPES, [True, False])
+]
 
 
-@pytest.mark.parametrize("is_keyed", [True, False])
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize(("shape", "is_keyed"), LAYOUTS)
 def test_other_columns_stay_as_they_are(node, table, shape, is_keyed):
     others = {f"of_{name}": SHAPES[shape](values) for name, values in columns().items()}
     write(node, table, pa.table({"id": range(4), "code": range(4), "rank": [0] * 4, **others}, metadata={"marble.primary_key": "id"} if is_keyed else None))

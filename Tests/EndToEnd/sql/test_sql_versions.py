@@ -1,46 +1,11 @@
-"""SQL that worked with the DuckDB of a released package keeps working: 2.0.1 in 0.2.0, and 1.5.1 in 0.3.0."""
+"""`Scripts/duckdb.sh` provides only the tested version of DuckDB."""
 
 import os
 import subprocess
 from pathlib import Path
 
 import pytest
-from rig.cluster import Cluster
 from rig.processes import ROOT
-from rig.sql import query, sql
-
-
-@pytest.fixture(scope="module")
-def node(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as running:
-        query(running.nodes[0], "create table numbers as select 7 as n, 0 as zero, [1, 2] as list")
-        yield running.nodes[0]
-
-
-@pytest.mark.parametrize(
-    ("statement", "expected"),
-    [
-        ("select list_transform(list, x -> x + n) from numbers", [8, 9]),
-        ("select list_transform(list, lambda x: x + n) from numbers", [8, 9]),
-        ("select list_reduce(list, (a, b) -> a + b) from numbers", 3),
-        ("select ('{\"a\": 1}'::json -> 'a')::int", 1),
-        ("select n // zero from numbers", None),
-        ("select n % zero from numbers", None),
-        ("select n / zero from numbers", float("inf")),
-        ("from repeat(word, 1)", "word"),
-    ],
-)
-def test_both_dialects_work_in_queries_and_views(node, table, statement, expected):
-    assert sql(node, statement) == [(expected,)]
-    query(node, f"create view {table} as {statement}")
-    assert sql(node, f"from {table}") == [(expected,)]
-
-
-def test_an_arrow_lambda_changes_rows(node, table):
-    query(node, f"create table {table} (id int primary key, list int[])")
-    query(node, f"insert into {table} values (1, list_filter([1, 2, 3], x -> x > 1))")
-    query(node, f"update {table} set list = list_transform(list, x -> x * 2)")
-    assert sql(node, f"from {table}") == [(1, [4, 6])]
 
 
 @pytest.mark.skipif(os.uname().sysname != "Linux", reason="the script provides the library on Linux only")

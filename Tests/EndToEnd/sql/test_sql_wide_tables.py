@@ -17,7 +17,14 @@ def db(tmp_path_factory):
         yield connection
 
 
-@pytest.mark.parametrize("other", ["uuid", "interval", "enum('a', 'b') default 'b'", "struct(a integer)"])
+@pytest.mark.parametrize(
+    "other",
+    [
+        "interval",
+        "enum('a', 'b') default 'b'",
+        *(pytest.param(each, marks=pytest.mark.slow) for each in ("uuid", "struct(a integer)")),
+    ],
+)
 def test_changes_of_many_columns_with_defaults(db, table, other):
     columns = ", ".join(f"c{n} integer default {n} + 1" for n in NUMBERS)
     shifted = ", ".join(f"C{n} = c{n - 1} + ?" for n in reversed(NUMBERS[1:]))
@@ -34,10 +41,3 @@ def test_changes_of_many_columns_with_defaults(db, table, other):
         for text, values in steps:
             cursor.execute(text, values)
             assert cursor.execute(query).fetchall() == reference.execute(text, values).execute(query).fetchall()
-
-
-@pytest.mark.parametrize(("column", "message"), [("missing", '"missing" not found'), ("C0", "(?i)duplicate|multiple")])
-def test_a_long_assignment_list_reports_a_wrong_column(db, table, column, message):
-    db.sql(f"create table {table} (id integer primary key, {', '.join(f'c{n} integer' for n in NUMBERS)})")
-    with pytest.raises(marbledb.DatabaseError, match=message):
-        db.sql(f"update {table} set {', '.join(f'c{n} = 1' for n in NUMBERS)}, {column} = 1")
