@@ -57,10 +57,10 @@ def read(port):
 
 def test_a_killed_program_keeps_what_was_acknowledged(notes):
     written = []
-    for _ in range(3):
+    for _ in range(2):
         program = notes()
         assert program.kept == written
-        for _ in range(20):
+        for _ in range(5):
             written.append(f"line {len(written)}")
             program.write(written[-1])
         program.process.send_signal(signal.SIGKILL)

@@ -36,8 +36,8 @@ def test_serve_table_serves_its_table(table_server):
     assert table.to_pydict() == {"symbol": ["ABC", "DEF", "GHI"], "price": [9.5, 7.25, 8.0]}
 
 
-def test_write_table_writes_to_a_cluster_and_reads_back(cluster):
-    leader = cluster.nodes[0]
+def test_write_table_writes_to_a_cluster_and_reads_back(make_cluster):
+    leader = make_cluster(size=1).nodes[0]
     port = leader.endpoint.rpartition(":")[2]
     done = subprocess.run(
         [binary("write-table"), port], capture_output=True, text=True, timeout=60

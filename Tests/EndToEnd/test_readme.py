@@ -1,6 +1,6 @@
 """The Python, SQL and curl of the README and the manual, as they stand, against `marble demo`."""
 
-import contextlib
+import multiprocessing
 import os
 import re
 import signal
@@ -9,15 +9,35 @@ import sys
 
 import pyarrow as pa
 import pytest
-from rig.client import create_table, drop_table, read, read_system, write
+from rig.client import act, create_table, drop_table, read, read_system, write
 from rig.processes import ROOT, Process, binary
 
+NODE = "grpc://localhost:5001"
 FIRST_STEPS = ROOT / "docs/usage/first-steps.md"
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SQL_BLOCK = re.compile(r"^```sql\n(.*?)^```", re.MULTILINE | re.DOTALL)
+# Importing these takes longer than any example, so the examples are forked from a process that has imported them.
+FORKS = multiprocessing.get_context("forkserver")
+FORKS.set_forkserver_preload(["pandas", "pyarrow.dataset", "pyarrow.flight"])
+FORKED = """
+import os, sys
+os.chdir(directory)
+sys.stdout, sys.stderr = open("stdout", "w"), open("stderr", "w")
+exec(program, {"__name__": "__main__"})
+"""
 
 
 def run_python(program, directory):
+    process = FORKS.Process(target=exec, args=(FORKED, {"program": program, "directory": directory}))
+    process.start()
+    process.join(120)
+    process.kill()
+    process.join()
+    outputs = [(directory / name).read_text() for name in ("stdout", "stderr")]
+    return subprocess.CompletedProcess(program, process.exitcode, *outputs)
+
+
+def run_new_python(program, directory):
     return subprocess.run(
         [sys.executable, "-c", program],
         capture_output=True,
@@ -28,9 +48,9 @@ def run_python(program, directory):
     )
 
 
-@contextlib.contextmanager
-def running_demo(directory, *flags):
-    process = Process([binary("marble"), "demo", *flags], directory / "demo.log")
+@pytest.fixture(scope="module")
+def running_demo(tmp_path_factory):
+    process = Process([binary("marble"), "demo"], tmp_path_factory.mktemp("demo") / "demo.log")
     try:
         process.wait_for_line("Ctrl-C", 60)
         yield process
@@ -41,43 +61,16 @@ def running_demo(directory, *flags):
 
 
 @pytest.fixture
-def demo(tmp_path):
-    with running_demo(tmp_path) as process:
-        yield process
+def demo(running_demo):
+    """The shared demo, without the tables of earlier tests."""
+    for table in act(NODE, "tables")["tables"]:
+        drop_table(NODE, table["name"])
+    return running_demo
 
 
-@pytest.mark.parametrize(
-    "page",
-    [
-        "README.md",
-        "docs/usage/changes.md",
-        "docs/usage/constraints.md",
-        "docs/usage/indexes.md",
-        "docs/usage/parameters.md",
-        "docs/usage/partitions.md",
-        "docs/usage/python.md",
-        "docs/usage/reading.md",
-        "docs/usage/large-changes.md",
-        "docs/usage/positions.md",
-        "docs/usage/retention.md",
-        "docs/usage/sql.md",
-        "docs/usage/table-options.md",
-        "docs/usage/tables.md",
-        "docs/usage/transactions.md",
-        "docs/usage/writing.md",
-    ],
-)
-def test_the_python_of_a_page_runs_from_top_to_bottom(tmp_path, page):
-    blocks = BLOCK.findall((ROOT / page).read_text())
-    assert blocks, f"{page} shows no Python"
-    program = "\n".join(blocks)
-    needs_cluster = re.search(r":500[23]|partition", program, re.IGNORECASE)
-    with running_demo(tmp_path, *([] if needs_cluster else ["--nodes", 1])):
-        done = run_python(program, tmp_path)
-    assert done.returncode == 0, done.stderr
-
-
-def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(demo, tmp_path):
+def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(make_cluster, tmp_path):
+    """On a node of its own, because the pages create more than tables."""
+    node = make_cluster(size=1).endpoints
     pages = (
         "catalog",
         "changing-rows",
@@ -94,7 +87,8 @@ def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(demo, tmp
         assert blocks, f"{page} shows no SQL"
         script = tmp_path / f"{page}.sql"
         script.write_text("\n".join(blocks))
-        done = subprocess.run([binary("marble"), "sql", "--file", script], capture_output=True, text=True, timeout=120)
+        command = [binary("marble"), "sql", "--endpoint", node, "--file", script]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
         assert done.returncode == 0, (page, done.stderr)
 
 
@@ -136,9 +130,10 @@ def described(node):
 
 
 def test_what_the_backup_program_saves_the_other_one_brings_back(demo, tmp_path):
-    node = "grpc://localhost:5001"
+    node = NODE
     save, restore = BLOCK.findall((ROOT / "docs/operations/backup.md").read_text())
-    numbers = pa.table({"id": range(200_000), "text": ["a"] * 200_000})
+    # A read returns these in two batches.
+    numbers = pa.table({"id": range(70_000), "text": pa.repeat("a", 70_000)})
     write(node, "in the schema", numbers.replace_schema_metadata({"marble.primary_key": "id"}))
     create_table(node, "by/the action", numbers.schema, ["text", "id"])
     write(node, "by/the action", numbers)
@@ -175,6 +170,36 @@ def test_the_curl_lines_run_as_they_stand(demo):
     assert '"type":"status"' in answers[0]
     assert '"ready":true' in answers[1]
     assert "# TYPE raft_term gauge" in answers[2]
+
+
+# The tests with partitioned tables come last, because shards use CPU time while they are idle.
+@pytest.mark.parametrize("run", [run_python, pytest.param(run_new_python, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "page",
+    [
+        "README.md",
+        "docs/usage/changes.md",
+        "docs/usage/constraints.md",
+        "docs/usage/indexes.md",
+        "docs/usage/parameters.md",
+        "docs/usage/python.md",
+        "docs/usage/reading.md",
+        "docs/usage/large-changes.md",
+        "docs/usage/positions.md",
+        "docs/usage/retention.md",
+        "docs/usage/sql.md",
+        "docs/usage/table-options.md",
+        "docs/usage/tables.md",
+        "docs/usage/transactions.md",
+        "docs/usage/writing.md",
+        "docs/usage/partitions.md",
+    ],
+)
+def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page, run):
+    blocks = BLOCK.findall((ROOT / page).read_text())
+    assert blocks, f"{page} shows no Python"
+    done = run("\n".join(blocks), tmp_path)
+    assert done.returncode == 0, done.stderr
 
 
 def test_the_python_that_the_demo_prints_runs(demo, tmp_path):

@@ -73,6 +73,21 @@ def located(article, line, code):
     return f'\n#sourceLocation(file: "{article}", line: {line})\n{code}'
 
 
+def test_the_swift_of_all_articles_compiles(compiler, tmp_path):
+    """The programs that are functions share one run of the compiler, each in a file of its own."""
+    files = []
+    for program in (each for article in ARTICLES for each in programs(article)):
+        if "\nfunc article(" in program:
+            files.append(f"program{len(files)}.swift")
+            (tmp_path / files[-1]).write_text(program.replace("\nfunc article(", f"\nfunc article{len(files)}("))
+        else:
+            (tmp_path / "main.swift").write_text(program)
+            run([*compiler, "main.swift"], tmp_path)
+    run([*compiler, "-whole-module-optimization", "-module-name", "Articles", *files], tmp_path)
+
+
+# Only by itself does a program fail if it uses an extension from a module that it doesn't import.
+@pytest.mark.slow
 @pytest.mark.parametrize("article", ARTICLES, ids=str)
 def test_the_swift_of_an_article_compiles(article, compiler, tmp_path):
     for program in programs(article):
