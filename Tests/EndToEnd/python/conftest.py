@@ -5,6 +5,10 @@ import shutil
 import pytest
 import sqlalchemy as sa
 from python_wheel import SOURCE, pip
+from sqlalchemy.dialects import registry
+
+# Installing the package would register the dialect.
+registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Programs that fork: `python_forks.py SCENARIO NODES TABLE`. pytest's own process has Flight clients, so it can't."""
+"""Programs that fork: `python_forks.py NODES PREFIX SCENARIO…`. pytest's own process has Flight clients, so it can't."""
 
 import contextlib
 import ctypes
@@ -160,9 +160,11 @@ def without_handlers():
 
 
 if __name__ == "__main__":
-    SCENARIO, NODES, TABLE = sys.argv[1:]
+    NODES, PREFIX, *SCENARIOS = sys.argv[1:]
     faulthandler.register(signal.SIGALRM, chain=True)
     _channel._WAIT_SECONDS = 30  # For a loaded machine.
-    with connect() as db:
-        db.write(TABLE, {"n": [0]})
-        globals()[SCENARIO]()
+    for scenario in SCENARIOS:
+        TABLE = f"{PREFIX}_{scenario}"
+        with connect() as db:
+            db.write(TABLE, {"n": [0]})
+            globals()[scenario]()

@@ -3,9 +3,11 @@
 import io
 import os
 import re
+import shlex
 import subprocess
 import sys
 
+import alembic.config
 import marbledb
 import pytest
 import sqlalchemy as sa
@@ -67,14 +69,31 @@ def round_trip(link, before, after):
     migrate(link, revision.downgrade_ops, before)
 
 
-def test_the_commands_of_the_manual_run_in_a_new_project(link, tmp_path):
-    def run(*lines):
+@pytest.fixture(params=["this process", pytest.param("new processes", marks=pytest.mark.slow)])
+def run(request, tmp_path, monkeypatch, capsys):
+    """Runs Alembic's command lines in `tmp_path`, and returns their output."""
+
+    def run_here(*lines):
+        for line in lines:
+            alembic.config.main(shlex.split(line)[1:])
+            sys.modules.pop("models", None)
+        return capsys.readouterr().out
+
+    def run_in_new_process(*lines):
         environment = {**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}
         command = [sys.executable, "-c", COMMANDS, *lines]
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
+    # A project changes the import path and the logging of its process.
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.setattr("logging.config.fileConfig", lambda *_: None)
+    monkeypatch.chdir(tmp_path)
+    return run_here if request.param == "this process" else run_in_new_process
+
+
+def test_the_commands_of_the_manual_run_in_a_new_project(link, tmp_path, run):
     def edit(name, pattern, replacement):
         (tmp_path / name).write_text(re.sub(pattern, replacement, (tmp_path / name).read_text()))
 

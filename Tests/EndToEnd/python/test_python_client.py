@@ -102,25 +102,27 @@ def test_batches_are_bounded_also_for_views_and_skewed_rows():
 
 
 def test_a_frame_above_the_message_limit_is_written(make_cluster):
-    node = make_cluster(size=1, flags=["--max-message-bytes", str(16 << 20)])
-    rows = pa.table({"id": np.arange(3_000_000)})
+    node = make_cluster(size=1, flags=["--max-message-bytes", str(5 << 20)])
+    rows = pa.table({"id": np.arange(700_000)})
     with marbledb.connect(node.endpoints) as db:
         assert db.write("large", rows).rows == rows.num_rows
         assert db.read("large").equals(rows)
 
 
-def test_a_named_session_resumes_after_the_source_has_failed(db, table):
+# A session retains the results of 1,024 batches.
+@pytest.mark.parametrize("count", [30, pytest.param(1200, marks=pytest.mark.slow)])
+def test_a_named_session_resumes_after_the_source_has_failed(db, table, count):
     def frames(fails_at):
-        for number in range(1200):
+        for number in range(count):
             if number == fails_at:
                 raise OSError("the source failed")
             yield pa.record_batch({"id": [number]})
 
     with pytest.raises(OSError, match="the source failed"):
-        db.write(table, frames(1100), session=table)
-    assert db.write(table, frames(None), session=table).rows == 100
+        db.write(table, frames(count - 10), session=table)
+    assert db.write(table, frames(None), session=table).rows == 10
     assert db.write(table, frames(None), session=table).rows == 0
-    assert column(db, table) == list(range(1200))
+    assert column(db, table) == list(range(count))
 
 
 def test_writes_of_several_threads_and_after_an_error_are_all_applied(db, table):
@@ -430,8 +432,8 @@ def test_inserts_above_the_limit_of_a_transaction_remain_atomic(cluster, db, oth
 
     def insert(*starts):
         for start in starts:
-            rows = [(each, "x" * 100_000) for each in range(start, start + 100)]
-            with setting(cluster.nodes[0], "max_transaction_bytes", 16 << 20):
+            rows = [(each, "x" * 6250) for each in range(start, start + 100)]
+            with setting(cluster.nodes[0], "max_transaction_bytes", 1 << 20):
                 assert db.cursor().executemany(f"insert into {table} values (?, ?)", rows).rowcount == 100
 
     insert(0, 100)

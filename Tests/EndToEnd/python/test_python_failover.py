@@ -40,94 +40,38 @@ def connect(cluster, first, **options):
     return marbledb.connect(f"{first.endpoint},{cluster.endpoints}", **options)
 
 
-@pytest.mark.parametrize("through", ["leader", pytest.param("follower", marks=pytest.mark.slow)])
-def test_a_write_is_applied_exactly_once_when_the_leader_dies(cluster, table, through):
-    leader = cluster.leader()
+@pytest.mark.parametrize(
+    ("through", "window"),
+    [("leader", 16), *(pytest.param(x, _writing._WINDOW_BATCHES, marks=pytest.mark.slow) for x in ("leader", "follower"))],
+)
+def test_a_write_is_applied_exactly_once_when_the_leader_dies(cluster, table, monkeypatch, through, window):
+    monkeypatch.setattr(_writing, "_WINDOW_BATCHES", window)
+    leader, count = cluster.leader(), 3 * window
 
     def frames():
-        for number in range(1500):
-            if number == 700:
+        for number in range(count):
+            if number == count // 2:
                 leader.kill()
             yield pa.record_batch({"id": [number]})
 
     with connect(cluster, leader if through == "leader" else cluster.followers()[0]) as db:
-        assert db.write(table, frames()).rows == 1500
-        assert db.read(table)["id"].to_pylist() == list(range(1500))
+        assert db.write(table, frames()).rows == count
+        assert db.read(table)["id"].to_pylist() == list(range(count))
 
 
-def test_a_scan_continues_at_the_same_snapshot_and_row(cluster, table):
+def test_reads_begin_again_and_a_lost_transaction_runs_again_or_is_reported(cluster, table):
     node = cluster.followers()[0]
-    with connect(cluster, node) as db:
-        db.write(table, LARGE, primary_key="id")
-        reader = db.scan(table, offset=5, limit=399_990)
-        unordered = db.scan(table, order="none")
-        first = reader.read_next_batch()
-        unordered.read_next_batch()
-        db.write(table, {"id": [0, 399_000]}, operation="delete")
-        node.kill()
-        assert pa.Table.from_batches([first, *reader]).equals(LARGE.slice(5, 399_990))
-        with pytest.raises(marbledb.UnavailableError):
-            unordered.read_all()
-
-
-def test_reads_and_queries_begin_again_on_another_node(cluster, table):
-    node = cluster.followers()[0]
-    reading, querying, fetching = (connect(cluster, node) for _ in range(3))
-    reading.write(table, {"id": [1, 2]})
-    node.kill()
-    assert reading.read(table).num_rows == 2
-    assert querying.sql(f"select * from {table} where ? is not null", [b"typed"]).num_rows == 2
-    assert fetching.cursor().execute(f"select count(*) from {table}").fetchall() == [(2,)]
-
-
-def test_a_subscription_repeats_no_row_of_an_interrupted_commit(cluster, table, monkeypatch):
-    node = cluster.followers()[0]
-    messages = _stream.Stream.__iter__
-
-    def killing(stream):
-        for batch, metadata in messages(stream):
-            if batch.num_rows > 1000 and node.running:
-                node.kill()
-            yield batch, metadata
-
-    monkeypatch.setattr(_stream.Stream, "__iter__", killing)
-    with connect(cluster, cluster.leader()) as writer, connect(cluster, node) as db:
-        writer.write(table, LARGE.slice(0, 1))
-        with db.subscribe(table, after=0) as subscription:
-            received = [next(subscription).rows]
-            last = writer.write(table, LARGE.slice(1, 250_000), batch_bytes=64 << 20).index
-            while subscription.index < last:
-                received.append(next(subscription).rows)
-    assert not node.running
-    assert pa.concat_tables(received)["id"].to_pylist() == list(range(250_001))
-
-
-def test_an_interrupted_initial_snapshot_is_retracted_and_begins_again(cluster, table):
-    node = cluster.followers()[0]
-    with connect(cluster, node) as db:
-        db.write(table, LARGE, primary_key="id")
-        with db.subscribe(table, snapshot=True, where="id >= ?", params=[10]) as subscription:
-            assert next(subscription).index is None
-            node.kill()
-            while next(subscription).rows["_operation"][0].as_py() != "truncate":
-                pass
-            received = [next(subscription).rows]
-            last = db.write(table, {"id": [5, 400_000], "text": ["", ""]}).index
-            while (subscription.index or 0) < last:
-                received.append(next(subscription).rows)
-    assert sorted(pa.concat_tables(received)["id"].to_pylist()) == list(range(10, 400_001))
-
-
-def test_a_lost_transaction_runs_again_or_is_reported(cluster, table):
-    node = cluster.followers()[0]
-    db, manual = connect(cluster, node), connect(cluster, node)
-    db.write(table, {"id": [1, 2, 3], "n": [0, 0, 0]}, primary_key="id")
+    db, manual, reading, querying, fetching = (connect(cluster, node) for _ in range(5))
+    reading.write(table, {"id": [1, 2, 3], "n": [0, 0, 0]}, primary_key="id")
     update = f"update {table} set n = n + 1 where id = ?"
     manual.cursor().execute(update, [3])
 
     def increment(transaction):
         transaction.sql(update, [1])
         node.kill()
+        assert reading.read(table).num_rows == 3
+        assert querying.sql(f"select * from {table} where ? is not null", [b"typed"]).num_rows == 3
+        assert fetching.cursor().execute(f"select count(*) from {table}").fetchall() == [(3,)]
         transaction.sql(update, [2])
 
     db.transact(increment)
@@ -229,3 +173,50 @@ def test_a_rejected_batch_ends_a_write_from_a_slow_source(cluster, table, monkey
         with pytest.raises(marbledb.CheckViolationError):
             db.write(table, rows_until(lambda _: False, monkeypatch))
         assert db.read(table)["id"].to_pylist() == [0, 1]
+
+
+# The tests with many rows come last, because each later restart would replay their rows.
+def test_a_subscription_repeats_no_row_of_an_interrupted_commit(cluster, table, monkeypatch):
+    node = cluster.followers()[0]
+    messages = _stream.Stream.__iter__
+
+    def killing(stream):
+        for batch, metadata in messages(stream):
+            if batch.num_rows > 1000 and node.running:
+                node.kill()
+            yield batch, metadata
+
+    monkeypatch.setattr(_stream.Stream, "__iter__", killing)
+    with connect(cluster, cluster.leader()) as writer, connect(cluster, node) as db:
+        writer.write(table, LARGE.slice(0, 1))
+        with db.subscribe(table, after=0) as subscription:
+            received = [next(subscription).rows]
+            last = writer.write(table, LARGE.slice(1, 250_000), batch_bytes=64 << 20).index
+            while subscription.index < last:
+                received.append(next(subscription).rows)
+    assert not node.running
+    assert pa.concat_tables(received)["id"].to_pylist() == list(range(250_001))
+
+
+def test_a_scan_continues_at_the_same_row_and_an_initial_snapshot_begins_again(cluster, table):
+    node = cluster.followers()[0]
+    with connect(cluster, node) as db, connect(cluster, node) as subscriber:
+        db.write(table, LARGE, primary_key="id")
+        reader = db.scan(table, offset=5, limit=399_990)
+        unordered = db.scan(table, order="none")
+        first = reader.read_next_batch()
+        unordered.read_next_batch()
+        db.write(table, {"id": [0, 399_000]}, operation="delete")
+        with subscriber.subscribe(table, snapshot=True, where="id >= ?", params=[10]) as subscription:
+            assert next(subscription).index is None
+            node.kill()
+            assert pa.Table.from_batches([first, *reader]).equals(LARGE.slice(5, 399_990))
+            with pytest.raises(marbledb.UnavailableError):
+                unordered.read_all()
+            while next(subscription).rows["_operation"][0].as_py() != "truncate":
+                pass
+            received = [next(subscription).rows]
+            last = db.write(table, {"id": [5, 399_000, 400_000], "text": ["", "", ""]}).index
+            while (subscription.index or 0) < last:
+                received.append(next(subscription).rows)
+    assert np.array_equal(np.sort(pa.concat_tables(received)["id"]), np.arange(10, 400_001))

@@ -9,16 +9,16 @@ import pytest
 from rig.processes import ROOT
 
 pytestmark = [pytest.mark.cluster(size=1), pytest.mark.skipif(sys.platform != "linux", reason="forked workers can connect only on Linux")]
+COMMON = ["pool", "retained_errors", "parent_state", "open_streams"]
 RARE = ["busy_threads", "own_flight_client", "other_grpc", "older_pyarrow", "without_handlers"]
 
 
 @pytest.mark.parametrize(
-    "scenario",
-    ["pool", "retained_errors", "parent_state", "open_streams", *(pytest.param(x, marks=pytest.mark.slow) for x in RARE)],
+    "scenarios", [COMMON, *(pytest.param([x], marks=pytest.mark.slow) for x in RARE)], ids=["common", *RARE]
 )
-def test_a_program_forks(cluster, table, scenario):
+def test_a_program_forks(cluster, table, scenarios):
     done = subprocess.run(
-        [sys.executable, Path(__file__).with_name("python_forks.py"), scenario, cluster.endpoints, table],
+        [sys.executable, Path(__file__).with_name("python_forks.py"), cluster.endpoints, table, *scenarios],
         env={**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")},
         capture_output=True,
         text=True,

@@ -9,6 +9,7 @@ import pytest
 from marbledb import _parallel_write
 from marbledb._settings import Settings
 
+pytestmark = pytest.mark.cluster(size=1)
 COLUMNS = "id bigint generated always as identity, tenant int, n int, note varchar, twice int generated always as (2 * n)"
 ROWS = pd.DataFrame({"tenant": 1, "n": range(1000), "note": np.nan})
 

@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import sys
+import zipfile
 
 import pytest
 from python_wheel import SOURCE, pip, run
@@ -17,18 +18,34 @@ assert db.read("stock").to_pydict() == {"item": ["bolt", "nut"], "count": [20, 9
 """
 
 
-@pytest.mark.parametrize("origin", ["wheel", pytest.param("git", marks=pytest.mark.slow)])
-def test_the_installed_package_runs_its_readme(make_cluster, tmp_path, origin):
+def unpack_wheel(repository, installed):
+    """Does without pip, which takes longer than the build."""
+    build = "import sys, setuptools.build_meta as backend; backend.build_wheel(sys.argv[1])"
+    run(sys.executable, "-c", build, repository, cwd=repository / "clients/python")
+    (wheel,) = repository.glob("marbledb-*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        archive.extractall(installed)
+
+
+def install_wheel(repository, installed):
+    pip("wheel", "--wheel-dir", repository, repository / "clients/python")
+    (wheel,) = repository.glob("marbledb-*.whl")
+    pip("install", "--target", installed, wheel)
+
+
+def install_from_git(repository, installed):
+    for command in ["init"], ["add", "."], ["commit", "--message", "Add the package"]:
+        run("git", "-c", "user.name=Test", "-c", "user.email=test@localhost", *command, cwd=repository)
+    pip("install", "--target", installed, f"git+{repository.as_uri()}#subdirectory=clients/python")
+
+
+@pytest.mark.parametrize(
+    "install", [unpack_wheel, *(pytest.param(x, marks=pytest.mark.slow) for x in (install_wheel, install_from_git))]
+)
+def test_the_installed_package_runs_its_readme(make_cluster, tmp_path, install):
     repository, installed = tmp_path / "repository", tmp_path / "installed"
     shutil.copytree(SOURCE, repository / "clients/python", ignore=shutil.ignore_patterns("build", "*.egg-info"))
-    if origin == "wheel":
-        pip("wheel", "--wheel-dir", tmp_path, repository / "clients/python")
-        (requirement,) = tmp_path.glob("marbledb-*.whl")
-    else:
-        for command in ["init"], ["add", "."], ["commit", "--message", "Add the package"]:
-            run("git", "-c", "user.name=Test", "-c", "user.email=test@localhost", *command, cwd=repository)
-        requirement = f"git+{repository.as_uri()}#subdirectory=clients/python"
-    pip("install", "--target", installed, requirement)
+    install(repository, installed)
 
     node = make_cluster(size=1).endpoints
     (example,) = re.findall(r"```python\n(.*?)```", (SOURCE / "README.md").read_text(), re.DOTALL)

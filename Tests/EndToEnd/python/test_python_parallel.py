@@ -46,14 +46,17 @@ def check_splits_that_resume(nodes, table, monkeypatch, **options):
     monkeypatch.setattr(_reading.Stream, "__iter__", breaking)
     rows = pa.concat_tables(each.select(["id"]).read() for each in splits)
     assert len(splits) == 2
-    assert sorted(rows["id"].to_pylist()) == [each for each in range(ROW_COUNT) if each % 4 != 1 and each != 2]
+    ids = np.arange(ROW_COUNT)
+    assert np.array_equal(np.sort(rows["id"]), ids[(ids % 4 != 1) & (ids != 2)])
     assert sum(each.select([]).read().num_rows for each in splits) == rows.num_rows
 
 
 TABLES = [{}, {"primary_key": "id"}, {"partition_by": "*"}, {"primary_key": "id", "partition_by": "id"}]
 
 
-@pytest.mark.parametrize("options", TABLES, ids=str)
+@pytest.mark.parametrize(
+    "options", [TABLES[0], TABLES[3], *(pytest.param(x, marks=pytest.mark.slow) for x in TABLES[1:3])], ids=str
+)
 def test_splits_cover_one_snapshot_and_resume(cluster, table, monkeypatch, options):
     check_splits_that_resume(cluster.endpoints, table, monkeypatch, **options)
 

@@ -13,7 +13,7 @@ sizes = pytest.mark.parametrize("batch_bytes", [1 << 20, 2048], ids=["one messag
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    flags = ["--max-message-bytes", str(16 << 20)]
+    flags = ["--max-message-bytes", str(5 << 20)]
     with Cluster(tmp_path_factory.mktemp("positions"), size=1, flags=flags) as running:
         yield running
 
@@ -51,7 +51,7 @@ def test_rows_and_their_position_are_committed_once(db, table, batch_bytes):
 
 
 def test_a_reader_above_the_message_limit_is_invisible_until_it_ends(db, table):
-    rows = pa.table({"id": IDS, "text": ["x" * 40_000] * len(IDS)})
+    rows = pa.table({"id": IDS, "text": ["x" * 12_000] * len(IDS)})
     db.write(table, rows.slice(0, 0), primary_key="id")
 
     def batches():

@@ -16,11 +16,9 @@ import pytest
 import sqlalchemy as sa
 from rig.processes import ROOT
 from sqlalchemy import orm
-from sqlalchemy.dialects import postgresql, registry
+from sqlalchemy.dialects import postgresql
 
 pytestmark = pytest.mark.cluster(size=1)
-
-registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
 
 
 def test_the_url_has_the_arguments_of_connect():
