@@ -6,7 +6,7 @@ import re
 
 import psycopg
 import pytest
-from rig.client import act, read_system
+from rig.client import act, read, read_system
 from rig.cluster import Cluster
 from rig.ingest import Ingest
 from rig.postgres import Postgres
@@ -31,7 +31,7 @@ class Pipeline:
     def __init__(self, cluster, server, options=""):
         self.cluster, self.server, self.name = cluster, server, f"source{next(_numbers)}"
         self.database = server.create_database(self.name, options)
-        self.upstream = self.database.sql
+        self._session = self.database.connect()
         self.url, self.publication, self.schema = self.database.url, "p", self.name
         self.options, self.environment, self.commands = [], {}, []
         #: The command copies a table if it can't apply a change, which would hide a bug from most tests.
@@ -42,6 +42,7 @@ class Pipeline:
         return self
 
     def __exit__(self, *_):
+        self._session.close()
         for command in self.commands:
             command.kill()
             print(command.log.read_text(errors="replace"))
@@ -53,6 +54,17 @@ class Pipeline:
     @property
     def command(self):
         return self.commands[-1]
+
+    def upstream(self, *texts):
+        """Like `Database.sql`, but in one session while the server runs, because a new one costs more than most statements."""
+        try:
+            self._session.execute("")
+        except psycopg.OperationalError:
+            self._session.close()
+            self._session = self.database.connect()
+        for text in texts:
+            cursor = self._session.execute(text.encode(), prepare=False)
+        return cursor.fetchall() if cursor.description else []
 
     def publish(self, *statements, tables=None, options=""):
         members = "all tables" if tables is None else f"table marker, {tables}"
@@ -88,10 +100,19 @@ class Pipeline:
         with contextlib.suppress(*REFUSED):
             return self.sql(f"select {columns} from {self.target(table)}")
 
+    def mark(self):
+        """Returns a function that reports whether all upstream transactions before this call are visible."""
+        number = next(_numbers)
+        self.upstream(f"update marker set n = {number}")
+
+        def is_visible():
+            with contextlib.suppress(*REFUSED):
+                return read(self.node, f"{self.schema}.marker" if self.schema else "marker")["n"].to_pylist() == [number]
+
+        return is_visible
+
     def catch_up(self, seconds=60):
-        """Waits until all earlier upstream transactions are visible."""
-        marker = self.upstream(f"update marker set n = {next(_numbers)} returning n")
-        self.command.wait_until(lambda: self.rows("marker") == marker, "the source has caught up", seconds)
+        self.command.wait_until(self.mark(), "the source has caught up", seconds)
         assert self.may_fall_back or "copied again" not in self.command.output()
 
     def expected(self, table, columns="*"):
@@ -144,13 +165,6 @@ class Pipeline:
 @pytest.fixture(scope="module", name="cluster")
 def single_node(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as running:
-        yield running
-
-
-@pytest.fixture(scope="module", name="server")
-def shared_server(tmp_path_factory):
-    settings = {"fsync": "off", "autovacuum": "off", "max_replication_slots": 200, "max_prepared_transactions": 2}
-    with Postgres(tmp_path_factory.mktemp("postgres"), **settings) as running:
         yield running
 
 

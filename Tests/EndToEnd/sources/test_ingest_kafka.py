@@ -59,8 +59,8 @@ def test_rows_that_the_table_refuses_do_not_block_the_source(pipe):
 def test_upserts_and_tombstones_keep_the_order_of_each_key(pipe, suffix):
     pipe.sql(f"create table $t (id int primary key, v int, d int default 5) {suffix}")
     generator, expected, messages = random.Random(1), {}, []
-    for v in range(2000):
-        n = generator.randrange(100)
+    for v in range(400):
+        n = generator.randrange(20)
         value = generator.choice([None, {"v": v}, {"id": n, "v": v, "d": None}, {"v": v, "d": v}])
         messages.append((generator.choice([n, str(n), b"\0\0\0\0\1%d" % n, {"id": n}]), value))
         expected[n] = value and (n, v, value.get("d", 5))

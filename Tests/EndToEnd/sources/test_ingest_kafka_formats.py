@@ -252,8 +252,9 @@ def test_debezium_events_without_a_schema(pipe):
     )
 
 
+@pytest.mark.parametrize("count", [200, pytest.param(2000, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", ["avro", "debezium", "json"])
-def test_every_mutated_message_is_stored_or_rejected(pipe, registry, kind):
+def test_every_mutated_message_is_stored_or_rejected(pipe, registry, kind, count):
     seed, options = {
         "avro": (registry.message(SCHEMA, ROW), registry.options),
         "debezium": (connect(event("c", 1)), ["--envelope", "debezium"]),
@@ -261,11 +262,11 @@ def test_every_mutated_message_is_stored_or_rejected(pipe, registry, kind):
     }[kind]
     generator, messages = random.Random(1), []
     pieces = [b"", b"\\", b"\\ud800", b"9" * 18, b"e999", avro("long", -(2**63)), avro("long", 2**63 - 1)]
-    for _ in range(2000):
+    for _ in range(count):
         at = generator.randrange(5, len(seed))
         piece = generator.choice([generator.randbytes(1), generator.choice(pieces)])
         messages.append(seed[:at] + piece + seed[at + generator.choice([0, 1, 1, 4, 6]) :])
     pipe.start(*options)
     pipe.load(seed)
     pipe.load(*messages)
-    assert pipe.sql("select (select count(*) from $t) + (select count(*) from $t_errors)") == [(2001,)]
+    assert pipe.sql("select (select count(*) from $t) + (select count(*) from $t_errors)") == [(count + 1,)]

@@ -4,7 +4,7 @@ import random
 
 import pyarrow as pa
 import pytest
-from postgres_pipeline import TABLE, quoted, shared_pipeline, shared_server, single_node  # noqa: F401
+from postgres_pipeline import TABLE, quoted, shared_pipeline, single_node  # noqa: F401
 from rig.client import act
 from rig.commits import encoded, repeating
 from rig.sql import REFUSED, begin, sql

@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 import pytest
-from postgres_pipeline import TABLE, Pipeline, isolated_pipeline, shared_pipeline, shared_server, single_node  # noqa: F401
+from postgres_pipeline import TABLE, Pipeline, isolated_pipeline, shared_pipeline, single_node  # noqa: F401
 from rig.client import act
 from rig.commands import marble
 from rig.commits import repeating, restored, setting
@@ -18,6 +18,18 @@ from rig.sql import REFUSED
 
 SECRET = "hunter2"
 BALANCES = {"accounts": "abalance", "tellers": "tbalance", "branches": "bbalance", "history": "delta"}
+#: pgbench's own transaction, for any number of accounts.
+TRANSFER = r"""
+\set aid random(1, :accounts)
+\set tid random(1, 10)
+\set delta random(-5000, 5000)
+begin;
+update pgbench_accounts set abalance = abalance + :delta where aid = :aid;
+update pgbench_tellers set tbalance = tbalance + :delta where tid = :tid;
+update pgbench_branches set bbalance = bbalance + :delta;
+insert into pgbench_history (tid, bid, aid, delta, mtime) values (:tid, 1, :aid, :delta, now());
+end;
+"""
 
 
 def positions(pipeline):
@@ -283,17 +295,26 @@ def test_an_interrupted_copy_restarts_and_appears_at_once(pipeline):
     assert set(seen) == {(0, 0), (2, 1000000)} and len(pipeline.slots("not temporary")) == 1
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(3, marks=pytest.mark.slow)])
-def test_balances_agree_at_every_read_while_each_party_is_killed(make_cluster, tmp_path, rounds):
+@pytest.mark.parametrize("is_large", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_balances_agree_at_every_read_while_each_party_is_killed(make_cluster, tmp_path, is_large):
+    """The small instance reads while the source recovers from each fault, and the large one all the time."""
+    rounds, accounts, rate = (3, 100_000, 200) if is_large else (1, 100, 20)
     cluster, tables = make_cluster(), [f"pgbench_{name}" for name in BALANCES]
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(Postgres(tmp_path, fsync="off"))
         pipeline = stack.enter_context(Pipeline(cluster, server))
-        subprocess.run(pipeline.database.pgbench("--initialize", "--quiet"), check=True, timeout=120)
+        subprocess.run(pipeline.database.pgbench("--initialize", "--init-steps=tp"), check=True, timeout=120)
+        pipeline.upstream(
+            f"insert into pgbench_accounts select i, 1, 0, '' from generate_series(1, {accounts}) i",
+            "insert into pgbench_tellers select i, 1, 0 from generate_series(1, 10) i",
+            "insert into pgbench_branches values (1, 0)",
+        )
+        (script := tmp_path / "transfer.sql").write_text(TRANSFER)
         numbers, view = itertools.count(), pipeline.target("totals")
 
         def start_load():
-            command = pipeline.database.pgbench("--no-vacuum", "--client=3", "--rate=200", "--time=3600")
+            load = f"--file={script}", f"--define=accounts={accounts}", f"--rate={rate}"
+            command = pipeline.database.pgbench(*load, "--no-vacuum", "--client=3", "--time=3600")
             stack.callback(Process(command, tmp_path / "pgbench.log").kill)
 
         def kill_command():
@@ -314,6 +335,8 @@ def test_balances_agree_at_every_read_while_each_party_is_killed(make_cluster, t
             pipeline.upstream(f"alter table pgbench_tellers add c{next(numbers)} int default 1")
 
         start_load()
+        # The totals need a row of each table.
+        wait_until(lambda: pipeline.upstream("select 1 from pgbench_history"), 60, "the load runs")
         pipeline.follow()
         amounts = " union all ".join(
             f"select '{name}' as kind, {column} as amount from {pipeline.target('pgbench_' + name)}"
@@ -323,19 +346,22 @@ def test_balances_agree_at_every_read_while_each_party_is_killed(make_cluster, t
         pipeline.sql(f"create materialized view {view} with (refresh_interval = '100 milliseconds') as {totals}")
         seen = {totals: set(), f"from {view}": set()}
 
-        def read(_):
+        def read(_=None):
             for query, results in seen.items():
                 with contextlib.suppress(*REFUSED):
                     results.add(frozenset(total for _, total in pipeline.sql(query)))
 
         def wait_for_progress():
-            pipeline.catch_up()
+            has_caught_up = pipeline.mark()
+            pipeline.command.wait_until(lambda: read() or has_caught_up(), "the source has caught up")
+            assert "copied again" not in pipeline.command.output()
+            read()
             counts = {query: len(results) for query, results in seen.items()}
-            pipeline.command.wait_until(lambda: all(len(seen[each]) > counts[each] for each in seen), "totals change")
+            pipeline.command.wait_until(lambda: read() or all(len(seen[x]) > counts[x] for x in seen), "totals change")
 
         faults = [kill_command, lambda: kill_node(cluster.leader()), crash_upstream, migrate] * rounds
-        faults += [lambda node=node: kill_node(node) for node in cluster.nodes[:rounds]]
-        with repeating(read):
+        faults += [lambda node=node: kill_node(node) for node in cluster.nodes if is_large]
+        with repeating(read) if is_large else contextlib.nullcontext():
             for fault in random.Random(rounds).sample(faults, len(faults)):
                 fault()
                 wait_for_progress()

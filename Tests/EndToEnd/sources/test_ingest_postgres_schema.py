@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from postgres_pipeline import TABLE, shared_pipeline, shared_server, single_node  # noqa: F401
+from postgres_pipeline import TABLE, shared_pipeline, single_node  # noqa: F401
 
 VIA_ROOT = "with (publish_via_partition_root)"
 PARTITIONED = """create table t (id int primary key, v text) partition by range (id);

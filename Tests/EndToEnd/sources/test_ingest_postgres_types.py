@@ -2,7 +2,7 @@
 
 import psycopg
 import pytest
-from postgres_pipeline import Pipeline, literal, shared_pipeline, shared_server, single_node  # noqa: F401
+from postgres_pipeline import Pipeline, literal, shared_pipeline, single_node  # noqa: F401
 
 STRINGS = ["", " a ", "NULL", "\\N", "\\.", "a\tb\nc\rd\b\f\v\x01\\", "{\"a\",'b'}", "é😀\u0301\ufeff"]
 INFINITE = ["infinity", "-infinity"]

@@ -10,7 +10,6 @@ from rig.commands import try_marble
 from rig.grants import SharedCluster
 from rig.ingest import Ingest
 from rig.page import HOSTILE
-from rig.postgres import Postgres
 from rig.source_reports import FUTURE, FUTURE_MS, report, store
 from rig.sql import sql
 
@@ -109,12 +108,11 @@ def test_grants_limit_the_sources_that_a_caller_sees(tmp_path):
             assert series(caller, "sources", "state") == NO_SOURCES | {"following": len(visible)}
 
 
-def test_a_node_reads_the_report_of_a_real_command(make_cluster, tmp_path):
-    cluster = make_cluster(size=1)
-    with Postgres(tmp_path) as upstream:
-        upstream.database.sql("create table t (id int primary key)", "insert into t values (1), (2)", "create publication p for table t")
-        with Ingest(cluster, "real", "postgres", upstream.database.url, "--publication", "p") as ingest:
-            ingest.wait_until(lambda: {"position", "lagSeconds", "backlog"} <= set(ingest.status()), "the report is complete")
+def test_a_node_reads_the_report_of_a_real_command(make_cluster, server):
+    cluster, upstream = make_cluster(size=1), server.create_database("monitored")
+    upstream.sql("create table t (id int primary key)", "insert into t values (1), (2)", "create publication p for table t")
+    with Ingest(cluster, "real", "postgres", upstream.url, "--publication", "p") as ingest:
+        ingest.wait_until(lambda: {"position", "lagSeconds", "backlog"} <= set(ingest.status()), "the report is complete")
     row = rows(cluster.leader())["real"]
     assert (row["kind"], row["rows"]) == ("postgres", 2)
     assert None not in (row["position"], row["lag_seconds"], row["backlog"])
