@@ -139,6 +139,7 @@ def test_the_benchmark_fails_after_a_regression_until_the_thresholds_are_updated
     leader, follower = (callgrind.parse(PROFILE.splitlines()) for _ in range(2))
     monkeypatch.setattr(cost_thresholds, "PATH", thresholds)
     monkeypatch.setattr(runner, "RESULTS", tmp_path)
+    monkeypatch.setattr(runner.provenance, "PROGRAMS", ())  # Each run would read and hash them.
     monkeypatch.setattr(cost, "_counted_cluster", lambda loads: nullcontext())
     monkeypatch.setattr(cost, "_measure", lambda *_: [[leader, follower, follower]])
 
@@ -320,7 +321,7 @@ def test_the_lock_step_client_reports_a_rejected_stream(single):
     ("arguments", "partition_by"),
     [
         (["commit", "--clients", "2"], None),
-        (["commit", "--clients", "2", "--partitioned"], "*"),
+        pytest.param(["commit", "--clients", "2", "--partitioned"], "*", marks=pytest.mark.slow),
         (["latency", "--rate", "200", "--partitioned"], "*"),
     ],
 )

@@ -45,18 +45,22 @@ timeout 600 sleep 600 & echo $! >>"$CONTROL/strays"
 class Repository:
     """A repository with the real script and the real recipe of `release-check`."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, original=None):
+        """It is a copy of `original`, with its results, if that is given."""
         self.root, self.control = directory / "the repository", directory / "control"
         self.control.mkdir()
+        self.environment = {**release_check.clean_environment(), "CONTROL": str(self.control), "PYTHON": sys.executable}
+        for name in "COMMIT", "STEPS":
+            self.environment.pop(name, None)
+        if original:
+            shutil.copytree(original.root, self.root)
+            return
         (self.root / "Scripts").mkdir(parents=True)
         shutil.copy(release_check.__file__, self.root / "Scripts")
         recipe = re.search(r"^release-check:.*\n(\t.*\n)+", MAKEFILE, re.MULTILINE)[0]
         (self.root / "Makefile").write_text(f"{recipe}{' '.join(TARGETS)}:\n\t@sh target.sh $@ $(ARGS)\n")
         (self.root / "target.sh").write_text(TARGET_SCRIPT)
         (self.root / ".gitignore").write_text(".build/\n")
-        self.environment = {**release_check.clean_environment(), "CONTROL": str(self.control), "PYTHON": sys.executable}
-        for name in "COMMIT", "STEPS":
-            self.environment.pop(name, None)
         self.git("init")
         self.commit("1")
 
@@ -104,9 +108,29 @@ class Repository:
         return path.read_text().split() if path.exists() else []
 
 
+@pytest.fixture(scope="module")
+def passed(tmp_path_factory):
+    """A repository with an uncommitted change, after a run of all steps. Tests don't change it."""
+    made = Repository(tmp_path_factory.mktemp("passed"))
+    (made.root / "version").write_text("uncommitted")
+    for target in TESTS_OF_THE_BUILD:
+        made.script(target, 'echo "$MARBLE_BIN"; echo "$MARBLE_EARLIER_BUILDS"')
+    assert made.check(), made.output
+    return made
+
+
+@pytest.fixture
+def complete(tmp_path, passed):
+    """A repository in which all steps have passed."""
+    yield from without_strays(Repository(tmp_path, passed))
+
+
 @pytest.fixture
 def repository(tmp_path):
-    made = Repository(tmp_path)
+    yield from without_strays(Repository(tmp_path))
+
+
+def without_strays(made):
     yield made
     # The processes that a failed test has left inherit this variable.
     for process in Path("/proc").glob("[0-9]*"):
@@ -119,59 +143,50 @@ def test_every_step_is_a_target_of_the_real_makefile():
     assert set(TARGETS) <= set(re.findall(r"^([a-z0-9-]+):", MAKEFILE, re.MULTILINE))
 
 
-def test_all_steps_run_on_the_commit_and_not_on_the_working_tree(repository):
-    (repository.root / "version").write_text("uncommitted")
-    assert repository.check(), repository.output
-    assert repository.calls == TARGETS
-    assert repository.not_passed() == {}
-    assert repository.find("logs/model.log").read_text() == "output of model at 1\n"
-    assert "uncommitted changes are not checked" in repository.output
-
-
-def test_a_second_run_repeats_only_what_has_not_passed(repository):
-    repository.script("chaos", "echo requires root; exit 1")
-    assert not repository.check()
-    assert repository.not_passed() == {"chaos": "failed"}
-    assert repository.rows["chaos"][-1] == "requires root"
-    repository.script("chaos", "")
-    assert repository.check()
-    assert repository.calls == ["chaos"]
-
-
-def test_results_are_valid_only_for_their_commit(repository):
-    assert repository.check()
-    repository.commit("2")
-    assert not repository.check("STEPS=model")
-    assert repository.calls == ["model"]
-    assert repository.not_passed() == {name: "not selected" for name in NAMES if name != "model"}
-    assert repository.check("COMMIT=HEAD~")
-    assert repository.calls == []
-
-
-def test_results_are_valid_only_for_their_duckdb(repository):
-    (repository.control / "libduckdb.so").write_text("library")
-    assert repository.check()
-    repository.script("model", 'grep library "$DUCKDB" || exit 1')
-    assert repository.check("DUCKDB=../control"), repository.output
-    assert repository.calls == TARGETS
-
-
-def test_a_failed_package_blocks_its_tests_and_discards_their_results(repository):
-    assert repository.check()
-    repository.script("package-build", "exit 1")
-    assert not repository.check("STEPS=package", "ARGS=--again")
-    assert not repository.check()
-    assert repository.not_passed() == {"package": "failed"} | dict.fromkeys(["test-install", *TESTS_OF_THE_BUILD], "blocked")
-    assert repository.calls == ["build-all", "package-build"]
-
-
-def test_the_steps_test_the_release_build_of_the_clone_and_share_the_earlier_releases(repository):
+def test_all_steps_run_on_the_commit_with_the_release_build_of_the_clone(passed):
+    assert passed.calls == TARGETS
+    assert passed.not_passed() == {}
+    assert passed.find("logs/model.log").read_text() == "output of model at 1\n"
+    assert "uncommitted changes are not checked" in passed.output
+    expected = [str(passed.find("clone") / ".build/release"), str(passed.root / ".build/earlier")]
     for target in TESTS_OF_THE_BUILD:
-        repository.script(target, 'echo "$MARBLE_BIN"; echo "$MARBLE_EARLIER_BUILDS"')
-    assert repository.check(), repository.output
-    expected = [str(repository.find("clone") / ".build/release"), str(repository.root / ".build/earlier")]
-    for target in TESTS_OF_THE_BUILD:
-        assert repository.find(f"logs/{target}.log").read_text().splitlines()[1:] == expected
+        assert passed.find(f"logs/{target}.log").read_text().splitlines()[1:] == expected
+
+
+def test_results_are_valid_only_for_their_commit(complete):
+    complete.commit("2")
+    assert not complete.check("STEPS=model")
+    assert complete.calls == ["model"]
+    assert complete.not_passed() == {name: "not selected" for name in NAMES if name != "model"}
+    assert complete.check("COMMIT=HEAD~")
+    assert complete.calls == []
+
+
+def test_results_are_valid_only_for_their_duckdb(complete):
+    (complete.control / "libduckdb.so").write_text("library")
+    complete.script("model", 'grep library "$DUCKDB" || exit 1')
+    assert not complete.check("DUCKDB=../control", "STEPS=model")
+    assert complete.calls == ["model"]
+    assert complete.not_passed() == {name: "not selected" for name in NAMES if name != "model"}
+
+
+def test_a_failed_package_blocks_its_tests_and_discards_their_results(complete):
+    complete.script("package-build", "exit 1")
+    assert not complete.check("STEPS=package", "ARGS=--again")
+    assert not complete.check()
+    assert complete.not_passed() == {"package": "failed"} | dict.fromkeys(["test-install", *TESTS_OF_THE_BUILD], "blocked")
+    assert complete.calls == ["build-all", "package-build"]
+
+
+def test_a_second_run_repeats_only_what_has_not_passed(complete):
+    complete.script("chaos", "echo requires root; exit 1")
+    assert not complete.check("STEPS=chaos mutants", "ARGS=--again")
+    assert complete.calls == ["chaos", "mutants"]
+    assert complete.not_passed() == {"chaos": "failed"}
+    assert complete.rows["chaos"][-1] == "requires root"
+    complete.script("chaos", "")
+    assert complete.check()
+    assert complete.calls == ["chaos"]
 
 
 @pytest.mark.parametrize("target", ["test-package", "upgrade", "chaos"])
@@ -184,18 +199,17 @@ def test_a_target_of_the_real_makefile_builds_unless_it_is_given_programs(target
     assert "swift build" not in commands("MARBLE_BIN=programs")
 
 
-def test_results_do_not_outlive_their_clone(repository):
-    repository.check("STEPS=package")
-    shutil.rmtree(repository.find("clone"))
-    repository.check("STEPS=package")
-    assert repository.calls == ["build-all", "package-build"]
+def test_results_do_not_outlive_their_clone(complete):
+    shutil.rmtree(complete.find("clone"))
+    complete.check("STEPS=package")
+    assert complete.calls == ["build-all", "package-build"]
 
 
-def test_skipped_tests_are_counted_and_their_reasons_are_logged(repository):
-    repository.script("upgrade", f"cases='<testcase/>{SKIPPED * 3}'")
-    repository.check("STEPS=package upgrade")
-    assert repository.rows["upgrade"][:4] == ["passed", "1", "0", "3"]
-    assert "3 skipped: needs curl" in repository.find("logs/upgrade.log").read_text()
+def test_skipped_tests_are_counted_and_their_reasons_are_logged(complete):
+    complete.script("upgrade", f"cases='<testcase/>{SKIPPED * 3}'")
+    complete.check("STEPS=upgrade", "ARGS=--again")
+    assert complete.rows["upgrade"][:4] == ["passed", "1", "0", "3"]
+    assert "3 skipped: needs curl" in complete.find("logs/upgrade.log").read_text()
 
 
 @pytest.mark.parametrize(
@@ -210,28 +224,27 @@ def test_skipped_tests_are_counted_and_their_reasons_are_logged(repository):
         pytest.param("echo 2 >version", "failed", id="modified source"),
     ],
 )
-def test_exit_code_0_is_not_enough_to_pass(repository, script, status):
-    repository.check("STEPS=test-all")
-    assert "test-all" not in repository.not_passed()
-    repository.script("test-all", script)
-    repository.check("STEPS=test-all", "ARGS=--again")
-    assert repository.not_passed()["test-all"] == status
+def test_exit_code_0_is_not_enough_to_pass(complete, script, status):
+    complete.script("test-all", script)
+    complete.check("STEPS=test-all", "ARGS=--again")
+    assert complete.not_passed() == {"test-all": status}
 
 
-def test_changes_in_the_clone_are_discarded(repository):
-    repository.check("STEPS=model")
-    repository.find("clone/version").write_text("edited")
-    (repository.find("clone") / "added").touch()
-    repository.script("mutants", '[ "$(cat version)" = 1 ] && [ ! -e added ] || exit 1')
-    repository.check("STEPS=mutants")
-    assert "mutants" not in repository.not_passed()
-
-
-def test_the_callers_variables_do_not_narrow_a_step(repository):
-    repository.environment |= {"MARBLE_BIN": "/elsewhere", "PYTEST_ADDOPTS": "-k one"}
-    repository.script("model", 'echo "[$NAME$MARBLE_BIN$PYTEST_ADDOPTS]"')
-    repository.check("STEPS=model", "NAME=staging")
-    assert "[]" in repository.find("logs/model.log").read_text()
+def test_a_step_is_isolated_from_earlier_changes_its_caller_and_other_runs_and_leaves_no_process(complete):
+    complete.find("clone/version").write_text("edited")
+    (complete.find("clone") / "added").touch()
+    complete.environment |= {"MARBLE_BIN": "/elsewhere", "PYTEST_ADDOPTS": "-k one"}
+    script = [
+        '[ "$(cat version)" = 1 ] && [ ! -e added ] || exit 1',
+        'echo "[$NAME$MARBLE_BIN$PYTEST_ADDOPTS]"',
+        'make -C "$CONTROL/../the repository" release-check STEPS=chaos',
+        STRAYS,
+    ]
+    complete.script("model", "\n".join(script))
+    assert complete.check("STEPS=model", "ARGS=--again", "NAME=staging"), complete.output
+    log = complete.find("logs/model.log").read_text()
+    assert "[]" in log and "another run is using" in log
+    assert [Path("/proc", each).exists() for each in complete.strays()] == [False] * 3
 
 
 @pytest.mark.parametrize(
@@ -244,13 +257,10 @@ def test_a_wrong_argument_runs_nothing(repository, variable, message):
     assert repository.calls == []
 
 
-def test_a_finished_step_leaves_no_process(repository):
-    repository.script("model", STRAYS)
-    repository.check("STEPS=model")
-    assert [Path("/proc", each).exists() for each in repository.strays()] == [False] * 3
-
-
 def test_ctrl_c_leaves_no_process_and_the_next_run_resumes(repository):
+    # The step ignores SIGTERM, so its grace period would only be waited out.
+    script = repository.root / "Scripts/release_check.py"
+    script.write_text(script.read_text().replace("GRACE_SECONDS = 5", "GRACE_SECONDS = 1"))
     repository.script("mutants", f"trap '' TERM\n{STRAYS}wait")
     process = repository.start()
     try:
@@ -263,12 +273,6 @@ def test_ctrl_c_leaves_no_process_and_the_next_run_resumes(repository):
     repository.script("mutants", "")
     assert repository.check()
     assert repository.calls == ["mutants", "model", "bench"]
-
-
-def test_a_concurrent_run_is_rejected(repository):
-    repository.script("model", 'make -C "$CONTROL/../the repository" release-check STEPS=chaos')
-    repository.check("STEPS=model")
-    assert "another run is using" in repository.find("logs/model.log").read_text()
 
 
 # The scripts of the steps
