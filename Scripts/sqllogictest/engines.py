@@ -20,6 +20,8 @@ from .results import printed
 
 #: These errors are never the expected outcome of a statement.
 FAULTS = (flight.FlightInternalError, flight.FlightUnavailableError, flight.FlightTimedOutError)
+#: What pyarrow puts before and after the server's message.
+PYARROW_TEXT = re.compile(r"^.*? returned [a-z -]+ error, with message: |\. (Detail: |gRPC client debug).*", re.S)
 
 
 class Refusal(Exception):
@@ -57,11 +59,11 @@ class TicketConnection:
         self.reasons.seen.clear()
         try:
             return self.client.do_get(flight.Ticket(json.dumps(ticket)), TIMEOUT).read_all()
-        except FAULTS:
-            raise
         except (pa.ArrowException, flight.FlightError) as error:
-            # pyarrow surrounds the server's message with its own text.
-            message = re.sub(r"^Flight returned .*? message: |\. (Detail: |gRPC client debug).*", "", str(error), flags=re.S)
+            # pyarrow reports the status ABORTED of a conflict as an internal error.
+            if isinstance(error, FAULTS) and self.reasons.seen[-1:] != ["conflict"]:
+                raise
+            message = PYARROW_TEXT.sub("", str(error))
             raise Refusal(": ".join([*self.reasons.seen[-1:], message])) from error
 
     def execute(self, sql: str) -> pa.Table:

@@ -1,7 +1,7 @@
 """Makes each `*.test` file a test in every configuration. docs/internals/sql-tests.md describes the format."""
 
 import contextlib
-import sys
+import types
 
 import pytest
 from rig import placement
@@ -24,7 +24,10 @@ class SQLFile(pytest.Module):
     """Its only test is `test_file` below."""
 
     def _getobj(self):
-        return sys.modules[__name__]
+        # With this whole module, pytest would register its fixtures again for each file, and share no nodes.
+        module = types.ModuleType(self.path.stem)
+        module.test_file = test_file
+        return module
 
 
 def pytest_collect_file(file_path, parent):

@@ -1,6 +1,10 @@
 """The runner of the `*.test` files fails when it should, says where, and rewrites only results."""
 
+import subprocess
+import sys
+
 import pytest
+from rig.processes import ROOT
 from rig.shards import partitioned_statement
 from sqllogictest.runner import FileFailure, run_file
 
@@ -50,7 +54,7 @@ def test_a_failure_names_its_file_and_line(run, record, message):
 
 @pytest.mark.parametrize("expected", ["", "\n----", "\n----\nanother text", "\n----\n<REGEX>:^already"])
 def test_an_error_must_have_the_stated_message(run, expected):
-    with pytest.raises(FileFailure, match=r"(?s)the error differs.*\+duplicate_key: "):
+    with pytest.raises(FileFailure, match=r"(?s)the error differs.*\+duplicate_key: (?!.*Flight returned)"):
         run(f"{ROWS}statement error\ninsert into t values (1, 1){expected}\n", "single")
 
 
@@ -66,6 +70,12 @@ def test_each_connection_has_its_own_transaction(run):
     count = "query I {}\nselect count(*) from t\n----\n{}\n\n".format
     deletion = "statement ok con1\nbegin\n\nstatement ok con1\ndelete from t\n\n"
     run(ROWS + deletion + count("con1", 0) + count("con2", 2) + "statement ok con1\ncommit\n\n" + count("con2", 0), "single")
+
+
+def test_a_conflict_can_be_expected(run):
+    steps = ["con1\nbegin", "con1\nupdate t set n = 1", "con2\nupdate t set n = 2"]
+    text = "".join(f"statement ok {each}\n\n" for each in steps)
+    run(f"{ROWS}{text}statement error con1\ncommit\n----\nconflict: \n", "single")
 
 
 def test_rewriting_changes_only_what_differs(run):
@@ -104,6 +114,13 @@ def test_a_file_leaves_no_objects(run, make_engine):
     run(text, "single", engine)
     engine.close()
     run(text, "single")
+
+
+def test_all_files_share_their_nodes():
+    command = [sys.executable, "-m", "pytest", "--setup-plan", "-p", "no:cacheprovider", "views", "-m", "sql_file"]
+    plan = subprocess.check_output(command, cwd=ROOT / "Tests/EndToEnd", text=True)
+    assert plan.count("::test_file[single]") > 1
+    assert plan.count("SETUP    S sql_file_nodes") == 1
 
 
 def test_the_partitioned_configuration_partitions_tables(run):
