@@ -94,6 +94,8 @@ def test_partitioning_beside_other_changes_loses_none_of_them(cluster, table, ro
         for name in (f"{table}_{number}" for number in range(round_count)):
             write(node, name, rows)
             list(pool.map(lambda body: act(node, "alter_table", body), [{"table": name, **change} for change in changes]))
+            (listed,) = (each for each in act(node, "tables")["tables"] if each["name"] == name)
+            assert (listed["partition_by"], listed["options"].get("compression")) == (["*"], "none")
             sql(node, f"delete from {name} where id = 1")
             assert sql(node, f"select id, note from {name}") == [(2, None)]
             sql(node, f"drop table {name}")
