@@ -45,12 +45,13 @@ def measure(program: Path, folder: Path) -> Iterator[tuple[str, float]]:
 
     def seconds() -> float:
         commands = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return commands.ru_utime + commands.ru_stime + sum(tree_seconds(each.process.pid) for each in cluster.nodes)
+        nodes = [tree_seconds(each.process.pid) for each in cluster.nodes if each.process]
+        return commands.ru_utime + commands.ru_stime + sum(nodes)
 
     with cluster:
         node = cluster.leader()
         query(node, "select 1")
-        command = [program, "import", "imported", folder / "rows.csv", "--endpoint", node.endpoint]
+        command = [str(program), "import", "imported", str(folder / "rows.csv"), "--endpoint", node.endpoint]
         steps: dict[str, Callable[[], object]] = {
             "write": lambda: write(node, "plain", ROWS.to_batches(BATCH_ROW_COUNT)),
             "write with a key": lambda: write(node, "t", ROWS.cast(keyed(ROWS.schema, "id")).to_batches(BATCH_ROW_COUNT)),

@@ -72,7 +72,7 @@ class Caller:
         request = urllib.request.Request(f"http://{self.node.endpoint}{path}", data, {"authorization": f"Bearer {self.token}"})
         try:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as response:
-                return response.read().decode()
+                return str(response.read(), "utf-8")
         except urllib.error.HTTPError as error:
             with error:
                 if error.code == 403:
@@ -100,7 +100,7 @@ class SharedCluster(Cluster):
         self.directory.mkdir(exist_ok=True)
         self.list = self.directory / "access-list"
         self.tokens: dict[str, str] = {}
-        self.access = Access(token=self.token("root", "admin"))
+        self.access = Access(token=self.token("root", "admin"))  # type: ignore[assignment]
         peer, keys = self.directory / "peer-token", self.directory / "jwks.json"
         peer.write_text(self.token("nodes", "peer"))
         keys.write_text(json.dumps({"keys": [{"kty": "oct", "k": base64url(JWT_KEY)}]}))

@@ -39,5 +39,5 @@ def readiness(node: Node) -> tuple[int, Any]:
 
 
 def lines(cluster: Cluster, component: str, *texts: str) -> list[str]:
-    found = [line for node in cluster.nodes for line in node.process.output().splitlines()]
+    found = [line for node in cluster.nodes if node.process for line in node.process.output().splitlines()]
     return [line for line in found if component in line and all(text in line for text in texts)]

@@ -16,6 +16,12 @@ from .processes import wait_until
 CHROMIUM, DRIVER = shutil.which("chromium"), shutil.which("chromedriver")
 #: Text that would run, if the page took it for markup.
 HOSTILE = """<img src=x onerror="document.title='harmed'">"""
+NEXT_CHANGE = """
+const done = () => { observer.disconnect(); arguments[0](); };
+const observer = new MutationObserver(done);
+observer.observe(document, { subtree: true, childList: true, characterData: true, attributes: true });
+setTimeout(done, 300);
+"""
 
 
 def address(node: Node) -> str:
@@ -42,7 +48,11 @@ class Page:
         return "\n".join(self.texts(selector))
 
     def wait(self, condition: Callable[[], object], what: str) -> Any:
-        return wait_until(condition, 20, f"the page shows {what}")
+        """Checks the condition again when the document changes, because each check costs a round trip to the browser."""
+        return wait_until(lambda: condition() or self.browser.execute_async_script(NEXT_CHANGE), 20, f"the page shows {what}")
+
+    def advance_clock(self, seconds: float) -> None:
+        self.browser.execute_script("const now = Date.now; Date.now = () => now() + arguments[0]", seconds * 1000)
 
     def element(self, selector: str) -> WebElement:
         return self.browser.find_element("css selector", selector)

@@ -24,17 +24,17 @@ def ids(first: int, end: int) -> pa.Table:
 
 def last_words(node: Node) -> str:
     wait_until(lambda: not node.running, 60, "the node ends")
-    assert node.process.child.returncode == 1
-    return node.process.output()
+    assert node.process and node.process.child.returncode == 1
+    return str(node.process.output())
 
 
 def group(node: Node) -> dict[str, Any]:
-    return status_of(node)["groups"][0]
+    return dict(status_of(node)["groups"][0])
 
 
 def kind(cluster: Cluster, node: Node) -> str:
     members = group(cluster.leader())["members"]
-    return next(each["kind"] for each in members if each["node_id"] == node.number)
+    return next(str(each["kind"]) for each in members if each["node_id"] == node.number)
 
 
 def damage(node: Node, pattern: str, offset: int | None = None) -> None:

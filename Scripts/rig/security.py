@@ -76,7 +76,7 @@ class SecureCluster(Cluster):
         self.list.write_bytes(listed)
         peer = self.directory / "peer-token"
         peer.write_text(self.tokens["peer"] + "\n")
-        self.access = self.access_of("admin")
+        self.access = self.access_of("admin")  # type: ignore[assignment]
         self.flags = [
             "--enable-ssl", "--tls-cert-path", self.certificate, "--tls-key-path", self.key,
             "--tls-root-certs-path", self.authority.root, "--auth-tokens-path", self.list,

@@ -5,26 +5,9 @@ from urllib.parse import urlsplit
 
 import pytest
 from rig.page import CHROMIUM, DRIVER, Page
-from rig.processes import wait_until
 from selenium import webdriver
 
 ARGUMENTS = ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu"]
-NEXT_CHANGE = """
-const done = () => { observer.disconnect(); arguments[0](); };
-const observer = new MutationObserver(done);
-observer.observe(document, { subtree: true, childList: true, characterData: true, attributes: true });
-setTimeout(done, 300);
-"""
-
-
-class ObservedPage(Page):
-    """Checks a condition again when the document changes, because each check costs a round trip to the browser."""
-
-    def wait(self, condition, what, seconds=20):
-        return wait_until(lambda: condition() or self.browser.execute_async_script(NEXT_CHANGE), seconds, f"the page shows {what}")
-
-    def advance_clock(self, seconds):
-        self.browser.execute_script("const now = Date.now; Date.now = () => now() + arguments[0]", seconds * 1000)
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +33,7 @@ def open_page(browser):
     pages = []
 
     def opened(node):
-        pages.append(ObservedPage(browser, node))
+        pages.append(Page(browser, node))
         return pages[-1]
 
     for log in ("performance", "browser"):

@@ -163,7 +163,7 @@ def pytest_runtest_makereport(item, call):
     """A failed test shows the last lines that its nodes logged."""
     if call.excinfo is None or call.when != "call":
         return
-    fixture = item.funcargs.get("cluster") or item.funcargs.get("distributed_cluster")
+    fixture = next((each for each in item.funcargs.values() if isinstance(each, Cluster)), None)
     if fixture is None:
         return
     for node in fixture.nodes:
