@@ -5,6 +5,8 @@
 RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
 # The same, unless MARBLE_BIN names the programs to test.
 RELEASE_TO_TEST := $(if $(MARBLE_BIN),@:,$(RELEASE))
+# A variable of the environment must not narrow the tests unnoticed.
+SELECTED_AREA := $(if $(findstring command,$(origin AREA)),$(AREA))
 .PHONY: help demo build build-all test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
 
 help: ## list the targets
@@ -23,10 +25,10 @@ build-all: ## also build the simulator, the load generator and the examples
 	$(RELEASE)
 
 test: ## run the linters, unit tests, simulator and end-to-end tests
-	@Scripts/test.sh usual $(AREA)
+	@Scripts/test.sh usual $(SELECTED_AREA)
 
 test-all: ## run `make test` and the slow tests; AREA=views selects one area
-	@Scripts/test.sh all $(AREA)
+	@Scripts/test.sh all $(SELECTED_AREA)
 
 test-unit: ## run the unit tests that FILTER selects
 	@Scripts/test.sh unit '$(FILTER)'

@@ -9,6 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export MARBLE_PYTHON=$PWD/.venv/bin/python
+export MARBLE_TEST_SLOW=1
 # Everything is many times slower, and the timeouts of servers and clients are not.
 export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=2
 

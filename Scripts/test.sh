@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 . Scripts/test-build.sh
 
 results=$PWD/.build/test-results
+unit_list=$results/unit-tests.txt
 export MARBLE_PYTHON=$PWD/.venv/bin/python
 # The set-up leaves it to Python to compile the packages, once.
 unset PYTHONDONTWRITEBYTECODE
@@ -21,8 +22,10 @@ step() {
     if "$@" >"$log" 2>&1; then
         echo "== $name: ok, $((SECONDS - started)) s"
     else
-        # The lines about the build's progress and the unit tests that passed would bury the failure.
+        # The lines about the build's progress and the unit tests that passed would bury the failure. After a crash, the
+        # last lines name the test.
         grep -avE '^\[[0-9]+/[0-9]+\] |^[^ ]+ +(Test|Suite) .* (started|passed after .*)\.$' "$log"
+        tail -n 5 "$log" | grep -a ' started\.$'
         echo "== $name: FAILED, $((SECONDS - started)) s; the whole output is in $log"
         echo "$name" >>"$results/failed-steps"
         return 1
@@ -85,10 +88,15 @@ prepare() {
 unit_step() {
     local report=$1 name=$2 filter="^$3$modules"
     shift 3
-    [ -z "$area" ] || [ -n "$(unit_tests --list-tests 2>&1 | "$MARBLE_PYTHON" -c "$grep" "$filter")" ] || return 0
+    [ -z "$area" ] || has_unit_tests "$filter" || return 0
     step "$name" unit_tests --filter "$filter" --xunit-output "$results/$report.xml" "$@"
 }
-grep='import re, sys; print(*filter(re.compile(sys.argv[1]).match, sys.stdin), end="")'
+
+# has_unit_tests PATTERN: whether a name in the list of all unit tests matches.
+has_unit_tests() {
+    "$MARBLE_PYTHON" -c 'import re, sys; sys.exit(not any(map(re.compile(sys.argv[1]).match, sys.stdin)))' "$1" <"$unit_list"
+}
+list_unit_tests() { unit_tests --list-tests >"$unit_list" && { [ -z "$module_names" ] || has_unit_tests "$modules"; }; }
 
 # The unit tests that only compute run in parallel.
 computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|Simulator|Store)Tests\.'
@@ -169,7 +177,8 @@ if [ -n "$area" ]; then
     paths=$("$python" Scripts/areas.py paths "$area") || exit 2
     # shellcheck disable=SC2206
     selection+=($paths)
-    modules="($("$python" Scripts/areas.py modules "$area" | tr ' ' '|'))\\."
+    module_names=$("$python" Scripts/areas.py modules "$area")
+    modules="(${module_names// /|})\\."
 fi
 
 echo "The output of each step goes to ${results#"$PWD"/}. On two cores, the first build takes up to half an hour."
@@ -179,6 +188,7 @@ built=$?
 join || exit 1
 [ $built -eq 0 ] || summary
 
+[ -z "$area" ] || step "list of unit tests" list_unit_tests
 beside compute
 beside talk
 step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 4 --dist loadfile --no-loadscope-reorder \

@@ -15,10 +15,10 @@ CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 # Where Scripts/duckdb.sh has put DuckDB's library, which nodes need for SQL.
 os.environ.setdefault("MARBLE_SQL_LIBRARY_PATH", str(ROOT / ".build/duckdb/libduckdb.so"))
 # Below those that kernels give away: one of these could go to another socket while a node is down.
-# Processes that run tests side by side (pytest-xdist) each have their own.
+# Processes that run tests side by side (pytest-xdist) each have their own. Unit tests use ports below these.
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 _PORT_COUNT = 9_000 // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-_PORTS = range(11_000 + _WORKER * _PORT_COUNT, 11_000 + (_WORKER + 1) * _PORT_COUNT)
+_PORTS = range(20_000 + _WORKER * _PORT_COUNT, 20_000 + (_WORKER + 1) * _PORT_COUNT)
 _unused_ports = itertools.cycle(random.SystemRandom().sample(_PORTS, len(_PORTS)))
 #: How much longer than 20 ms a wait may pause between polls. Benchmarks time their waits, so only tests raise it.
 poll_backoff_seconds_max = 0

@@ -12,7 +12,7 @@ from .processes import wait_until
 
 PARTITION_BY = b"marble.partition_by"
 
-_NAME = r'(?:"[^"]*"|\w+)+'
+_NAME = r'(?:"[^"]*"|\w++)+'
 _CREATE = re.compile(
     rf"\s*create (?:or replace )?(?:table|materialized view) (?:if not exists )?{_NAME}(?:\.{_NAME})*\s*", re.I
 )

@@ -115,6 +115,8 @@ class MarbleEngine:
             return []
         names = "select table_schema, table_name from information_schema.tables where table_type = 'MATERIALIZED VIEW'"
         views = [(row["table_schema"], row["table_name"]) for row in self.checker.execute(names).to_pylist()]
+        if len(views) != len(queries):
+            return [f"the catalog lists the materialized views {views}, but the node maintains {list(queries)}"]
         differences = []
         for schema, name in views:
             view, query = quoted(schema, name), queries[name if schema == "main" else f"{schema}.{name}"]

@@ -8,6 +8,8 @@ from typing import Literal
 SEPARATOR = "----"
 MODES = ("checked_views", "unchecked_views")
 CONNECTION = re.compile(r"con\w+")
+#: An expected line that looks like this would hide the next record, and rewriting would delete it.
+HEADER = re.compile(r"(statement (ok|error)|query( [IRT]+)?)( rowsort| colnames| con\w+)*|(skipif|onlyif|mode) \w+|halt|endloop")
 
 Lines = list[tuple[int, str]]
 
@@ -144,6 +146,8 @@ def _record(block: Lines) -> Statement | Mode:
             raise Failure(number, f"unknown record `{header}`")
     if not record.sql:
         raise Failure(number, "the record has no statement")
+    if any(HEADER.fullmatch(line) for line in body):
+        raise Failure(number, "an empty line must separate the record from the next")
     for option in options:
         if option == "rowsort" and record.kind == "query":
             record = replace(record, is_sorted=True)
@@ -161,6 +165,8 @@ def rewritten(text: str, records: Collection[Statement]) -> str:
     lines = text.split("\n")
     for record in sorted(records, key=lambda each: each.line, reverse=True):
         header, *body = lines[record.line - 1 : record.last_line]
+        if any(line.startswith("# ") and line not in record.expected for line in body):
+            raise Failure(record.line, "an empty line must separate the record from the comment, which would be lost")
         if record.kind == "query":
             header = re.sub(r"^query( +[IRT]+\b)?", f"query {record.types}", header)
         sql = body[: body.index(SEPARATOR)] if SEPARATOR in body else body

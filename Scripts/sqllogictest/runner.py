@@ -44,17 +44,22 @@ def _run(records: list[Statement | Mode], engine: Engine, rewrites: bool) -> lis
     outcomes = []
     checks_views = True
     for record in records:
-        if isinstance(record, Mode):
-            checks_views = record.checks_views
-        else:
-            outcome = _outcome(record, engine)
-            if outcome != record and not rewrites:
-                raise _failure(record, _difference(record, outcome))
-            outcomes.append((record, outcome))
-            if READ.match(record.sql) and not WRITE_WORD.search(record.sql):
-                continue
-        if checks_views and (differences := engine.view_differences()):
-            raise _failure(record, "\n".join(differences))
+        try:
+            if isinstance(record, Mode):
+                checks_views = record.checks_views
+            else:
+                outcome = _outcome(record, engine)
+                if outcome != record and not rewrites:
+                    raise _failure(record, _difference(record, outcome))
+                outcomes.append((record, outcome))
+                if READ.match(record.sql) and not WRITE_WORD.search(record.sql):
+                    continue
+            if checks_views and (differences := engine.view_differences()):
+                raise _failure(record, "\n".join(differences))
+        except Failure:
+            raise
+        except Exception as error:
+            raise _failure(record, f"the statement or its check failed: {error!r}") from None
     return outcomes
 
 
@@ -68,8 +73,6 @@ def _outcome(record: Statement, engine: Engine) -> Statement:
         if not engine.has_own_messages or _matches("\n".join(record.expected), str(refusal)):
             return record
         return replace(record, expected=(str(refusal).split("\n")[0],))
-    except Exception as error:
-        raise _failure(record, f"the engine failed: {error!r}") from None
     if record.kind == "error":
         raise _failure(record, "the statement succeeded, but should have failed")
     if record.kind == "ok":
@@ -82,7 +85,8 @@ def _outcome(record: Statement, engine: Engine) -> Statement:
 def _matches(expected: str, message: str) -> bool:
     """An empty expectation matches nothing, because a typing mistake would otherwise pass as the error."""
     if expected.startswith(PATTERN_PREFIX):
-        return re.search(expected.removeprefix(PATTERN_PREFIX), message, re.S) is not None
+        pattern = re.compile(expected.removeprefix(PATTERN_PREFIX), re.S)
+        return not pattern.search("") and pattern.search(message) is not None
     return bool(expected) and expected in message
 
 

@@ -80,9 +80,12 @@ def make_engine(sql_file_nodes):
 )
 def test_file(request, make_engine, configuration):
     rewrites = bool(request.config.getoption("rewrite"))
+    engine = make_engine(configuration)
     try:
-        statement_count = run_file(request.path, make_engine(configuration), configuration, rewrites)
+        statement_count = run_file(request.path, engine, configuration, rewrites)
     except FileFailure as failure:
+        for node in getattr(engine, "nodes", ()):
+            print(f"log of {node.endpoint}:", *node.process.output().splitlines()[-20:], sep="\n")
         raise pytest.fail.Exception(str(failure), pytrace=False) from None
     if statement_count == 0:
         assert configuration != "single", f"{request.path} has no statement"

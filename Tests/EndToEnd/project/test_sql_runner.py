@@ -38,6 +38,7 @@ def run(tmp_path, make_engine):
         ("statement ok\nfrom absent", "from absent\nthe statement failed"),
         ("statement error\nselect 1\n----\nsome", "should have failed"),
         ("statement ok\nselect 1\n----\n1", "has no result"),
+        ("query I\nselect 1\n----\n1\n \nstatement ok\nselect 2", "must separate"),
         ("statement maybe\nselect 1", "unknown record"),
         ("query I valuesort\nselect 1\n----\n1", "unknown option"),
         ("statement ok", "no statement"),
@@ -52,7 +53,7 @@ def test_a_failure_names_its_file_and_line(run, record, message):
         run(ROWS + record + "\n")
 
 
-@pytest.mark.parametrize("expected", ["", "\n----", "\n----\nanother text", "\n----\n<REGEX>:^already"])
+@pytest.mark.parametrize("expected", ["", "\n----", "\n----\nanother text", "\n----\n<REGEX>:^already", "\n----\n<REGEX>:.*"])
 def test_an_error_must_have_the_stated_message(run, expected):
     with pytest.raises(FileFailure, match=r"(?s)the error differs.*\+duplicate_key: (?!.*Flight returned)"):
         run(f"{ROWS}statement error\ninsert into t values (1, 1){expected}\n", "single")
@@ -86,6 +87,18 @@ def test_rewriting_changes_only_what_differs(run):
     text = run(kept + stale, "single", rewrites=True)
     assert text.startswith(f"{kept}{fresh}statement error\nselect error('no')\n----\n")
     assert text.endswith("no\n")
+
+
+def test_rewriting_loses_no_comment(run):
+    with pytest.raises(FileFailure, match="would be lost"):
+        run("query I\nselect 1\n----\n1\n# A comment.\n", rewrites=True)
+
+
+def test_a_fault_during_the_check_of_views_names_the_write(run, make_engine):
+    engine = make_engine("duckdb")
+    engine.view_differences = lambda: 1 / 0
+    with pytest.raises(FileFailure, match=r"some\.test:2: create table.*\n.*ZeroDivisionError"):
+        run(TABLE, engine=engine)
 
 
 def test_a_record_with_several_outcomes_is_not_rewritten(run):
