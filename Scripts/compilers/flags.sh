@@ -5,9 +5,12 @@
 export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration Crypto \
 CryptoBoringWrapper CryptoExtras Histogram InMemoryTracing JWTKit NIOEmbedded NIOHTTP1 NIOHTTP2 NIOSSL NIOTLS OrderedCollections \
 ServiceLifecycle SwiftASN1 SystemPackage X509 \
-MarbleAuth MarbleBackup MarbleClient MarbleDB MarbleEmbedded MarbleEngine MarbleIngest MarbleKafka MarbleNetwork MarblePostgres \
-MarbleServer MarbleSQL MarbleSQLService MarbleViews \
+MarbleAuth MarbleBackup MarbleClient MarbleEmbedded MarbleEngine MarbleIngest MarbleKafka MarbleNetwork MarblePostgres \
+MarbleServer MarbleSQLService MarbleViews \
 marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
+# These also leave rows to other modules, but the tests' many requests and simulations would cost more than optimizing does.
+# shellcheck disable=SC2034
+demo_unoptimized="MarbleCluster MarbleDB MarbleSQL"
 
 # quick_build SCRATCH [ARGUMENT OF swift build]…: builds in that absolute folder, with the compilers of this folder.
 quick_build() (
@@ -28,12 +31,24 @@ quick_build() (
         flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$scratch/toolchain/bin/swift-frontend")
         # It links in a third of gold's time.
         [ ! -x "$real/bin/ld.lld" ] || flags+=(-Xswiftc -use-ld=lld)
+        forget_changed_modules "$scratch"
         # clang refuses a precompiled header once the system's headers have changed.
         rm -f "$scratch"/release/*.build/precompiled.h.pch
     fi
     # Huge pages for the compilers' heaps save about 6 %.
     GLIBC_TUNABLES=glibc.malloc.hugetlb=1 swift build "${flags[@]}" "$@"
 )
+
+# forget_changed_modules SCRATCH: SwiftPM doesn't know the list, so this deletes the objects of modules that entered or left it.
+forget_changed_modules() {
+    local record=$1/unoptimized module
+    touch "$record"
+    # shellcheck disable=SC2046,SC2086
+    for module in $(printf '%s\n' $(cat "$record") $MARBLE_UNOPTIMIZED | sort | uniq -u); do
+        rm -f "$1/release/$module.build"/*.o
+    done
+    echo "$MARBLE_UNOPTIMIZED" >"$record"
+}
 
 # has_security SCRATCH: whether that folder has a build with TLS and authentication.
 has_security() { [ -e "$1/release/NIOSSL.build/NIOSSLHandler.swift.o" ]; }
