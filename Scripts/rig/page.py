@@ -47,9 +47,11 @@ class Page:
     def text(self, selector: str) -> str:
         return "\n".join(self.texts(selector))
 
-    def wait(self, condition: Callable[[], object], what: str) -> Any:
+    def wait(self, condition: Callable[[], object], what: str, seconds: float = 20) -> Any:
         """Checks the condition again when the document changes, because each check costs a round trip to the browser."""
-        return wait_until(lambda: condition() or self.browser.execute_async_script(NEXT_CHANGE), 20, f"the page shows {what}")
+        return wait_until(
+            lambda: condition() or self.browser.execute_async_script(NEXT_CHANGE), seconds, f"the page shows {what}"
+        )
 
     def advance_clock(self, seconds: float) -> None:
         self.browser.execute_script("const now = Date.now; Date.now = () => now() + arguments[0]", seconds * 1000)
