@@ -30,12 +30,12 @@ def assert_rows(cluster, count):
 def test_snapshots_bound_the_log_and_a_restart_from_both_has_every_row(make_cluster):
     cluster = make_cluster(flags=SNAPSHOTS)
     fill(cluster.nodes[0], 0, 200)
-    for node in cluster.nodes:
-        wait_until(
-            lambda node=node: group_of(node)["first_index"] > 100, 30, "the log's prefix is gone"
-        )
+
+    def is_bounded(node):
         group = group_of(node)
-        assert group["last_index"] - group["first_index"] < 100
+        return group["first_index"] > 100 and group["last_index"] - group["first_index"] < 100
+
+    wait_until(lambda: all(map(is_bounded, cluster.nodes)), 30, "the logs' prefixes are gone")
     assert_rows(cluster, 200)
     fill(cluster.nodes[0], 200, 5)
     for node in cluster.nodes:
