@@ -63,6 +63,7 @@ def test_killing_the_leader_and_then_all_nodes_while_writing(make_cluster, reque
         request.addfinalizer(writers[table].stopping.set)
     for writer in writers.values():
         writer.start()
+        wait_for_progress([writer], 1)
     kill_and_restart(cluster.leader(), writers.values())
     kill_and_restart_all(cluster, writers.values())
     for writer in writers.values():

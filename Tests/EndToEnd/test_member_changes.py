@@ -90,7 +90,6 @@ def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster, size):
     check_rows(cluster, "rows", writers)
 
 
-@pytest.mark.slow
 def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 5)
@@ -104,6 +103,20 @@ def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make
     away.start()
     away.process.wait_for_line("its peers have recorded a different one for this node")
     assert ids(away) == list(range(5))
+
+
+def test_a_removed_learner_hears_so_from_a_member_that_it_has_never_met(make_cluster):
+    cluster = make_cluster(size=1, flags=FAST)
+    (founder,) = cluster.nodes
+    learner = cluster.add()
+    learner.kill()
+    act(founder, "remove_member", {"node_id": learner.number})
+    learner.joined = cluster.add()
+    replace(cluster, founder, learner.joined)
+    founder.process.wait(30)
+    learner.start(wait=False)
+    assert learner.process.wait(30) == 1
+    assert "node 2 was removed from the cluster" in learner.process.output()
 
 
 @pytest.mark.slow

@@ -17,7 +17,8 @@ from rig.processes import binary
 from rig.releases import rows_as_json
 
 RELEASED = sorted((Path(__file__).parent / "released").glob("*.tar.xz"))
-LATEST = "0177f23.tar.xz"
+# Builds between two releases.
+UNRELEASED = {"90a4a4a.tar.xz", "77b5527.tar.xz"}
 
 
 def check_tables(node, expected):
@@ -51,7 +52,7 @@ def check_shop(node, expected):
 
 @pytest.mark.parametrize(
     "archive",
-    [pytest.param(each, marks=[] if each.name == LATEST else pytest.mark.slow) for each in RELEASED],
+    [pytest.param(each, marks=pytest.mark.slow if each.name in UNRELEASED else []) for each in RELEASED],
     ids=lambda each: each.name.split(".")[0],
 )
 def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive):

@@ -206,6 +206,17 @@ def test_a_subscription_and_a_pin_outlast_a_move_and_a_split(make_cluster):
         assert read(node, "rows", as_of=index)["id"].to_pylist() == list(range(500))
         assert read(node, "rows")["id"].to_pylist() == list(range(len(expected)))
 
+    # The pin's endpoints are those of the shards before the split.
+    command = json.dumps({"table": "rows", "as_of": index, "endpoints": 256})
+    with connected(first) as client:
+        endpoints = client.get_flight_info(flight.FlightDescriptor.for_command(command), TIMEOUT).endpoints
+    assert len(endpoints) == 10
+    found = []
+    for endpoint in endpoints:
+        with connected(endpoint.locations[0].uri.decode()) as client:
+            found += client.do_get(endpoint.ticket, TIMEOUT).read_all()["id"].to_pylist()
+    assert sorted(found) == list(range(500))
+
 
 @pytest.mark.slow
 def test_a_feed_continues_across_moves_a_split_and_a_failure(make_cluster):

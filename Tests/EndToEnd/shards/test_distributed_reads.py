@@ -320,6 +320,9 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     fifth.kill()
     check()
     check(consistency="stale")
+    with connected(gateway) as client:
+        feed = client.do_get(flight.Ticket(json.dumps({"changes": "keyed", "after": 0, "follow": False})), TIMEOUT)
+        assert sorted(feed.read_all()["id"].to_pylist()) == list(range(ROWS))
 
     # With the other replica of one of its shards gone too, the root still has a majority.
     placement.node_with_id(cluster, other).kill()

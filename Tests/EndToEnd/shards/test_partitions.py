@@ -663,9 +663,10 @@ def test_leaders_are_spread_evenly_and_return_after_a_failure(make_cluster):
     cluster = start(make_cluster)
     assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
     gone = cluster.leader()
-    with checked_writes(cluster):
+    with checked_writes(cluster) as wait_for_progress:
         gone.kill()
         assert sorted(wait_balanced(cluster).values()) == [6, 6]
+        wait_for_progress()
         gone.start()
         assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
 

@@ -180,11 +180,11 @@ def scripted():
     """Starts three nodes with a healthy root, and returns the first.
 
     `leaders` has each shard's leader, or None. `behind` maps (node, shard) to a lag. `rows` has each
-    shard's rows. Node `witness` is a witness. `later` replaces `leaders` after one sample.
+    shard's rows. Node `witness` is a witness, and node `down` isn't started. `later` replaces `leaders` after one sample.
     """
     stack = ExitStack()
 
-    def start(leaders, behind=(), rows=(), witness=None, later=None):
+    def start(leaders, behind=(), rows=(), witness=None, down=None, later=None):
         endpoints = {n: f"127.0.0.1:{port}" for n, port in enumerate(free_ports(3), start=1)}
         members = [
             {"node_id": n, "endpoint": endpoint, "kind": "voter", "witness": n == witness}
@@ -225,6 +225,7 @@ def scripted():
         nodes = [
             stack.enter_context(ScriptedNode(endpoint, lambda action, n=n: answer(n, action)))
             for n, endpoint in endpoints.items()
+            if n != down
         ]
         return nodes[0]
 
@@ -246,9 +247,20 @@ def test_a_shard_without_a_leader_makes_the_cluster_unhealthy(scripted):
 
 
 def test_shards_that_all_lack_a_leader_are_not_listed(scripted):
-    report = status(scripted([None] * SHARD_COUNT))
+    node = scripted([None] * SHARD_COUNT)
+    report = status(node)
     assert not report["healthy"]
     assert any(each.startswith("no shard has a leader") for each in report["problems"])
+    assert [severity for severity, _, _ in shard_findings(node)] == ["problem"]
+
+
+def test_the_shards_are_healthy_without_a_node_that_is_down(scripted):
+    node = scripted([1, 2] * 6, down=3)
+    report = status(node)
+    assert report["healthy"]
+    assert [each.get("shard_leaders") for each in report["nodes"]] == [6, 6, None]
+    assert column(marble("status", node).stdout, "SHARDS LED") == ["6", "6", "-"]
+    assert [severity for severity, _, _ in shard_findings(node)] == ["good"]
 
 
 def test_a_leadership_transfer_is_not_reported_as_a_problem(scripted):

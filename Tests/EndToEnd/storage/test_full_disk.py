@@ -114,7 +114,7 @@ def slow(*values):
     return pytest.param(*values, marks=pytest.mark.slow)
 
 
-@pytest.mark.parametrize("free", [slow(drop), truncate, slow(delete)])
+@pytest.mark.parametrize("free", [slow(drop), truncate, delete])
 def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
     write(node, "kept", rows(0))
