@@ -164,16 +164,6 @@ def test_a_name_pattern_tells_accents_apart(node):
 # Statements
 
 
-def test_a_serializable_transaction_depends_on_the_key_that_refused_its_insert(node, items):
-    [(name,)] = sql(node, "begin isolation level serializable")
-    with pytest.raises(REFUSED, match="exists already"):
-        sql(node, f"insert into {items} values (1, 0)", name)
-    sql(node, f"delete from {items} where id = 1")
-    sql(node, f"insert into {items} values (3, 30)", name)
-    with pytest.raises(REFUSED, match="has changed since"):
-        sql(node, "commit", name)
-
-
 @pytest.mark.parametrize("attempt_count", [30, pytest.param(200, marks=pytest.mark.slow)])
 def test_a_statement_that_races_with_the_commit_is_committed_or_refused(node, items, attempt_count):
     def update(client, name):

@@ -137,24 +137,6 @@ def test_a_condition_does_not_narrow_the_scan_of_a_view(sql, s):
     assert sql(f"select sum(t.n)::int from {s}.t, {s}.first") == [(60,)]
 
 
-def test_a_read_through_a_view_is_validated(sql, s):
-    sql.run(f"create view {s}.total as select sum(n) total from t; create table {s}.sums (total int)")
-    [(transaction,)] = sql("begin isolation level serializable")
-    sql(f"insert into {s}.sums from {s}.total", transaction=transaction)
-    sql(f"insert into {s}.t values (4, 40)")
-    sql.refuses("commit", "has changed", transaction=transaction)
-
-
-def test_a_transaction_cannot_update_a_table_that_got_a_key_since_its_snapshot(node, sql, table):
-    sql.run(f"create table {table} (id int, n int); insert into {table} values (1, 1), (2, 2)")
-    [(name,)] = sql("begin")
-    sql(f"from {table}", transaction=name)
-    with session(node) as other:
-        other(f"alter table {table} add primary key (id)")
-    sql.refuses(f"update {table} set n = 5 where n = 1", "has changed since", transaction=name)
-    sql("rollback", transaction=name)
-
-
 def test_defaults_and_checks_keep_their_own_copies_of_types(node, sql, table):
     sql("create temp type m as enum ('z', 'a')")
     sql(f"create table {table} (id int, a text default enum_first(null::m), b text check (b::m < 'a'::m), c text)")

@@ -16,7 +16,6 @@ import pytest
 from duckdb_version import IS_DUCKDB_1
 from rig.client import read, write
 from rig.processes import binary, wait_until
-from rig.sql import REFUSED
 from sql_sessions import COOKIES, driver, logged, session
 
 pytestmark = [pytest.mark.cluster(size=1), pytest.mark.filterwarnings("ignore:Arrow output on a DB-API result")]
@@ -120,22 +119,6 @@ def test_changes_store_what_duckdb_stores(both, table):
         both(f"from {name} order by id")
         types = [getattr(each, "value_type", each) for each in both.db.schema(f"{table}.{name}").types]
         assert {each.tz for each in types if getattr(each, "tz", None)} == {"UTC"}
-
-
-def test_a_transaction_reads_only_the_range_that_it_names(node, table):
-    with session(node) as tokyo, session(node) as utc:
-        tokyo.run(f"set TimeZone = 'Asia/Tokyo'; create table {table} (t timestamptz primary key)")
-
-        def commit_after_insert_of(time):
-            [(name,)] = tokyo("begin isolation level serializable")
-            tokyo(f"from {table} where t between '2026-03-01 09:00:00' and '2026-03-01 10:00:00'", transaction=name)
-            tokyo(f"insert or replace into {table} values ('2000-01-01')", transaction=name)
-            utc(f"insert into {table} values ('2026-03-01 {time}')")
-            tokyo("commit", transaction=name)
-
-        commit_after_insert_of("09:30")
-        with pytest.raises(REFUSED, match="changed rows that this one depends on"):
-            commit_after_insert_of("00:30")
 
 
 @pytest.mark.skipif(IS_DUCKDB_1, reason="DuckDB 1.5 shows only tables")

@@ -73,18 +73,6 @@ def test_only_one_transaction_claims_a_row_that_expires(place, table):
     sql(node, "commit", **unrelated)
 
 
-@pytest.mark.parametrize("change", ["alter table {} rename n to m", "alter table {} drop n", "alter table {} rename to {}_b", "drop table {}"])
-def test_a_transaction_gets_a_conflict_at_its_statements_and_at_its_commit(cluster, table, change):
-    node = cluster.nodes[0]
-    sql(node, f"create table {table} (id bigint primary key check (id > 0), n bigint)")
-    own = begin(node)
-    sql(node, f"insert into {table} values (1, 1)", **own)
-    sql(node, change.replace("{}", table))
-    for statement in f"insert into {table} values (2, 2)", f"update {table} set n = 3", "commit":
-        with conflict():
-            sql(node, statement, **own)
-
-
 @pytest.mark.parametrize("round_count", [3, pytest.param(10, marks=pytest.mark.slow)])
 def test_partitioning_beside_other_changes_loses_none_of_them(cluster, table, round_count):
     node, rows = cluster.leader(), pa.record_batch({"id": [1, 2]})

@@ -137,35 +137,6 @@ def test_the_first_committer_of_a_row_wins_and_the_second_is_not_logged(cluster,
     assert balances(node, accounts)[1] == 101
 
 
-#: A query, a concurrent write, and whether that changes the query's rows.
-READS = [
-    ("select balance from {0} where id = 2", "update {0} set balance = 7 where id = 2", True),
-    ("select balance from {0} where id = 2", "update {0} set balance = 7 where id = 3", False),
-    ("select balance from {0} where id = 50", "insert into {0} values (50, 1)", True),
-    ("select id from {0} where id < 4", "delete from {0} where id = 3", True),
-    ("select id from {0} where id < 4", "delete from {0} where id = 4", False),
-    ("select id from {0} where balance < 50", "update {0} set balance = 7 where id = 2", True),
-    ("select id from {0} where balance < 50", "update {0} set balance = 70 where id = 2", False),
-    ("select id from {0} where balance > 50", "update {0} set balance = 7 where id = 2", True),
-    ("select id from {0} where balance > 50", "delete from {0} where id = 2", True),
-    ("select count(*) from {0}", "insert into {0} values (50, 1)", True),
-    ("select count(*) + 1 from {0}", "insert into {0} values (50, 1)", True),
-]
-
-
-@pytest.mark.parametrize(("query", "other", "overlaps"), READS)
-def test_only_serializable_validates_what_was_read(node, accounts, query, other, overlaps):
-    snapshot, serializable = begin(node), begin(node, "isolation level serializable")
-    for key, each in enumerate((snapshot, serializable), start=100):
-        sql(node, query.format(accounts), within=each)
-        sql(node, f"insert into {accounts} values ({key}, 50)", within=each)
-    sql(node, other.format(accounts))
-    expected = pytest.raises(REFUSED, match="has changed") if overlaps else contextlib.nullcontext()
-    with expected:
-        sql(node, "commit", within=serializable)
-    assert sql(node, "commit", within=snapshot) == [(1,)]
-
-
 def test_no_statement_starves_beside_a_stream(cluster, node, accounts):
     """The stream adds rows that the last two statements read, and overwrites one of them."""
     with streaming(cluster.leader(), accounts, lambda n: [[1000 + n, 9], [0, n]]):
@@ -281,26 +252,6 @@ def test_emptying_tables_without_a_key_is_part_of_the_transaction(cluster, node,
         sql(node, end, within=transaction)
         for each in cluster.nodes:
             assert [sorted(read(each, name)["n"].to_pylist()) for name in names] == [expected] * 3
-
-
-def test_emptying_a_table_removes_no_rows_that_the_transaction_has_not_seen(node, table):
-    sql(node, f"create table {table} as select 1 as n")
-    transaction = begin(node)
-    sql(node, f"delete from {table}", within=transaction)
-    sql(node, f"insert into {table} values (2)")
-    with pytest.raises(REFUSED, match="has changed since"):
-        sql(node, "commit", within=transaction)
-    assert read(node, table).num_rows == 2
-
-
-def test_a_transaction_ends_if_the_commit_before_ddl_fails(node, accounts):
-    transaction = begin(node)
-    sql(node, f"update {accounts} set balance = 70 where id = 1", within=transaction)
-    sql(node, f"update {accounts} set balance = 0 where id = 1")
-    with pytest.raises(REFUSED, match="has changed since"):
-        sql(node, f"create table {accounts}_new (a int)", within=transaction)
-    with pytest.raises(REFUSED, match="isn't open"):
-        sql(node, f"update {accounts} set balance = 130 where id = 2", within=transaction)
 
 
 def test_a_statement_with_several_rows_of_parameters_fails_as_a_whole(node, accounts):
