@@ -308,7 +308,7 @@ def test_texts_that_repeat_in_table_files_are_grouped_joined_and_read(cluster, t
     create_table(node, table, written.schema, ["id"])
     write(node, table, written.to_batches())
     act(node, "compact", {"table": table})
-    for deleted in ("id < 0", "id < 10000", "id % 9 = 4"):
+    for deleted in ("id < 0", "id < 2000", "id % 9 = 4"):
         query(node, f"delete from {table} where {deleted}")
         whole = query(node, f"select id, text, other from {table} order by id")
         kept = whole["id"].to_pylist()
@@ -320,7 +320,7 @@ def test_texts_that_repeat_in_table_files_are_grouped_joined_and_read(cluster, t
         assert dict(zip(found, grouped["n"], strict=True)) == Counter(expected)
         joined = f"select count(*) from {table} a join {table} b using (text) where b.id = 10004"
         assert rows(node, joined) == [(expected.count(names[10_004 % 7 % 5]),)]
-    assert len(kept) == len([number for number in range(10_000, count) if number % 9 != 4])
+    assert len(kept) == len([number for number in range(2000, count) if number % 9 != 4])
 
 
 def test_a_column_is_never_taken_for_another_that_differs_in_case(cluster, table):

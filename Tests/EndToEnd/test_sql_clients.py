@@ -203,7 +203,7 @@ def test_dates_with_the_day_first_are_noted(cluster, table, tmp_path):
         ("n", "0123", "has 0123, which is not a valid int64"),
         pytest.param("price", "9.999", "has 9.999, which is not a valid decimal128", marks=pytest.mark.slow),
         ("day", "2024-01-31 23:59", 'column "day"'),
-        pytest.param("moment", "2024-01-31T12:30:00+02:00", 'column "moment"', marks=pytest.mark.slow),
+        ("moment", "2024-01-31T12:30:00+02:00", 'column "moment"'),
     ],
 )
 def test_a_value_that_a_table_would_change_is_refused(cluster, table, tmp_path, column, value, said):

@@ -288,8 +288,10 @@ def test_defaults_and_checks_use_the_zone_of_the_writer(follower, table):
 def test_a_node_that_starts_knows_the_tables_of_a_statement(follower, other, table, row_count):
     """The follower has caught up when the test ends, so the cluster is healthy again."""
     follower.kill()
+    # These rows delay the entry that creates the table.
+    write(other, f"{table}_earlier", [events(first, 10_000) for first in range(0, row_count, 10_000)])
     create_table(other, table, EVENTS, ["id"])
-    write(other, table, [events(first, 10_000) for first in range(0, row_count, 10_000)])
+    write(other, table, events(0, 2))
     follower.start(wait=False)
 
     def updates():

@@ -31,8 +31,8 @@ COLUMN_TYPES = [
     "timestamp_ns[]", "struct(a integer, b varchar)", "map(varchar, integer)", "union(n integer, s varchar)",
     "geometry",
 ]  # fmt: skip
-#: A number, a string of bytes, a time and a nested type. The other types are slow tests.
-QUICK_TYPES = ["bigint", "blob", "timestamp_ns", "struct(a integer, b varchar)"]
+#: One type of each family. The other types are slow tests.
+QUICK_TYPES = ["bigint", "double", "decimal(9, 2)", "varchar", "blob", "timestamp_ns", "struct(a integer, b varchar)"]
 NANOS = "2026-01-01 00:00:00.123456789"
 #: The column types that hold fewer digits of a second.
 COARSE_TYPES = ["date", "time", "timetz", "timestamp_s", "timestamp_ms", "timestamp", "timestamptz"]

@@ -58,8 +58,8 @@ VALUES = {
     "geometry": ["'POINT (0.1 2)'", "'MULTIPOLYGON (((0 0, 1 0, 1 1, 0 0)))'"],
     "geometry('OGC:CRS84')": ["'POINT (1 2)'"],
 }
-#: These are stored as a string, a label, a decimal and bytes. The others are slow tests.
-QUICK = ["uuid", "enum('z', 'it''s', 'BIT')", "hugeint", "bit"]
+#: These are stored as a string, a label, a decimal and bytes, and GEOMETRY has no other test. The others are slow tests.
+QUICK = ["uuid", "enum('z', 'it''s', 'BIT')", "hugeint", "bit", "geometry('OGC:CRS84')"]
 
 
 @pytest.mark.parametrize("kind", [pytest.param(each, marks=() if each in QUICK else pytest.mark.slow) for each in VALUES])

@@ -596,7 +596,7 @@ REPAIRS = ["update t set note = '5' where id = 1", "delete from t where id = 1",
 # A full refresh doesn't read the changes, so one repair is enough.
 @pytest.mark.parametrize(
     ("mode", "repair"),
-    [("incremental", REPAIRS[0]), *(slow("incremental", each) for each in REPAIRS[1:]), slow("full", REPAIRS[0])],
+    [("incremental", REPAIRS[0]), *(slow("incremental", each) for each in REPAIRS[1:]), ("full", REPAIRS[0])],
 )
 def test_a_failing_view_keeps_its_rows_until_the_bad_row_is_corrected(db, mode, repair):
     db.fill()
@@ -643,7 +643,7 @@ LOOKUPS = {
 }
 
 
-@pytest.mark.parametrize("sizes", [(70_000, 140_000), slow((200_000, 2_000_000))], ids=str)
+@pytest.mark.parametrize("sizes", [(70_000, 210_000), slow((200_000, 2_000_000))], ids=str)
 def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, table, sizes):
     def pending_indexes(node):
         return sum(each["value"] for each in act(node, "metrics")["metrics"] if each["name"] == "table_index_files_pending")
