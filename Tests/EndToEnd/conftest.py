@@ -17,15 +17,18 @@ from rig.wan import WanCluster
 
 pytest_plugins = ["browser_fixtures", "sql_files"]
 numbers = itertools.count(1)
-# The longest files, and then those of medium length whose names would put them last.
+# The files that take longest in the quick tier.
 LONGEST = [
     f"test_{name}.py"
     for name in (
-        *("partitions", "member_changes", "large_changes", "table_files", "view_results", "distributed"),
-        *("distributed_operations", "repair", "security", "streams", "view_lifecycle", "distributed_backups"),
-        *("full_disk", "page", "sql_differential", "readme", "distributed_sql", "view_operation", "sql_scans"),
-        *("workload", "stalled_disks", "sql_statements", "sql_parameter_values", "sql_isolation", "sql_permissions"),
-        *("temporary_errors", "witness", "swift_documentation", "wan"),
+        *("view_results", "large_changes", "distributed_operations", "view_lifecycle", "partitions", "sql_scans"),
+        *("member_changes", "view_operation", "distributed_sql", "page", "security", "full_disk", "repair"),
+        *("distributed_backups", "sql_differential", "page_panels", "readme", "distributed", "sql_permissions"),
+        *("scrubbing", "table_files", "archived_log", "sql_isolation", "ingest_postgres_operation"),
+        *("distributed_reads", "retention", "distributed_feeds", "import_export", "witness", "workload"),
+        *("ingest_postgres_schema", "membership", "operations", "python_alembic", "sql_parameter_values", "backups"),
+        *("assessment", "zones", "object_stores", "partitions_sql", "archive_gaps", "generated_values"),
+        *("sql_constraints", "wan", "swift_documentation", "multipath", "sql_indexes", "durable_changes"),
     )
 ]
 
@@ -33,6 +36,8 @@ LONGEST = [
 os.environ["TZ"] = "UTC"
 time.tzset()
 processes.poll_backoff_seconds_max = 0.1
+# Until the tests are collected, which creates little garbage.
+gc.disable()
 
 
 @pytest.fixture(autouse=True)
@@ -152,6 +157,7 @@ def pytest_collection_modifyitems(items):
 def pytest_collection_finish():
     """The collector would otherwise traverse all imported modules and collected tests again and again."""
     gc.freeze()
+    gc.enable()
 
 
 def pytest_itemcollected(item):
