@@ -27,7 +27,7 @@ exec(program, {"__name__": "__main__"})
 """
 
 
-def run_python(program, directory):
+def run_forked(program, directory):
     process = FORKS.Process(target=exec, args=(FORKED, {"program": program, "directory": directory}))
     process.start()
     process.join(120)
@@ -37,7 +37,7 @@ def run_python(program, directory):
     return subprocess.CompletedProcess(program, process.exitcode, *outputs)
 
 
-def run_new_python(program, directory):
+def run_in_new_process(program, directory):
     return subprocess.run(
         [sys.executable, "-c", program],
         capture_output=True,
@@ -48,8 +48,14 @@ def run_new_python(program, directory):
     )
 
 
+@pytest.fixture(scope="module", params=[run_forked, pytest.param(run_in_new_process, marks=pytest.mark.slow)])
+def run_python(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def running_demo(tmp_path_factory):
+def running_demo(run_python, tmp_path_factory):
+    """One demo for each way to run Python, because a page's positions and sessions outlast its tables."""
     process = Process([binary("marble"), "demo"], tmp_path_factory.mktemp("demo") / "demo.log")
     try:
         process.wait_for_line("Ctrl-C", 60)
@@ -92,7 +98,7 @@ def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(make_clus
         assert done.returncode == 0, (page, done.stderr)
 
 
-def test_the_recipes_for_python_tools_run(demo, tmp_path):
+def test_the_recipes_for_python_tools_run(demo, run_python, tmp_path):
     """test_python_parallel.py covers the distributed engines, which need a network namespace."""
     page, _ = (ROOT / "docs/usage/python-tools.md").read_text().split("## Distributed engines")
     # Installing the package would register the dialect.
@@ -105,7 +111,7 @@ registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
     assert done.returncode == 0, done.stderr
 
 
-def test_the_program_that_keeps_a_copy_reads_a_table_anew_that_has_other_columns(demo, tmp_path):
+def test_the_program_that_keeps_a_copy_reads_a_table_anew_that_has_other_columns(demo, run_python, tmp_path):
     change = """
 db.sql("alter table quotes add column more varchar")
 db.write("quotes", {"id": [3], "price": [3.5]})
@@ -117,7 +123,7 @@ assert all("more" in row for row in copy.values())
     assert done.returncode == 0, done.stderr
 
 
-def test_the_readme_s_rows_are_there_once_however_often_it_runs(demo, tmp_path):
+def test_the_readme_s_rows_are_there_once_however_often_it_runs(demo, run_python, tmp_path):
     program = "\n".join(BLOCK.findall((ROOT / "README.md").read_text()))
     outputs = [run_python(program, tmp_path).stdout for _ in range(2)]
     assert "price" in outputs[0]
@@ -129,7 +135,7 @@ def described(node):
     return read_system(node, "tables").drop(["created_index"]).sort_by("table")
 
 
-def test_what_the_backup_program_saves_the_other_one_brings_back(demo, tmp_path):
+def test_what_the_backup_program_saves_the_other_one_brings_back(demo, run_python, tmp_path):
     node = NODE
     save, restore = BLOCK.findall((ROOT / "docs/operations/backup.md").read_text())
     # A read returns these in two batches.
@@ -173,7 +179,6 @@ def test_the_curl_lines_run_as_they_stand(demo):
 
 
 # The tests with partitioned tables come last, because shards use CPU time while they are idle.
-@pytest.mark.parametrize("run", [run_python, pytest.param(run_new_python, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     "page",
     [
@@ -195,14 +200,14 @@ def test_the_curl_lines_run_as_they_stand(demo):
         "docs/usage/partitions.md",
     ],
 )
-def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page, run):
+def test_the_python_of_a_page_runs_from_top_to_bottom(demo, run_python, tmp_path, page):
     blocks = BLOCK.findall((ROOT / page).read_text())
     assert blocks, f"{page} shows no Python"
-    done = run("\n".join(blocks), tmp_path)
+    done = run_python("\n".join(blocks), tmp_path)
     assert done.returncode == 0, done.stderr
 
 
-def test_the_python_that_the_demo_prints_runs(demo, tmp_path):
+def test_the_python_that_the_demo_prints_runs(demo, run_python, tmp_path):
     lines = demo.output().splitlines()
     program = "\n".join(line[4:] for line in lines if line.startswith("    "))
     assert "pyarrow" in program
