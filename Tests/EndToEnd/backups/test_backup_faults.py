@@ -184,7 +184,7 @@ def test_endpoints_of_different_clusters_are_rejected(node, make_cluster, tmp_pa
     assert "specify nodes of one cluster" in output
 
 
-@pytest.mark.parametrize("has_archive", [pytest.param(False, marks=pytest.mark.slow), True])
+@pytest.mark.parametrize("has_archive", [False, True])
 def test_a_backup_is_not_continued_by_the_log_of_a_rolled_back_cluster(
     make_cluster, tmp_path, has_archive
 ):
@@ -245,9 +245,14 @@ def test_a_replay_onto_a_full_disk_fails(make_cluster, tmp_path):
     disk = tmp_path / "disk"
     disk.mkdir()
     script = 'mount -t tmpfs -o size=1m tmpfs "$0" && exec "$@"'
-    restore = [binary("marble"), "restore", directory, "--at-index", str(index), *into(disk)]
-    command = [*UNSHARE, "sh", "-c", script, disk, *restore]
-    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=50)
+
+    def restore(*options):
+        command = [*UNSHARE, "sh", "-c", script, disk, binary("marble"), "restore", directory, *options, *into(disk)]
+        return subprocess.run(command, check=False, capture_output=True, text=True, timeout=50)
+
+    done = restore()
+    assert done.returncode == 0, f"the backup alone must fit: {done.stderr}"
+    done = restore("--at-index", str(index))
     assert (done.returncode, "No space left on device" in done.stderr) == (1, True), done.stderr
 
 

@@ -163,6 +163,39 @@ def test_a_lease_on_one_node_retains_the_pieces_on_all_and_lost_pieces_are_a_gap
     assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()
 
 
+def test_an_archive_continues_across_a_split_and_the_restored_shards_spread_again(make_cluster, tmp_path):
+    single_replicas = ["--shard-replicas", "1"]
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, *single_replicas])
+    # Five nodes begin with 10 shards, which split at the sixth node.
+    placement.distribute(cluster, 5)
+    first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
+    create_table(first, "rows", KEYED, ["id"])
+    put(first, "rows", model, range(200), "in the backup")
+    back_up(directory, first)
+
+    def write_more():
+        count = len(model["rows"])
+        return put(first, "rows", model, range(count - 10, count + 10), f"after {count}")
+
+    def is_split():
+        write_more()
+        return placement.ShardMap.of(first, "rows").split_count == 1
+
+    with archiving(directory, first) as wait_for:
+        wait_for(write_more())
+        placement.join(cluster)
+        wait_until(is_split, 180, "the shards are split")
+        index = write_more()
+        wait_for(index)
+    cluster.stop()
+
+    replayed = restore(make_cluster, directory, "replayed", "--at-index", index)
+    placement.change_setting(replayed, "shard_replicas", 1)
+    placement.join(replayed, flags=single_replicas)
+    assert [node["replicas"] for node in placement.wait_settled(replayed)["nodes"]] == [10, 10]
+    assert_rows(replayed.nodes, model)
+
+
 def test_nodes_fetch_shards_with_their_own_credentials(make_cluster, tmp_path):
     cluster, directory, model = SecureCluster(tmp_path / "secure"), tmp_path / "backups", {}
     cluster.flags += [*placement.FLAGS, "--shard-replicas", "1"]

@@ -14,6 +14,7 @@ from object_store import ObjectStore, error
 from rig.client import act, create_table, read, read_system, write
 from rig.cluster import Cluster
 from rig.commands import marble
+from rig.commits import encoded, last_index
 from rig.processes import binary, free_ports, wait_until
 
 PREFIX = "d'été&co"
@@ -74,6 +75,7 @@ def finish(process):
 def succeed(store, *arguments):
     code, output = finish(start(store, *arguments))
     assert code == 0, output
+    return output
 
 
 def manifests(store):
@@ -98,6 +100,51 @@ def test_a_backup_is_restored_through_paged_listings(request, store, make_cluste
     restored.start()
     assert read(restored.nodes[0], "rows").equals(read(node, "rows"))
     assert not [key for key in store.objects if "LOCK" in key]
+
+
+def test_an_archive_in_a_bucket_restores_rows_and_their_position(store, make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    rows = pa.table([[1], [b"one"]], schema=SCHEMA)
+    create_table(node, "rows", SCHEMA, ["id"])
+    for _ in range(2):
+        succeed(store, "backup", "--endpoint", node.endpoint, "--keep", 1)
+    assert len(manifests(store)) == 1
+    act(node, "write_tables", {"writes": [encoded("rows", rows)], "positions": [{"name": "offset", "value": "1"}]})
+    index = last_index(node)
+
+    def is_archived():
+        return any(int(key.split("-")[1]) >= index for key in list(store.objects) if key.startswith(f"{PREFIX}/log/"))
+
+    archive = start(store, "archive", "--endpoint", node.endpoint, "--every", 1)
+    try:
+        wait_until(lambda: is_archived() or archive.poll() is not None, 60, "the write is archived")
+    finally:
+        archive.terminate()
+        code, output = finish(archive)
+    assert code == 0, output
+    assert "can be restored: entries" in succeed(store, "backup", "--list")
+
+    restored = make_cluster(start=False, size=1, cluster_id="new")
+    (copy,) = restored.nodes
+    succeed(store, "restore", "--at-index", index, "--data-dir", copy.data_directory, "--cluster-id", "new")
+    restored.start()
+    assert read(copy, "rows").to_pylist() == rows.to_pylist()
+    assert [(each["name"], each["value"]) for each in act(copy, "positions")["positions"]] == [("offset", "1")]
+
+
+def test_the_lock_is_written_conditionally_if_the_store_can(node, store):
+    store.hook = lambda request: error(501, "NotImplemented") if request.headers["if-none-match"] else None
+    succeed(store, "backup", "--endpoint", node.endpoint)
+
+    def lose_race(request):
+        if not request.headers["if-none-match"]:
+            return None
+        store.objects[request.key] = (b"a release that makes no claims", time.time())
+        return error(412, "PreconditionFailed")
+
+    store.hook = lose_race
+    code, output = finish(start(store, "backup", "--endpoint", node.endpoint))
+    assert (code, "another marble backup holds the lock" in output) == (1, True), output
 
 
 @pytest.mark.parametrize("refusal", [None, pytest.param(error(501, "NotImplemented"), marks=pytest.mark.slow)])

@@ -154,7 +154,6 @@ def test_merges_reach_shards_on_other_nodes(distributed_cluster, table):
         assert changes.to_pylist() == [{"id": n, "a": 2, "b": 2, "c": 3} for n in range(200)]
 
 
-@pytest.mark.slow
 def test_files_with_former_columns_survive_a_restart_and_a_backup(make_cluster, tmp_path):
     def marble(*arguments):
         done = subprocess.run([binary("marble"), *arguments], capture_output=True, text=True, timeout=120, check=False)

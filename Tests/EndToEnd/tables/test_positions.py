@@ -1,18 +1,16 @@
 """Named positions, which `write_tables` sets together with rows."""
 
-import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 import pytest
-from pyarrow import flight
 from rig import placement
 from rig.client import act, status_of, write
 from rig.commands import marble
 from rig.commits import archiving, encoded, in_parts, restart, restored
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
-from rig.reasons import reason_of
+from rig.reasons import action, reason_of
 from rig.sql import REFUSED, begin, sql
 
 MISMATCH = "have the expected value"
@@ -65,7 +63,11 @@ def test_a_position_is_created_moved_and_removed_through_a_follower(make_cluster
             assert found == {"positions": [{"name": table, "value": value, "index": index}]}
     move(node, table, value, None)
     assert table not in values(node)
-    move(node, table, None, "again")
+    name = begin(node)
+    move(node, table, None, "again", transaction=name)
+    sql(node, "commit", transaction=name)
+    assert values(node) == {table: "again"}
+    assert reason_of(node, action("write_tables", positions=[{"name": table, "value": "1"}])) == "position_mismatch"
 
 
 @pytest.mark.parametrize("definition", DEFINITIONS)
@@ -263,5 +265,5 @@ def test_a_restore_has_the_position_of_its_rows(make_cluster, tmp_path):
     assert (ids(copy, "t"), values(copy)) == ([1, 2, 3], {"p": "3"})
     copy = restored(make_cluster, tmp_path / "archive", "--at-index", index)
     assert (ids(copy, "t"), values(copy)) == ([1, 2], {"p": "2"})
-    ahead = flight.Action("write_tables", json.dumps({"positions": [{"name": "p", "expected": "3", "value": "4"}]}).encode())
-    assert reason_of(copy, lambda client: list(client.do_action(ahead))) == "position_mismatch"
+    ahead = action("write_tables", positions=[{"name": "p", "expected": "3", "value": "4"}])
+    assert reason_of(copy, ahead) == "position_mismatch"
