@@ -11,8 +11,8 @@ from rig.shards import partitioned, shards_of, wait_balanced
 
 SCHEMA = partitioned(keyed(pa.schema({"id": pa.int64(), "stream": pa.int64()}), "id"))
 STREAMS = 64
-
-pytestmark = pytest.mark.cluster(flags=["--election-timeout-ms", "3000"])
+FLAGS = ["--election-timeout-ms", "3000"]
+pytestmark = pytest.mark.cluster(flags=FLAGS)
 
 
 @pytest.fixture
@@ -87,7 +87,12 @@ def test_a_refused_batch_ends_only_its_own_stream(cluster, table):
     assert read(gateway, table).num_rows == 2 * STREAMS - 1
 
 
-def test_single_rows_bypass_the_shard_logs_and_survive_a_restart(cluster, table):
+def test_single_rows_bypass_the_shard_logs_and_survive_a_restart(make_cluster):
+    """In the shared cluster, a node could still be receiving the entries of earlier tests."""
+    cluster, table = make_cluster(flags=FLAGS), "t"
+    create_table(cluster.leader(), table, SCHEMA, ["id"])
+    wait_balanced(cluster)
+
     def shard_entries():
         return sum(shard["commit_index"] for shard in shards_of(cluster.nodes[0]))
 
