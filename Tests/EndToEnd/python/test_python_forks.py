@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from marbledb import _channel
 from rig.processes import ROOT
 
 pytestmark = [pytest.mark.cluster(size=1), pytest.mark.skipif(sys.platform != "linux", reason="forked workers can connect only on Linux")]
@@ -25,3 +26,19 @@ def test_a_program_forks(cluster, table, scenarios):
         timeout=300,
     )
     assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr
+
+
+@pytest.mark.parametrize(
+    ("name", "state", "waits"), [("python", "R", True), ("grpc_shutdown", "S", True), ("python", "S", False)]
+)
+def test_a_fork_waits_for_a_thread_that_has_not_named_itself_yet(tmp_path, monkeypatch, name, state, waits):
+    """gRPC shuts down on a new thread. A child that inherits that thread's lock hangs at its first call."""
+    (tmp_path / "0").mkdir()
+    (tmp_path / "0/comm").write_text(f"{name}\n")
+    (tmp_path / "0/stat").write_text(f"0 ({name}) {state} 1 1\n")
+    process, verdicts = _channel._Process(), []
+    process.open(object)
+    monkeypatch.setattr(_channel, "_THREADS", tmp_path)
+    monkeypatch.setattr(_channel, "_wait_until", lambda condition: verdicts.append(condition()) or verdicts[-1])
+    process.prepare_fork()
+    assert verdicts == [True, not waits]

@@ -90,17 +90,19 @@ class _Process:
         self._has_opened: bool = False
         #: These belong to the program's own Flight clients, or to another copy of gRPC, such as grpcio's.
         self._foreign_threads: set[str] = set()
+        #: The threads that existed before gRPC started.
+        self._earlier_threads: set[str] = set()
         self._must_verify: bool = False
 
     def open(self, connect: Callable[[], flight.FlightClient]) -> flight.FlightClient:
         """Requires the lock."""
         if self._has_opened:
             return connect()
-        threads: set[str] = _threads()
+        self._earlier_threads = _threads()
         self._foreign_threads = _grpc_threads()
         client: flight.FlightClient = connect()
         # pyarrow starts one thread for a client. A gRPC that starts no pool of threads is relying on the parent's.
-        if self._must_verify and not self._foreign_threads and len(_threads() - threads) < 3:
+        if self._must_verify and not self._foreign_threads and len(_threads() - self._earlier_threads) < 3:
             _leak(client)
             self.obstacle = "another pyarrow.flight client or server was open"
             check_usable()
@@ -118,8 +120,15 @@ class _Process:
                 channel.client = None
             self.channels.clear()
             self._has_opened = False
-            _wait_until(lambda: _grpc_threads() <= self._foreign_threads)
+            _wait_until(self._is_shut_down)
         self._foreign_threads = self._foreign_threads if self._has_opened else _grpc_threads()
+
+    def _is_shut_down(self) -> bool:
+        """Whether gRPC's threads have exited. A thread names itself, so one that has only just started may be gRPC's."""
+        threads: set[str] = _threads()
+        unknown: set[str] = threads - self._earlier_threads - {str(each.native_id) for each in threading.enumerate()}
+        # A thread can start another and exit between these checks.
+        return all(map(_is_asleep, unknown)) and _grpc_threads() <= self._foreign_threads and _threads() <= threads
 
     def notice_fork(self) -> None:
         """Also precedes each call, because a server that forks in C, such as uWSGI, can skip Python's handlers."""
@@ -178,6 +187,13 @@ def _grpc_threads() -> set[str]:
             if (_THREADS / thread / "comm").read_bytes().startswith(_GRPC_THREAD_NAMES):
                 found.add(thread)
     return found
+
+
+def _is_asleep(thread: str) -> bool:
+    try:
+        return (_THREADS / thread / "stat").read_bytes().rpartition(b") ")[2].startswith(b"S")
+    except OSError:
+        return False
 
 
 def _wait_until(condition: Callable[[], bool]) -> bool:
