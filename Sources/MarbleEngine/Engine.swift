@@ -100,6 +100,7 @@ package final class Engine: Sendable {
             try await replicas.sender.answer(request, body)
         case .readLog: try await LogBackfill(node: node).answer(body)
         case .upkeep: try await maintenance.answer(body)
+        case .clock: ClockCheck.answer(node)
         case .verifyLog: try await LogRepair(node: node, host: node.replicas.files).answer()
         }
     }

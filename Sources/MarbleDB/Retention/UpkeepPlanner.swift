@@ -65,6 +65,11 @@ package struct UpkeepPlanner: Sendable {
     /// Makes the next call examine all tables again, after a command has failed.
     package mutating func retry() { (checks, expiryUptime) = ([:], .zero) }
 
+    /// Whether one of its commands removes rows or changes, and so must not result from a fast clock.
+    package static func isExpiry(_ command: ByteBuffer) -> Bool {
+        CommandFormat.operation(of: command) != .rewriteRuns
+    }
+
     /// Whether another node may ask the leader to propose a command.
     package static func isRequest(_ command: ByteBuffer) -> Bool {
         guard CommandFormat.operation(of: command) == .rewriteRuns else { return false }

@@ -15,8 +15,10 @@ struct Maintenance: Sendable {
         guard !node.raft.isWitness else { return }
         let worker: any BlockingWorker = node.runtime.makeWorker(name: "marble-upkeep")
         let began: Instant = node.runtime.now
-        jobs.start("upkeep of tables", every: Self.interval, with: UpkeepPlanner(node.database)) {
-            try await commitDue(&$0, uptime: node.runtime.now - began, on: worker)
+        let upkeep = (planner: UpkeepPlanner(node.database), clock: ClockCheck(node))
+        jobs.start("upkeep of tables", every: Self.interval, with: upkeep) {
+            try await commitDue(
+                &$0.planner, &$0.clock, uptime: node.runtime.now - began, on: worker)
         }
         jobs.start(
             "dropping staging tables", every: IdleObjects.reviewInterval, with: IdleObjects()
@@ -31,16 +33,24 @@ struct Maintenance: Sendable {
     }
 
     private func commitDue(
-        _ planner: inout UpkeepPlanner, uptime: Duration, on worker: any BlockingWorker
+        _ planner: inout UpkeepPlanner, _ clock: inout ClockCheck, uptime: Duration,
+        on worker: any BlockingWorker
     ) async throws {
-        do {
-            let commands: [ByteBuffer]
-            (commands, planner) = try await worker.run { [planner] in
-                var planner: UpkeepPlanner = planner
-                let (time, isLeader): (CommitTime, Bool) = (
-                    node.runtime.wallTime, node.raft.isLeader
-                )
+        let earlier = planner
+        func plan(at time: CommitTime) async throws -> ([ByteBuffer], UpkeepPlanner) {
+            try await worker.run {
+                var planner = earlier
+                let isLeader = node.raft.isLeader
                 return (planner.commands(at: time, uptime: uptime, isLeader: isLeader), planner)
+            }
+        }
+        do {
+            let time = node.runtime.wallTime
+            var commands: [ByteBuffer]
+            (commands, planner) = try await plan(at: time)
+            if commands.contains(where: UpkeepPlanner.isExpiry) {
+                let confirmed = try await clock.confirm(time)
+                if confirmed < time { (commands, planner) = try await plan(at: confirmed) }
             }
             for expiry in planner.newEarlyExpiries {
                 node.logger.warning(

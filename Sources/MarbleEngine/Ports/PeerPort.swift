@@ -22,6 +22,7 @@ package enum PeerRequest: String, Sendable, CaseIterable {
     case releaseShard = "marble.release_shard"
     case readLog = "marble.read_log"
     case upkeep = "marble.upkeep"
+    case clock = "marble.clock"
     case verifyLog = "marble.verify_log"
 }
 

@@ -174,7 +174,7 @@ struct ClusterExamination: Sendable {
             findings.append(
                 .warning(
                     "clocks",
-                    "node \(nodeID)'s clock is \(Self.seconds(abs(difference))) \(difference > 0 ? "ahead of" : "behind") node \(firstID)'s, which affects log timestamps and the expiry of certificates and tokens",
+                    "node \(nodeID)'s clock is \(Self.seconds(abs(difference))) \(difference > 0 ? "ahead of" : "behind") node \(firstID)'s, which affects log timestamps and the expiry of rows, certificates and tokens",
                     "run chrony or another time synchronization service on both machines"))
         }
         return findings
