@@ -120,6 +120,7 @@ struct RestoreCommand: AsyncParsableCommand {
         try StandardOutput.line(
             """
             \(dataDir) has the tables as of entry \(index)\(index == manifest.index ? ": \(manifest.contentText)" : ", from the backup of entry \(manifest.index) and the log")
+            the new cluster reuses the log indexes after \(index): before clients connect, have them discard later indexes that they saved for change streams or unchanged_since
             a backup has no settings: add those for TLS and authentication to the next command, or anyone who can reach the node has full access
             start it: marble serve --endpoint HOST:PORT --nodes HOST:PORT --cluster-id \(clusterId) --data-dir \(dataDir)
             """)

@@ -67,7 +67,9 @@ def test_a_restore_reports_what_expires_and_keeps_it_on_request(archived, make_c
     cluster = make_cluster(start=False, size=1, cluster_id="restored")
     (node,) = cluster.nodes
     restore = ["restore", directory, "--at-index", index, "--data-dir", node.data_directory, "--cluster-id", "restored"]
-    report = marble(*restore).stderr
+    done = marble(*restore)
+    assert f"reuses the log indexes after {index}:" in done.stdout
+    report = done.stderr
     assert EXPIRED_ROWS in report and EXPIRED_CHANGES in report
     assert "again with --suspend-expiry" in report
     report = marble(*restore, "--suspend-expiry").stderr
