@@ -85,6 +85,8 @@ extension Database: RaftRepairableStateMachine {
 
     package var isIncomplete: Bool { !storage.failedTables.isEmpty }
 
+    package var lastAssumedIndex: UInt64 { storage.failedTables.assumedEntries.lastIndex }
+
     package func giveUp(on names: Set<String>) { files?.directory.giveUp(on: names) }
 
     package var outline: StateOutline {

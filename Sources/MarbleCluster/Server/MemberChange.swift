@@ -28,7 +28,17 @@ struct MemberChange: Sendable {
         }.get()
         let aliases = await EndpointAddresses.aliases(
             of: endpoint, among: known, resolves: peers.transport.usesSockets)
+        let assumedIndex = try await lastAssumedIndex()
         let members = try await change { driver throws(RaftError) in
+            guard assumedIndex == 0 || driver.core.firstIndex > assumedIndex else {
+                throw RaftError(
+                    .unavailable,
+                    """
+                    no node can be added, because node \(driver.core.nodeID) applied its log while a \
+                    table was unavailable, and a replay could give other rows; drop or repair the \
+                    tables that marble doctor names, and then run marble store discard-log
+                    """)
+            }
             let there = driver.members.members.filter {
                 $0.endpoint == endpoint || aliases.contains($0.endpoint)
             }
@@ -59,6 +69,13 @@ struct MemberChange: Sendable {
         }
         let added = members.members.last { $0.endpoint == endpoint && $0.kind == .learner }
         return (members, added?.nodeID ?? members.lastNodeID)
+    }
+
+    private func lastAssumedIndex() async throws -> RaftIndex {
+        guard let state = group.fileStateMachine as? any RaftRepairableStateMachine else {
+            return 0
+        }
+        return try await group.transferThread.run { state.lastAssumedIndex }
     }
 
     /// Lets a learner vote.

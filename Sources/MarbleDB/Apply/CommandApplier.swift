@@ -60,6 +60,7 @@ final class CommandApplier: Sendable {
             footprint == .definition || footprint == .expiry
             ? tableID.flatMap { id in catalog.withLock { $0.byID[id] } } : nil
         defer { if let table { storage.unknownOutcomes.note(command, of: table, at: entry.index) } }
+        storage.unknownOutcomes.checkNames(changedBy: command, at: entry.index)
         while true {
             if footprint == .definition, let tableID {
                 storage.failedTables.noteRedefinition(ofTable: tableID, at: entry.index)

@@ -14,6 +14,7 @@ final class FailedTables: Sendable {
         var hasReachedLimit: Bool = false
     }
 
+    let assumedEntries: AssumedEntries
     private let catalog: SharedCatalog
     private let files: DatabaseFiles?
     /// Spares every entry a lock.
@@ -23,6 +24,7 @@ final class FailedTables: Sendable {
     init(_ catalog: SharedCatalog, files: DatabaseFiles?) {
         self.catalog = catalog
         self.files = files
+        assumedEntries = AssumedEntries(beside: files?.directory)
     }
 
     var isEmpty: Bool { !hasFailures.load(ordering: .acquiring) }
@@ -69,7 +71,11 @@ final class FailedTables: Sendable {
     func fail(_ table: Table, with failure: TableFailure) {
         guard table.failure == nil else { return }
         hasFailures.store(true, ordering: .releasing)
-        failure.change { $0.addToMemtable(table.store.changes.memoryByteCount) }
+        let rowByteCount: Int = catalog.withLock { $0.journals[table.name]?.rowByteCount ?? 0 }
+        failure.change { doubts in
+            doubts.addToMemtable(table.store.changes.memoryByteCount)
+            doubts.noteRow(byteCount: rowByteCount)
+        }
         catalog.withLock { $0.fail(table, with: failure) }
         _ = pending.withLock { $0.ids.insert(table.id) }
     }

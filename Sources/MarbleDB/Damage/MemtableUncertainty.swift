@@ -30,13 +30,16 @@ struct MemtableUncertainty: Sendable {
         let size = UnsealedChanges(rowCount: write.rowCount, byteCount: 2 * byteCount)
         failure.change { doubts in
             doubts.addToMemtable(size.memoryByteCount)
+            doubts.noteRow(byteCount: size.byteCount / max(size.rowCount, 1) + 1)
             if !isExact { doubts.isSizeExact = false }
         }
     }
 
     /// Notes a change that may have filled the table's memtable on other nodes.
     func noteUnknownSize(_ failure: TableFailure) {
-        failure.change { ($0.isSizeExact, $0.memtableByteCountMax) = (false, nil) }
+        failure.change {
+            ($0.isSizeExact, $0.memtableByteCountMax, $0.rowByteCountMax) = (false, nil, nil)
+        }
     }
 
     /// Stops the node if its peers may have sealed another table than it has.

@@ -17,6 +17,10 @@ struct StandInTables: Sendable {
     @discardableResult
     func install() -> Bool {
         if failed.isEmpty { return false }
+        if !state.storage.hasPeers {
+            // The entry that has just been applied doesn't count as applied yet.
+            failed.assumedEntries.note(through: state.progress.lastApplied + 1)
+        }
         state.storage.uncertainty.check(hasReachedLimit: failed.takeLimitReached())
         let tables: [Table] = failed.takeNew()
         for table in tables { replace(table) }

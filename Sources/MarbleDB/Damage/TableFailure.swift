@@ -14,6 +14,8 @@ final class TableFailure: Sendable {
         var isSizeExact: Bool = true
         /// The most that it has there, in bytes; nil if it may be full.
         var memtableByteCountMax: Int? = 0
+        /// The most that the mean row size of its journal is there, in bytes; nil if that is unknown.
+        var rowByteCountMax: Int? = 0
         /// The first entry that has changed something else, although the table could have rejected it.
         private(set) var firstAssumedIndex: RaftIndex?
         /// The tables and positions that such entries have changed, as a report names them.
@@ -21,6 +23,10 @@ final class TableFailure: Sendable {
 
         mutating func addToMemtable(_ byteCount: Int) {
             memtableByteCountMax = memtableByteCountMax.map { $0 + byteCount }
+        }
+
+        mutating func noteRow(byteCount: Int) {
+            rowByteCountMax = rowByteCountMax.map { max($0, byteCount) }
         }
 
         mutating func assume(_ index: RaftIndex, changing names: [String]) {

@@ -23,7 +23,30 @@ struct UnknownOutcomes: Sendable {
             && (write.needsVerdict(in: table) || !table.indexes.unique.isEmpty)
         let followsDoubt: Bool =
             doubts.isDefinitionUnknown || write.streamID.map(doubts.streamIDs.contains) == true
-        return readsRows || followsDoubt ? failure : nil
+        return readsRows || followsDoubt || mayExceedJournalLimit(write) ? failure : nil
+    }
+
+    /// Whether `JournalWriter.admit` may decide differently for a failed table, whose mean row size is only an estimate.
+    func mayExceedJournalLimit(_ write: WriteCommand) -> Bool {
+        guard write.operation == .delete || write.operation == .merge,
+            let table = catalog.withLock({ $0.byID[write.tableID] }),
+            table.options.keepChanges != nil, let failure = table.failure
+        else { return false }
+        // The limit applies to all parts of a batch together.
+        guard write.part == nil else { return true }
+        let rowByteCount: Int = failure.doubts.rowByteCountMax ?? .max
+        return write.rowCount > JournalWriter.previousByteCountMax / max(rowByteCount, 1) + 1
+    }
+
+    /// Whether a write outside a transaction may have another outcome on a node where its table hasn't failed.
+    func isUnknown(_ write: WriteCommand) -> Bool {
+        guard let failure = failed.failure(ofAny: [write.tableID]) else { return false }
+        guard let table = catalog.withLock({ $0.byID[write.tableID] }) else {
+            // The table has this ID only on nodes where an `ALTER` had another outcome.
+            return failure.doubts.isDefinitionUnknown
+        }
+        return failed.failure(ofAny: write.condition?.tableIDs ?? []) != nil
+            || cause(for: write, in: table) != nil
     }
 
     /// Lets an entry change some tables and positions, although a failed table could have rejected it.
@@ -51,31 +74,32 @@ struct UnknownOutcomes: Sendable {
 
     /// Notes a write outside a transaction, after it was applied or rejected.
     func note(_ write: WriteCommand, at index: RaftIndex) {
-        guard let table = catalog.withLock({ $0.byID[write.tableID] }), let failure = table.failure
-        else {
-            // The table has this ID only on nodes where an `ALTER` had another outcome.
-            if let failure = failed.failure(ofAny: [write.tableID]),
-                failure.doubts.isDefinitionUnknown
-            {
-                noteUnknownOutcome(of: write, at: index, failure)
-            }
-            return
+        guard let failure = failed.failure(ofAny: [write.tableID]) else { return }
+        let isUnknown: Bool = isUnknown(write)
+        if let table = catalog.withLock({ $0.byID[write.tableID] }) {
+            storage.uncertainty.note(write, to: table, isUnknown: isUnknown)
         }
-        let isUnknown: Bool =
-            failed.failure(ofAny: write.condition?.tableIDs ?? []) != nil
-            || cause(for: write, in: table) != nil
-        storage.uncertainty.note(write, to: table, isUnknown: isUnknown)
-        if isUnknown { noteUnknownOutcome(of: write, at: index, failure) }
-    }
-
-    private func noteUnknownOutcome(
-        of write: WriteCommand, at index: RaftIndex, _ failure: TableFailure
-    ) {
+        guard isUnknown else { return }
         // A rejection also decides the stream's later batches, and what a retry in the session does.
         if let id = write.streamID { failure.change { $0.streamIDs.insert(id) } }
         if write.session != nil, storage.hasPeers {
             storage.stop("whether the session's write in entry \(index) was rejected", failure)
         }
+    }
+
+    /// Stops a node with peers before a command changes names, if its table may have another ID or other columns there.
+    func checkNames(changedBy command: Command, at index: RaftIndex) {
+        let (_, tableID, name) = command.head
+        guard let tableID, let failure = failed.failure(ofAny: [tableID]),
+            failure.doubts.isDefinitionUnknown, storage.hasPeers
+        else { return }
+        var changesNames = name.map { catalog.current.byName[$0]?.failure !== failure } ?? false
+        if case .setOptions(_, let change) = command { changesNames = change.index != nil }
+        if changesNames { stop(atNamesOf: index, failure) }
+    }
+
+    private func stop(atNamesOf index: RaftIndex, _ failure: TableFailure) {
+        storage.stop("whether entry \(index) has named a table or an index", failure)
     }
 
     /// Notes an expiry or a change of a table's definition, after it was applied or rejected.
@@ -99,8 +123,6 @@ struct UnknownOutcomes: Sendable {
         // A verdict has decided the outcome for a distributed table.
         guard !table.isDistributed else { return }
         failure.change { $0.isDefinitionUnknown = true }
-        if changesNames, storage.hasPeers {
-            storage.stop("whether entry \(index) has named a table or an index", failure)
-        }
+        if changesNames, storage.hasPeers { stop(atNamesOf: index, failure) }
     }
 }

@@ -20,7 +20,7 @@ final class JournalWriter: Sendable {
     }
 
     /// All previous rows of one write are in memory at once.
-    private static let previousByteCountMax: Int = 1 << 30
+    static let previousByteCountMax: Int = 1 << 30
     /// The mean size of a row is taken over about this many rows.
     private static let meanRowCount: Int = 1000
 

@@ -38,6 +38,7 @@ struct ReplicatedState: Sendable {
         progress.betweenEntries { storage.placeFiles() }
         var state: DatabaseCapture = current(at: progress.lastApplied)
         try state.checkIntact()
+        try storage.failedTables.assumedEntries.save()
         if !storage.namesFiles { state.files = nil }
         (state.keepsFiles, state.patience) = (true, .unlimited)
         state.author = storage.distribution.current.nodeID

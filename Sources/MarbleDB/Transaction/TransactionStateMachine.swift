@@ -34,7 +34,8 @@ struct TransactionStateMachine: Sendable {
     }
 
     /// Removes the changes that name a failed table by an ID which it has only on other nodes, because an `ALTER` had
-    /// another outcome there. Whether those changes are accepted is unknown, and so is a condition on a failed table.
+    /// another outcome there. Whether those changes are accepted is unknown, and so are a condition on a failed table
+    /// and the limit of its journal.
     private func prepareForFailedTables(
         _ command: TransactionCommand, _ entry: RaftEntry, assumed: inout TableFailure?
     ) -> TransactionCommand {
@@ -46,8 +47,10 @@ struct TransactionStateMachine: Sendable {
         let altered: [UInt64] = ids.filter {
             catalog.failures[$0]?.doubts.isDefinitionUnknown == true
         }
+        let large: [UInt64] = command.writes
+            .filter(definitions.storage.unknownOutcomes.mayExceedJournalLimit).map(\.tableID)
         if let failure = failed.failure(
-            ofAny: foreign + altered + (command.condition?.tableIDs ?? []))
+            ofAny: foreign + altered + large + (command.condition?.tableIDs ?? []))
         {
             assumed = assume(command, entry, despite: failure)
         }
@@ -64,8 +67,10 @@ struct TransactionStateMachine: Sendable {
         let isVisible: Bool = definitions.storage.unknownOutcomes.assume(
             entry.index, despite: failure, writing: command.changedTableIDs,
             positions: command.header?.positions ?? [])
-        // A truncation gives its table another ID.
+        // A truncation gives its table another ID, possibly only on other nodes.
         for truncation in command.truncations {
+            failed.noteRedefinition(
+                ofTable: truncation.tableID, at: truncation.newID ?? entry.index)
             failed.failure(ofAny: [truncation.tableID])?.change { $0.isDefinitionUnknown = true }
         }
         return isVisible ? failure : nil

@@ -29,7 +29,7 @@ final class RowStateMachine: Sendable {
 
     /// Applies a write, and returns how many rows it changed.
     ///
-    /// - Throws: `tableDamaged` if the table has failed, whatever the write has done to its stand-in.
+    /// - Throws: `tableDamaged` if the table has failed, unless every node rejects the write for another reason.
     func write(
         _ command: WriteCommand, _ term: RaftTerm, version: RaftIndex
     ) throws(DatabaseError) -> Int {
@@ -40,25 +40,33 @@ final class RowStateMachine: Sendable {
             storage.unknownOutcomes.assume(version, despite: failure, writing: [command.tableID])
         }
         defer { if !failed.isEmpty { storage.unknownOutcomes.note(command, at: version) } }
+        let table: Table
+        do throws(DatabaseError) { table = try admit(command) } catch {
+            // A rejection that every node finds must have the same effect on the session and the stream everywhere.
+            if storage.unknownOutcomes.isUnknown(command) {
+                try failed.checkOutcome(ofTable: command.tableID)
+            }
+            throw error
+        }
         let rowCount: Int
         do throws(DatabaseError) {
-            rowCount = try attempt(command, term, version: version)
+            if command.pieces == nil {
+                rowCount = try write(
+                    table.batch(command), of: command, to: table, term, version: version)
+            } else {
+                rowCount = try write(piecesOf: command, to: table, version: version)
+            }
         } catch {
             storage.failIfDamaged(error)
-            // Every node finds a conflict with intact tables, so a session must remember that outcome everywhere.
-            let isCertain: Bool =
-                error.reason == .conflict
-                && failed.failure(ofAny: command.condition?.tableIDs ?? []) == nil
-            if !isCertain { try failed.checkOutcome(ofTable: command.tableID) }
+            try failed.checkOutcome(ofTable: command.tableID)
             throw error
         }
         if command.part?.role != .goesOn { try failed.checkOutcome(ofTable: command.tableID) }
         return rowCount
     }
 
-    private func attempt(
-        _ command: WriteCommand, _ term: RaftTerm, version: RaftIndex
-    ) throws(DatabaseError) -> Int {
+    /// Makes the checks that read no rows, and returns the write's table.
+    private func admit(_ command: WriteCommand) throws(DatabaseError) -> Table {
         let table = try table(for: command)
         try catalog.views.checkWritable(table.name)
         guard !table.isRemoval(command.operation) else {
@@ -73,11 +81,7 @@ final class RowStateMachine: Sendable {
             command, to: table, earlierRowCount: earlier.reduce(0) { $0 + $1.rowCount })
 
         if command.needsVerdict(in: table) { _ = try rowCount(by: command.verdict, for: table) }
-        guard command.pieces == nil else {
-            return try write(piecesOf: command, to: table, version: version)
-        }
-        return try write(
-            table.batch(command), of: command, to: table, term, version: version)
+        return table
     }
 
     /// What a verdict says about a command that needs all rows of a table; nil if this node can tell by itself.

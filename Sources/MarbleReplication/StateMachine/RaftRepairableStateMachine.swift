@@ -10,6 +10,10 @@ package protocol RaftRepairableStateMachine: RaftFileStateMachine {
     /// thread.
     var isIncomplete: Bool { get }
 
+    /// The last entry that was applied to an incomplete state without peers, and so may have another effect on a node
+    /// that replays it; 0 if there is none. Blocks.
+    var lastAssumedIndex: UInt64 { get }
+
     /// Reports that no peer has supplied some files. From the first call on, even with no names, damage that can't be
     /// repaired costs only the part of the state that needs it, instead of causing a `failure`. Blocks.
     func giveUp(on names: Set<String>)
