@@ -8,6 +8,13 @@ extension DatabaseError {
         DatabaseError(.notFound, message, reason: .tableAltered)
     }
 
+    /// What to do after a read of a damaged file.
+    static func damageRemedy(isTemporary: Bool) -> String {
+        isTemporary
+            ? "try again, or use another node, and run marble doctor if this persists"
+            : "marble doctor shows whether to restart the node, or to restore or drop the table"
+    }
+
     /// Why a table's store refused a write.
     init(_ error: StoreError, table: String) {
         switch error.code {
@@ -38,10 +45,7 @@ extension DatabaseError {
         case .gather, .noSpace, .inputOutput:
             self.init(.internalError, "table \"\(table)\": \(error.message)", cause: error)
         case .damaged:
-            let remedy: String =
-                error.isTemporary
-                ? "try again, or use another node"
-                : "marble doctor shows whether to restart the node, or to restore or drop the table"
+            let remedy: String = Self.damageRemedy(isTemporary: error.isTemporary)
             self.init(
                 .dataLoss, "table \"\(table)\": \(error.message); \(remedy)",
                 reason: error.isTemporary ? .temporary : .tableDamaged, cause: error)

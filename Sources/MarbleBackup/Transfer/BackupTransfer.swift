@@ -75,6 +75,7 @@ struct BackupTransfer {
     ) async throws -> Answer {
         var attempt = 0
         var damagedEndpoints: Set<String> = []
+        var damage: BackupError?
         while true {
             let endpoint = endpoints[attempt % endpoints.count]
             attempt += 1
@@ -86,6 +87,7 @@ struct BackupTransfer {
             } catch let error as FlightError where error.reason == .tableDamaged {
                 // Another node may have the table intact, but waiting doesn't repair it.
                 damagedEndpoints.insert(endpoint)
+                damage = BackupError(error, at: endpoint)
                 guard !damagedEndpoints.isSuperset(of: endpoints),
                     ContinuousClock.now - pace.lastTime < Self.patience
                 else { throw BackupError(error, at: endpoint) }
@@ -97,7 +99,14 @@ struct BackupTransfer {
                     && !pace.mayMiss(atNodes: endpoints.count)
                 guard !isHopeless, ContinuousClock.now - pace.lastTime < Self.patience else {
                     var failure = BackupError(error, at: endpoint)
-                    failure.message += ". Run the command again to resume the backup"
+                    failure.message +=
+                        error.code == .notFound
+                        ? ". Repair or drop any damaged table that marble doctor names, and then run the command again"
+                        : ". Run the command again to resume the backup"
+                    // A node that is down must not hide why the others have refused.
+                    if let damage {
+                        failure.message += ". Another node reported: \(damage.message)"
+                    }
                     throw failure
                 }
             } catch let error as StoreError where error.code == .damaged {

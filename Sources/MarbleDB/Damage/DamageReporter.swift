@@ -53,6 +53,19 @@ package final class DamageReporter: Sendable {
         }
     }
 
+    /// How many lost files no table needs any more. They need no remedy, because the next snapshot releases them.
+    package var obsoleteFileCount: Int {
+        guard let files, !files.directory.damaged.isEmpty else { return 0 }
+        var obsolete: Set<String> = files.directory.damaged.lost
+        let current: Catalog = catalog.current
+        // A stand-in doesn't list the files of its table.
+        guard current.failures.isEmpty else { return 0 }
+        for table in current.all where !obsolete.isEmpty {
+            obsolete.subtract(table.store.capture().neededFiles.map(\.name))
+        }
+        return obsolete.count
+    }
+
     /// Has `body` called with each report when it first applies.
     package func observe(_ body: @escaping @Sendable (String) -> Void) {
         state.withLock { $0.observer = body }

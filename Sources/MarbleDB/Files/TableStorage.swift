@@ -101,9 +101,13 @@ package final class TableStorage: Sendable {
     package func verifyFile(_ name: String) throws(DatabaseError) {
         guard let directory = files?.directory else { return }
         do throws(StoreError) { try directory.verify(name) } catch {
+            guard hasPeers || error.code == .damaged else {
+                // A file that was removed while it is mapped is written again soon.
+                throw DatabaseError(.dataLoss, "\(error.message); try again", cause: error)
+            }
             throw DatabaseError(
-                .dataLoss, "\(error.message); try again, or use another node",
-                reason: directory.damaged.isRepairable ? .temporary : nil, cause: error)
+                .dataLoss, "\(error.message); \(DatabaseError.damageRemedy(isTemporary: hasPeers))",
+                reason: hasPeers ? .temporary : .tableDamaged, cause: error)
         }
     }
 
@@ -467,7 +471,8 @@ package final class TableStorage: Sendable {
             sealedByteCount: files?.jobs.sealedByteCount ?? 0,
             mergedByteCount: files?.jobs.mergedByteCount ?? 0,
             writePauses: files?.jobs.writePauses ?? .zero,
-            damagedFileCount: files?.directory.damagedFileCount ?? 0)
+            damagedFileCount: max(
+                (files?.directory.damagedFileCount ?? 0) - damageReporter.obsoleteFileCount, 0))
     }
 }
 

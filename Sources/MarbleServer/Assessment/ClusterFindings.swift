@@ -26,6 +26,12 @@ package struct ClusterFindings {
                 "the cluster can't accept writes: it needs a leader, and \(count / 2 + 1) of its \(count) voters"
         }
         let working: String = "\(assessment.workingVoterCount) of \(count) voters are healthy"
+        // Damage on every node leaves no spare copy, although the cluster may survive a failure.
+        if assessment.root.copyCount == 0,
+            facts.nodes.contains(where: { assessment.state(of: $0.id) == .damaged })
+        {
+            return "\(working), but no node is known to have all tables intact"
+        }
         return assessment.root.spareCount == 0
             ? "\(working): the cluster stops if one fails"
             : "\(working): \(assessment.root.spareCount) may fail before the cluster stops"
@@ -158,7 +164,7 @@ package struct ClusterFindings {
             "node \(node.id)", "node \(node.id) has \(count) damaged file\(count == 1 ? "" : "s")",
             hasSource
                 ? "the node fetches the data from another node; if this persists, check its disk, its log and transfer_bytes_per_second"
-                : "no running node is known to have an intact copy: start the other nodes, or restore a backup; marble store verify DATA_DIR names the files"
+                : "no running node is known to have an intact copy: start any node that is down, and see \"A table is damaged\" in docs/operations/troubleshooting.md before you restore a backup; marble store verify DATA_DIR names the files"
         ).repaired(automatically: hasSource)
     }
 

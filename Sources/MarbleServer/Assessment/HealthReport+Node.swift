@@ -38,7 +38,10 @@ extension HealthReport {
         add("tables", failure: Self.tablesFailure(router.node.database.storage))
         add("vote", failure: Self.voteFailure(raft))
         for link in raft.brokenLinks { add(link, router) }
-        condition = Symptoms(router.node.condition)
+        var symptoms = Symptoms(router.node.condition)
+        let obsoleteCount = router.node.database.storage.damageReporter.obsoleteFileCount
+        symptoms.damagedFileCount = max(symptoms.damagedFileCount - obsoleteCount, 0)
+        condition = symptoms
         condition?.hasLostVote = raft.learnerReason != nil
         if let stall = condition?.stall, condition?.isDiskFull == false, isReady {
             add("state", failure: stall, isNeeded: true)

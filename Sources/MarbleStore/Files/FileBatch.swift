@@ -43,9 +43,13 @@ final class FileBatch: Sendable {
         func damage(in part: String) -> StoreError {
             markDamaged()
             let outlook: String =
-                damaged?.lost.contains(name) == true
-                ? ", and no intact copy was found"
-                : "; this node fetches the file from another node, if the cluster has one"
+                if damaged?.lost.contains(name) == true {
+                    ", and no intact copy was found"
+                } else if damaged?.isRepairable == true {
+                    "; this node fetches the file from another node"
+                } else {
+                    ""
+                }
             var error = StoreError(
                 .damaged, "\(part) in the table file \(name) is damaged\(outlook)")
             error.file = name

@@ -86,12 +86,7 @@ struct TableFileIndex {
     }
 
     static func damaged(_ file: String) -> StoreError {
-        StoreError(
-            .damaged,
-            """
-            the index of the table file \(file) is damaged; restart this node to fetch \
-            the file from another node
-            """)
+        StoreError(.damaged, "the index of the table file \(file) is damaged")
     }
 }
 

@@ -6,10 +6,10 @@ import os
 import pyarrow as pa
 import pytest
 from rig.client import act, connected, create_table, drop_table, read, read_system, write
-from rig.commands import at, marble
+from rig.commands import at, marble, try_marble
 from rig.commits import encoded
 from rig.placement import CALL_ERRORS, distribute
-from rig.processes import wait_until
+from rig.processes import free_ports, wait_until
 from rig.reasons import get, put, reason_of
 from rig.repair import eventually
 from rig.shards import partitioned
@@ -256,6 +256,45 @@ def test_a_transaction_that_could_not_be_checked_for_duplicates_says_so(make_clu
     assert 'wrong or missing changes: table "other"' in report(node)
 
 
+def test_no_node_joins_while_it_could_replay_an_assumed_outcome(make_cluster):
+    cluster = make_cluster(size=1)
+    (node,) = cluster.nodes
+    store(cluster, "prices")
+    (path,) = files(node, "prices")
+    flip(path, KEYS)
+    with pytest.raises(CALL_ERRORS, match="other changes have taken effect"):
+        act(node, "write_tables", {"writes": [encoded("prices", SOME, "insert"), encoded("other", SOME)]})
+
+    def check_refused():
+        with pytest.raises(CALL_ERRORS, match="marble store discard-log"):
+            act(node, "add_member", {"endpoint": f"127.0.0.1:{free_ports(1)[0]}"})
+
+    check_refused()
+    drop_table(node, "prices")
+    wait_until(lambda: not path.exists(), 60, "a snapshot without the table")
+    node.kill()
+    node.start()
+    check_refused()
+    marble("store", "discard-log", *at(node))
+    added = cluster.add()
+    eventually(lambda: read(added, "other").equals(SOME), "the new node has the same rows")
+
+
+def test_a_single_node_gives_only_advice_that_applies(make_cluster):
+    cluster = make_cluster(size=1)
+    (node,) = cluster.nodes
+    # The SQL process finds the damage of a compressed file before the node does.
+    store(cluster, "prices", schema=SCHEMA.remove_metadata())
+    flip(*files(node, "prices"), VALUES)
+    with pytest.raises(CALL_ERRORS, match="marble doctor") as raised:
+        sql(node, "select sum(value * id) from prices")
+    assert "another node" not in str(raised.value)
+    # The pin keeps the file, as the last snapshot does for some seconds.
+    act(node, "pin")
+    drop_table(node, "prices")
+    assert "damaged file" not in try_marble("doctor", *at(node)).stdout
+
+
 def test_a_write_that_needs_known_damage_is_refused_and_leaves_the_table_readable(make_cluster):
     cluster = make_cluster(size=1)
     (node,) = cluster.nodes
@@ -320,6 +359,20 @@ def test_a_cluster_continues_although_every_copy_is_damaged(make_cluster, is_dis
     check_recovered(cluster)
     for node in cluster.nodes:
         assert read(node, "prices").equals(SOME)
+
+
+def test_the_commands_explain_damage_in_every_copy(make_cluster, tmp_path):
+    cluster = make_cluster()
+    store(cluster, "prices")
+    for node in cluster.nodes:
+        flip(*files(node, "prices"), VALUES)
+    node = cluster.leader()
+    assert "marble doctor" in marble("backup", tmp_path / "backups", *at(node), code=1).stderr
+    for each in cluster.nodes:
+        with pytest.raises(CALL_ERRORS, match="marble doctor"):
+            read(each, "prices")
+    assert "no node is known to have all tables intact" in try_marble("status", *at(node)).stdout
+    assert "A table is damaged" in marble("doctor", *at(node), code=2).stdout
 
 
 def insert_in_session(node):
