@@ -104,7 +104,7 @@ final class LoggedDatabase {
 
     func payload(
         _ batch: ArrowRecordBatch, table: String = "t", appMetadata: String = "",
-        compression: ArrowCompression = .none
+        compression: ArrowCompression = .none, streamID: UInt64? = nil
     ) throws -> ByteBuffer {
         let writer = try database.writer(
             table: table, schemaMessage: DatabaseFixtures.schemaMessage(batch.schema))
@@ -113,7 +113,7 @@ final class LoggedDatabase {
             let message = DatabaseFixtures.message(encoded)
             let payload = try writer.encode(
                 dataHeader: message.header, dataBody: message.body,
-                appMetadata: ByteBuffer(string: appMetadata))
+                appMetadata: ByteBuffer(string: appMetadata), streamID: streamID)
             if let payload { return payload }
         }
         throw DatabaseError(.internalError, "no message of the batch was one to propose")

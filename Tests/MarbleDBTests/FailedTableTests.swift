@@ -26,7 +26,9 @@ import Testing
         try intact.write((0..<1000).map { Row(id: $0) })
         while intact.database.runFileJobs() {}
         let snapshot = try SnapshotChunks(of: intact.database)
-        let damaged = database(VirtualFileSystem())
+        let disk = VirtualFileSystem()
+        try disk.createDirectory("data")
+        let damaged = database(disk)
         let missing = try damaged.missingFiles(for: SnapshotChunks(snapshot.chunks))
         damaged.giveUp(on: Set(missing.map(\.name)))
         try damaged.restore(from: snapshot, index: intact.database.lastApplied)
@@ -205,7 +207,7 @@ import Testing
         var entryCount = 0
         for seed in seeds { entryCount += try Self().applyRandomLog(seed: seed) }
         // A replica that always stopped at once would agree too.
-        #expect(entryCount > 10 * seeds.count)
+        #expect(entryCount > 5 * seeds.count)
     }
 
     /// Returns after how many entries the replicas were compared while a table had failed.

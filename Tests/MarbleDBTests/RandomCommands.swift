@@ -9,6 +9,8 @@ struct RandomCommands {
     private let log: LoggedDatabase
     private var generator: SeededGenerator
     private var delayed: (text: String, payload: ByteBuffer)?
+    /// Each write has its own stream, because a stream belongs to one table.
+    private var streamID: UInt64 = 0
     /// Describes the commands so far.
     private(set) var history: [String] = []
 
@@ -61,6 +63,7 @@ struct RandomCommands {
     }
 
     private mutating func write(to name: String) throws -> (text: String, payload: ByteBuffer) {
+        streamID += 1
         let operation = pick(["upsert", "upsert", "insert", "delete", "merge"])
         var options = #""operation": "\#(operation)""#
         if isDrawn(oneIn: 3) {
@@ -71,7 +74,9 @@ struct RandomCommands {
                 #", "unchanged_since": \#(recentIndex()), "unchanged_tables": ["\#(table())"]"#
         }
         return (
-            "\(name) \(options)", try log.payload(rows(), table: name, appMetadata: "{\(options)}")
+            "\(name) \(options)",
+            try log.payload(
+                rows(), table: name, appMetadata: "{\(options)}", streamID: streamID)
         )
     }
 

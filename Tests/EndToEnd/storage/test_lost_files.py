@@ -51,7 +51,8 @@ def flip(path, percent):
 
 
 def report(node):
-    return act(node, "health")["components"]["tables"].get("reason") or ""
+    """Empty also while the node restarts, when it lacks the component."""
+    return act(node, "health")["components"].get("tables", {}).get("reason") or ""
 
 
 def is_unavailable(node):
