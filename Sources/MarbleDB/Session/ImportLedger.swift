@@ -2,6 +2,7 @@ import MarbleArrow
 import NIOCore
 
 /// Retains the progress of the `ImportSession`s that the `SessionTable` has evicted, for as long as an import can ask for it.
+/// It also links the new name of a renamed table to its imports.
 ///
 /// Only the action `session` reads it. It never decides whether a write is applied, so nodes without it have the same tables.
 struct ImportLedger: Sendable, Equatable {
@@ -97,6 +98,14 @@ struct ImportLedger: Sendable, Equatable {
             if progress.sequence >= known.sequence { groups[group]?[member] = progress }
         } else if room(of: group.owner) > 0 {
             insert(progress, as: member, of: group)
+        }
+    }
+
+    /// The sessions of all owners that record the generations of a table's name.
+    func sessions(ofTable name: String) -> [(name: String, progress: Progress)] {
+        let own = ImportSession.ofTable(named: name).name
+        return usageByOwner.keys.map { $0.text + own }.compactMap { session in
+            self[session].map { (session, $0) }
         }
     }
 

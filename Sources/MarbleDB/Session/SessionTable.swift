@@ -125,6 +125,24 @@ struct SessionTable: Sendable, Equatable {
         return !imports.isEmpty
     }
 
+    /// Lets imports find a table's earlier generations under its new name.
+    ///
+    /// - Returns: whether `pruneImports(for:)` is due.
+    mutating func followRename(ofTable old: String, to new: String) -> Bool {
+        let suffix = ImportSession.ofTable(named: old).name
+        var found = imports.sessions(ofTable: old)
+        for (name, session) in sessions where name.text.hasSuffix(suffix) {
+            if let progress = session.progress { found.append((name.text, progress)) }
+        }
+        // The order decides which of them fit, so it must be the same on all nodes.
+        found.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        for (name, progress) in found {
+            let owner = String(name.dropLast(suffix.count))
+            imports.add(progress, of: owner + ImportSession.ofTable(named: new).name)
+        }
+        return !found.isEmpty
+    }
+
     /// Forgets the evicted sessions that no import into one of these tables would read.
     mutating func pruneImports(for tables: [(id: UInt64, name: String)]) {
         var live: [(name: String, sequence: UInt64)] = []

@@ -92,7 +92,15 @@ final class WriteSequencer: Sendable {
         let isPruningDue: Bool = sessions.withLock {
             $0.remember(outcome, session: session, sequence: sequence, at: outcome.index)
         }
-        guard isPruningDue else { return }
+        if isPruningDue { pruneImports() }
+    }
+
+    /// Keeps the record of a table's imports, after the catalog has got its new name.
+    func followRename(ofTable old: String, to new: String) {
+        if sessions.withLock({ $0.followRename(ofTable: old, to: new) }) { pruneImports() }
+    }
+
+    private func pruneImports() {
         let tables: [(id: UInt64, name: String)] = catalog.current.byName.values.map {
             (id: $0.id, name: $0.name)
         }

@@ -35,6 +35,20 @@ import Testing
     }
 
     @Test(arguments: ["", "\"ann\"/"])
+    func `the generations of a table follow its renames`(owner: String) {
+        func session(_ table: String) -> String { owner + ImportSession.ofTable(named: table).name }
+        var sessions = SessionTable(DatabaseConfiguration())
+        _ = sessions.remember(
+            AppliedOutcome(index: 9, term: 1, rowCount: 0), session: session("a"), sequence: 7,
+            at: 9)
+        for (old, new) in [("a", "b"), ("b", "c"), ("x", "y")] {
+            _ = sessions.followRename(ofTable: old, to: new)
+        }
+        #expect(sessions.last(of: session("c"))?.sequence == 7)
+        #expect(sessions.last(of: session("y")) == nil)
+    }
+
+    @Test(arguments: ["", "\"ann\"/"])
     func `the progress of an import survives eviction and snapshots`(owner: String) throws {
         let log = try makeLog()
         let (file, other) = (owner + "import 1 ab 0", owner + "import 1 AB 0")
