@@ -5,6 +5,7 @@ import pytest
 from import_files import Files
 from rig.client import act, read, write
 from rig.cluster import Cluster
+from rig.commands import at, try_marble
 from rig.processes import wait_until
 from rig.sql import sql
 
@@ -67,6 +68,7 @@ def test_flight_keeps_tables_apart_that_differ_in_case(files, node):
     for name in "twin", "TWIN":
         write(node, name, pa.table({"id": [0]}))
     wait_until(lambda: "misleading in SQL" in node.process.output(), 30, "the warning")
+    assert '"TWIN" and "twin" are separate tables' in try_marble("doctor", *at(node)).stdout
     assert load(files, "TWIN", 1)[0] == load(files, "main.twin", 2)[0] == 0
     code, report = load(files, "Twin", 3)
     assert (code, "exact case" in report) == (1, True)
