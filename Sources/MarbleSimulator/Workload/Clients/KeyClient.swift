@@ -17,7 +17,7 @@ struct KeyClient {
     private static let note: ArrowField = ArrowField("note", .utf8)
 
     /// Small ranges make the nodes compete.
-    private static func sequence(_ name: String) -> SequenceDefinition {
+    static func sequence(_ name: String) -> SequenceDefinition {
         var sequence: SequenceDefinition = SequenceDefinition()
         (sequence.id, sequence.cache) = (name + marker, 3)
         return sequence
@@ -29,6 +29,11 @@ struct KeyClient {
         switch kind {
         case .draw: await draw(Int(1 + draws.number(below: 5)))
         case .insert: await insert(Int(1 + draws.number(below: 5)))
+        case .upsert:
+            await IdentityClient(
+                context: context, node: node, isPartitioned: draws.uses(.partitions)
+            ).upsert(&draws)
+        case .advance: await advanceDuringReservation()
         case .declareForeignKey:
             guard let other = context.tables[draws.pick(WorkloadPlan.tables)] else { return }
             let id: String = "key\(Self.marker)\(context.makeID())"
@@ -76,6 +81,33 @@ struct KeyClient {
                 context.cluster.fail("the sequence has returned \(value) twice")
             }
         }
+    }
+
+    /// Advances a new counter past 2 as soon as it shows the range from 1 to 3, which the node may not have added yet.
+    private func advanceDuringReservation() async {
+        let name = "s\(context.makeID())"
+        let sequence = Self.sequence(name)
+        let object = CatalogObject(kind: .sequence, name: name, definition: sequence.jsonText)
+        guard await define(object, reason: .objectExists) else { return }
+        let values: [Int64]? = await context.read("advancing a counter", on: node) { engine in
+            let (source, catalog) = (engine.pipeline.sequences, engine.node.database.catalog)
+            var field = ArrowField("id", .int64)
+            field.identity = ColumnIdentity(sequence, always: true)
+            let loaded = ArrowRecordBatch([["id": 2]], columns: [ModelColumn("id", .int64)])
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { _ = try await source.next(1, of: sequence, subject: name) }
+                for _ in 0..<100
+                where SequenceCounter(id: sequence.id, in: catalog.positions) == nil {
+                    try await engine.node.runtime.sleep(for: .microseconds(250))
+                }
+                try await source.advanceCounter(of: field, past: loaded.columns[0])
+                try await group.waitForAll()
+            }
+            return try await source.next(1, of: sequence, subject: name)
+        }
+        guard let value = values?.first else { return }
+        context.history.count("counters advanced")
+        if value <= 2 { context.cluster.fail("a counter has returned \(value) after it passed 2") }
     }
 
     /// A repeated key would fail the write with `duplicateKey`.

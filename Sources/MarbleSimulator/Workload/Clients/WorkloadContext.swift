@@ -31,6 +31,8 @@ final class WorkloadContext: @unchecked Sendable {
     var views: [MaterializedView] = []
     /// The values that the sequence has returned.
     var drawnValues: Set<Int64> = []
+    /// By table: the keys that the `IdentityClient` has read, with their identities.
+    var identifiedRows: [String: Set<ModelRow>] = [:]
     /// Whether a client has tried to create a materialized view. The model doesn't know which tables they protect.
     var hasHadViews: Bool = false
     /// The indexes at which the definitions were read, in order.

@@ -40,7 +40,7 @@ struct WorkloadPlan {
 
     enum ReadKind: CaseIterable { case lookup, pin, readPin, restore, subscribe, resumeFeeds }
 
-    enum KeyKind { case draw, insert, declareForeignKey }
+    enum KeyKind { case draw, insert, upsert, advance, declareForeignKey }
     enum ViewKind { case create, drop, refresh, read }
 
     enum Kind: Equatable {
@@ -102,7 +102,8 @@ struct WorkloadPlan {
             }
             if features.contains(.generatedKeys) {
                 let kind: KeyKind = keyRandom.pick([
-                    .draw, .draw, .insert, .insert, .declareForeignKey,
+                    .draw, .draw, .insert, .insert, .upsert, .upsert, .upsert, .advance,
+                    .declareForeignKey,
                 ])
                 for _ in 0..<keyRandom.pick([0, 1, 3]) {
                     actions.append(
