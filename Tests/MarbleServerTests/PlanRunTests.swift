@@ -36,7 +36,7 @@ struct PlanRunTests {
         ]
         let workspace = RecordingWorkspace(isRemoved: isRemoved)
         _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [], in: workspace)
-            .refresh(isPartitioned: false)
+            .refresh(isPartitioned: false, expiryMicroseconds: nil)
         #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
     }
 }

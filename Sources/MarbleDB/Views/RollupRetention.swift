@@ -1,8 +1,12 @@
+import MarbleArrow
+
 /// How a rollup and the retention of one of its base tables affect each other (`docs/internals/views.md`).
 struct RollupRetention: Sendable {
     let view: MaterializedView
     let rule: RetentionRule
     let retention: TableOptions.Retention
+    /// Whether the rollup's time may come from another column than the rule's.
+    var isAmbiguous: Bool = false
 
     /// The longest that expiry waits for a rollup that yields, and the allowance for the inaccuracy of origins.
     ///
@@ -25,13 +29,15 @@ struct RollupRetention: Sendable {
     /// Whether the retention is refused. Behind a view, that requires the certainty that open buckets would lose rows.
     var isForbidden: Bool {
         guard !isDirect else { return !isOnTimeColumn || slack < .zero }
+        // Expiry waits instead, because the rows may be old enough by the other column.
+        guard yields || !isAmbiguous else { return false }
         // A rule may count 25 hours for a day, which few days have. Expiry then waits for the difference.
         let tolerance: Double = yields || rule.secondsMin < 25 * 3600 ? 0 : rule.secondsMin / 25
         return isOnTimeColumn && slack < .seconds(-min(tolerance, 1e11))
     }
 
     /// Whether the retention is forbidden, or is so short that only the table's values can protect the open buckets.
-    var isConflicting: Bool { isForbidden || !isOnTimeColumn && slack < .zero }
+    var isConflicting: Bool { isForbidden || (!isOnTimeColumn || isAmbiguous) && slack < .zero }
 
     private var isDirect: Bool { view.sources.contains { $0.table == rule.table } }
 
@@ -97,11 +103,31 @@ extension Catalog {
         }
     }
 
+    /// A rule is ambiguous if the time depends on a second time of its table, as in `arg_max(taken, ends)`. Without a plan,
+    /// columns are only matched by name, so a time of any table counts.
+    fileprivate func rollup(
+        _ view: MaterializedView, _ rule: RetentionRule, under retention: TableOptions.Retention
+    ) -> RollupRetention {
+        let rules = retentionRules(of: view)
+        let isTraced =
+            view.freeze?.retentionRules != nil
+            && views.withUpstream([view]).allSatisfy(\.isIncremental)
+        let hasAlternative = rules.contains { other in
+            let field = byName[other.table]?.schema.fields.first { $0.name == other.column }
+            return other != rule && (other.table == rule.table || !isTraced)
+                && field?.type.isPointInTime == true
+        }
+        // Expiry waits only for the rules that the catalog has.
+        return RollupRetention(
+            view: view, rule: rule, retention: retention,
+            isAmbiguous: hasAlternative && rules.contains(rule))
+    }
+
     /// One for each of a view's rules whose table has retention.
     fileprivate func retentions(of view: MaterializedView) -> [RollupRetention] {
         retentionRules(of: view).compactMap { rule in
             byName[rule.table]?.options.retention.map {
-                RollupRetention(view: view, rule: rule, retention: $0)
+                rollup(view, rule, under: $0)
             }
         }
     }
@@ -112,7 +138,7 @@ extension Catalog {
     {
         views.withDownstream(views.readers(of: table)).flatMap { view -> [RollupRetention] in
             retentionRules(of: view).filter { $0.table == table }.map {
-                RollupRetention(view: view, rule: $0, retention: retention)
+                rollup(view, $0, under: retention)
             }
         }
     }
@@ -146,7 +172,7 @@ extension SharedCatalog {
         throws(DatabaseError)
     {
         guard let retention = current.byName[rule.table]?.options.retention else { return }
-        try RollupRetention(view: view, rule: rule, retention: retention).check(
+        try current.rollup(view, rule, under: retention).check(
             namesTable: namesTable)
     }
 
@@ -164,6 +190,16 @@ extension SharedCatalog {
         guard !isExpirySuspended else { return nil }
         return current.retentions(of: view).filter(\.yields).map {
             now.rewound(by: RollupRetention.grace + max($0.slack, .zero))
+        }.max()
+    }
+
+    /// Expiry can have reached the buckets of a rollup that were frozen at this time, as ordinary changes of its source.
+    ///
+    /// Nil unless the source is a view of a table with retention.
+    package func expiryHorizon(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
+        guard !views.sourceViews(of: view).isEmpty else { return nil }
+        return current.retentions(of: view).map {
+            now.rewound(by: $0.isOnTimeColumn ? $0.slack - RollupRetention.grace : .zero)
         }.max()
     }
 

@@ -26,6 +26,8 @@ package final class ViewRefresh: Sendable {
     package let appended: [String: AppendedRows]
     /// For a build with `freeze_after`: the table whose buckets stay, as far as they were frozen at a time.
     package let history: (table: String, time: CommitTime)?
+    /// The source passes on the expiry of the buckets that were frozen at this time.
+    package let expiryHorizon: CommitTime?
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
     private let transaction: Mutex<DatabaseTransaction>
@@ -37,10 +39,11 @@ package final class ViewRefresh: Sendable {
     package init(
         _ view: MaterializedView, changes: [String: WeightedRows]?,
         appended: [String: AppendedRows],
-        history: (table: String, time: CommitTime)?, transaction: DatabaseTransaction
+        history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
+        transaction: DatabaseTransaction
     ) {
         (self.view, self.changes, self.history) = (view, changes, history)
-        self.appended = appended
+        (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction
         transaction.isOnlyWriter = true
         self.transaction = Mutex(transaction)

@@ -139,8 +139,12 @@ struct ViewRefresher: Sendable {
             ? firstTimes.min() ?? started : max(backlog, currentAt ?? backlog)
         let origin: CommitTime = min(first, upstream, started)
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
+        // A view that expiry has overtaken loses rows, so all changes that it ignores count.
+        let isOvertaken = expired.map { $0 > origin } ?? false
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended, history: history,
+            expiryHorizon: isOvertaken
+                ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         running.withLockedValue { $0.refresh = refresh }
         defer { running.withLockedValue { $0 = (nil, refresh.examinedRowCount) } }
@@ -156,7 +160,7 @@ struct ViewRefresher: Sendable {
         next.frozenMicroseconds = clock.map {
             changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
         }
-        if let expired, expired > origin, progress.position.index > 0 {
+        if isOvertaken, progress.position.index > 0 {
             node.logger.warning(
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",
                 metadata: ["view": "\(view.name)"])

@@ -94,7 +94,10 @@ struct MaterializedViewRun: Sendable {
             for: "this statement")
         let old: MaterializedView? = view.isReplacing ? catalog.views.owner(of: view.name) : nil
         if let old { try checkHistory(of: old, isKeptBy: compiled) }
-        try await refreshUpstream(ofNew: view)
+        // A replacement on the same source takes its frozen buckets from its predecessor.
+        if old?.freeze == nil || old?.sources.map(\.table) != view.sources.map(\.table) {
+            try await refreshUpstream(ofNew: view)
+        }
         do {
             try await tables.create(compiled, as: statement)
             try await sql.host.linearize()

@@ -51,7 +51,8 @@ package final class SQLViewEvaluator: ViewEvaluator {
                     keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) })
             }
             refresh.ignoredChangeCount = try await run.refresh(
-                isPartitioned: refresh.state.outline(of: view.table).partitionBy != nil)
+                isPartitioned: refresh.state.outline(of: view.table).partitionBy != nil,
+                expiryMicroseconds: refresh.expiryHorizon?.microseconds)
         } catch var error as FlightError {
             error.message = plan.namingColumns(in: error.message)
             throw error

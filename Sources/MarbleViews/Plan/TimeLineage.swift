@@ -119,7 +119,9 @@ package struct TimeLineage {
             "SELECT CAST(make_timestamp((\(second)) * 1000000) AS \(plan.type(of: input))) AS \(input) FROM range(2 * 366 * 24)"
         let shifts: String =
             "SELECT round(epoch(\(sql)) - epoch(\(input)), 3) AS s FROM (\(times)) GROUP BY \(input)"
-        let most: String = "CASE WHEN min(s) = max(s) THEN max(s) ELSE greatest(max(s), 0) END"
+        // The samples miss less than an hour of a shift that varies by a few days at most, as with a zone or a month.
+        let bound = "CASE WHEN max(s) - min(s) <= 4 * 86400 THEN least(max(s) + 3600, 0) ELSE 0 END"
+        let most = "CASE WHEN min(s) = max(s) THEN max(s) ELSE greatest(max(s), \(bound)) END"
         guard let text = try? await binder.value(of: "SELECT \(most) FROM (\(shifts))"),
             let seconds = Double(text), abs(seconds) <= Self.shiftSecondsMax
         else { return 0 }

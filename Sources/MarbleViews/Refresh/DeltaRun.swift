@@ -18,6 +18,7 @@ struct DeltaRun {
 
     private let sql: OperatorSQL
     private let workspace: any Workspace
+    private let expiryMicroseconds: Int64?
     /// By operator; nil for one that is unchanged.
     private var changes: [Change?] = []
     /// The changes of frozen buckets.
@@ -29,8 +30,8 @@ struct DeltaRun {
     private var plan: ViewPlan { sql.plan }
     private var finder: RowFinder { RowFinder(sql: sql, workspace: workspace) }
 
-    init(_ sql: OperatorSQL, in workspace: any Workspace) {
-        (self.sql, self.workspace) = (sql, workspace)
+    init(_ sql: OperatorSQL, in workspace: any Workspace, expiryMicroseconds: Int64?) {
+        (self.sql, self.workspace, self.expiryMicroseconds) = (sql, workspace, expiryMicroseconds)
     }
 
     mutating func run() async throws {
@@ -89,10 +90,17 @@ struct DeltaRun {
             ])
             let isFrozen: String =
                 "(\(bucket)) < (\(freeze.firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan)))"
-            ignoredCount = try await workspace.texts(
-                of: "SELECT CAST(count(*) AS VARCHAR) FROM \(source) WHERE \(isFrozen)"
-            ).joined().compactMap { Int($0 ?? "") }.reduce(0, +)
+            let frozen = "\(source) WHERE \(isFrozen)"
+            ignoredCount = try await number("count(*)", from: frozen)
             if ignoredCount > 0 { source += " WHERE (\(isFrozen)) IS NOT TRUE" }
+            if ignoredCount > 0, let expiryMicroseconds {
+                // Expiry removes rows, or replaces those of an aggregate. Only a bucket's additional rows are surely late.
+                let horizon = freeze.firstOpenBucket(at: "\(expiryMicroseconds)", in: plan)
+                let expired =
+                    "SELECT count(*) - greatest(sum(\"marble:weight\"), 0) AS marble_n FROM \(frozen) AND (\(bucket)) < (\(horizon)) GROUP BY (\(bucket)), \"marble:time\""
+                let expiredCount = try await number("sum(marble_n)", from: "(\(expired))")
+                ignoredCount -= expiredCount
+            }
         }
         let change: Change = Change(
             sql: OperatorSQL.select(
@@ -100,6 +108,12 @@ struct DeltaRun {
             hasRemovals: rows.removedCount > 0)
         return change.hasRemovals && rows.insertedCount > 0
             ? try await net(change, of: node) : change
+    }
+
+    /// The integer that an aggregate returns; 0 for null.
+    private func number(_ aggregate: String, from rows: String) async throws -> Int {
+        try await workspace.texts(of: "SELECT CAST(\(aggregate) AS VARCHAR) FROM \(rows)")
+            .joined().compactMap { Int($0 ?? "") }.reduce(0, +)
     }
 
     // MARK: Joins

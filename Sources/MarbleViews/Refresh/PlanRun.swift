@@ -45,8 +45,10 @@ package struct PlanRun {
     }
 
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
-    package func refresh(isPartitioned: Bool) async throws -> Int {
-        var run: DeltaRun = DeltaRun(sql, in: workspace)
+    ///
+    /// - Parameter expiryMicroseconds: the source passes on the expiry of the buckets that were frozen at this time.
+    package func refresh(isPartitioned: Bool, expiryMicroseconds: Int64?) async throws -> Int {
+        var run: DeltaRun = DeltaRun(sql, in: workspace, expiryMicroseconds: expiryMicroseconds)
         try await run.run()
         if !isPartitioned, let rows = run.insertions {
             try await workspace.insert(rows, into: view.name)

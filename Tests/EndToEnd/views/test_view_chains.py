@@ -93,6 +93,7 @@ UPSTREAM = {
     "later": ("select date_trunc('hour', taken + interval 3 hours) as moment from raw", "", 300),
     "earlier": ("select taken - interval 1 hour as moment from raw", "", 60),
     "zone": ("select timezone('Asia/Tokyo', taken) as moment from raw", "", 660),
+    "varying": ("select date_trunc('minute', taken - interval 2 hours) as moment from raw", "", 60),
     "bucket": ("select time_bucket('1 hour', taken, interval '30 min') as moment, count(*) from raw group by 1", "", 120),
     "latest": ("select max(taken) as moment from raw group by id", "", 120),
     "joined": ("select taken as moment from raw join sensors using (id)", "", 120),
@@ -162,6 +163,46 @@ def test_retention_on_another_column_waits_only_for_the_rows_of_open_buckets(db,
     assert db.sql("select count(*) from raw") == [(1,)]
     assert total(db) == 2
     assert warnings()
+
+
+@pytest.mark.parametrize(
+    ("query", "clauses"),
+    [
+        ("select arg_max(taken, ends) as moment from raw group by id", ""),
+        slow("select case when ends is not null then taken end as moment from raw", ""),
+        slow("select taken as moment from raw where ends is not null", FULL),
+    ],
+    ids=["aggregate", "condition", "full"],
+)
+def test_a_retention_is_accepted_if_the_time_may_come_from_another_column(db, query, clauses):
+    db.run("create table raw (id int, taken timestamptz, ends timestamptz)", retention("1 second", "ends"))
+    db.create("near", query, clauses)
+    db.create("rollup", counts("near"), HOURLY)
+    db.run("insert into raw select range, now() - to_days(range) - interval 1 minute as t, t from range(2)")
+    db.wait_count("raw where id = 1", 0)
+    assert total(db) == 1
+
+
+def test_a_rollup_can_be_replaced_while_its_source_fails(db):
+    db.run("create table raw (moment timestamptz, reading varchar)", "insert into raw values ('2020-01-01', '1')")
+    db.create("near", "select moment, reading::int from raw")
+    db.create("rollup", counts("near"), HOURLY)
+    db.run("insert into raw values (null, 'n/a'), (now(), '1')")
+    db.replace("rollup", counts("near"), HOURLY)
+    db.run("delete from raw where moment is null")
+    assert total(db) == 2
+
+
+@pytest.mark.parametrize("query", ["from raw", slow("select moment::date::timestamp as moment, count(*) from raw group by 1")])
+def test_expiry_is_no_ignored_change(db, query):
+    db.run("create table raw (moment timestamptz)", "insert into raw select now() - to_days(5 * range) from range(5)")
+    db.create("near", query)
+    db.create("rollup", counts("near"), HOURLY)
+    db.run(retention("7 days", "moment"))
+    db.wait_count("raw", 2)
+    assert (total(db), db.status("rollup")["ignored_changes"]) == (5, 0)
+    db.run("delete from raw where moment < now() - interval 1 day", "insert into raw values (now() - interval 3 days)")
+    assert (total(db), db.status("rollup")["ignored_changes"]) == (5, 2)
 
 
 def test_a_joined_table_keeps_its_own_retention(db):

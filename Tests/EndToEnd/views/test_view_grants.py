@@ -2,9 +2,11 @@
 
 import pytest
 from rig.client import act, read_system
+from rig.commands import at, marble
+from rig.commits import restored
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
-from rig.sql import REFUSED
+from rig.sql import REFUSED, sql
 
 
 @pytest.fixture(scope="module")
@@ -81,6 +83,22 @@ def test_a_refused_rollup_does_not_reveal_why_a_hidden_view_fails(cluster, calle
         assert "secret" not in str(refusal.value) and "hidden.raw" not in str(refusal.value)
     finally:
         root.sql("drop schema hidden cascade")
+
+
+def test_a_rollup_keeps_its_backlog_while_expiry_is_suspended(cluster, callers, make_cluster, tmp_path):
+    sales, guest = callers
+    guest.sql("create materialized view guest.typed as select taken, amount::int as amount from sales.visits")
+    create_rollup(guest, "guest.typed", "freeze_after = '1 second'")
+    sales.sql("insert into sales.visits values (null, 'n/a'), (now(), '7')")
+    (tmp_path / "token").write_text(cluster.tokens["root"])
+    marble("backup", tmp_path / "backup", *at(cluster.nodes[0]), "--token-file", tmp_path / "token")
+    node = restored(make_cluster, tmp_path / "backup", "--suspend-expiry")
+    sql(node, "alter table sales.visits set (retention = '2 seconds', retention_column = 'taken')")
+    overdue = "from sales.visits where taken < now() - interval 7 seconds"
+    wait_until(lambda: sql(node, overdue), 60, "expiry would no longer wait for the rollup")
+    sql(node, "delete from sales.visits where taken is null")
+    sql(node, "refresh materialized view guest.rollup")
+    assert sql(node, "select n from guest.rollup") == [(7,)]
 
 
 def test_a_failing_rollup_does_not_suspend_retention(callers):

@@ -10,7 +10,7 @@ import pytest
 from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
-from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, two_rounds, write
+from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, timed, two_rounds, write
 from view_session import RARELY, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -66,6 +66,27 @@ def test_listed_views_follow_random_writes(db, kind, is_partitioned, is_brief):
 def test_generated_views_follow_random_writes(db, seed, view_count):
     random = Random(SEED + seed)
     follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(view_count)], random, seed % 3 == 0)
+
+
+@pytest.mark.parametrize("seed", [0, *map(slow, range(1, 8))])
+def test_rollups_on_generated_views_keep_their_history_and_follow_random_writes(db, seed):
+    """The random writes are of 2024, whose buckets stay open. The rows of a century earlier are frozen, and expire."""
+    random = Random(SEED + seed)
+    fill(db, random, is_partitioned=seed % 2 == 1)
+    db.run("insert into c select * replace (t - interval 100 years as t) from c")
+    source = "c"
+    for name in ("near", "middle", "far")[seed % 3 :]:
+        db.create(name, timed(random, source), random.choice([RARELY, RARELY, "with (refresh = 'full')"]))
+        source = name
+    query = f"select date_trunc('minute', t) as m, k, count(*), sum(v), max(v) from {source} group by all"
+    db.create("rollup", query, "with (freeze_after = '20000 days')")
+    history = db.sql(f"from ({query}) where m < '2000-01-01'")
+    db.run("alter table c set (retention = '20001 days', retention_column = 't')")
+    db.wait_count("c where t < '2000-01-01'", 0)
+    for writes in two_rounds(random):
+        db.run(*writes)
+        assert bag(db.refreshed("rollup")) == bag(history + db.sql(query)), db.queries
+    assert db.status("rollup")["ignored_changes"] == 0
 
 
 def observe(db, seen):

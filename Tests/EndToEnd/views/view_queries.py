@@ -83,6 +83,20 @@ def generated(random, depth):
     ])  # fmt: skip
 
 
+def timed(random, source):
+    """A query that keeps the columns `k`, `v` and `t`. Each row depends only on source rows of about its own time."""
+    return random.choice([
+        f"select k, v, t from {source} where k is distinct from 2",
+        f"select v as k, k as v, t + to_hours({random.randrange(-3, 4)}) as t from {source}",
+        f"select k, v, make_timestamp(epoch_us(t)) as t from {source}",
+        f"select distinct k, v % 3 as v, t from {source}",
+        f"select k, sum(v)::int as v, date_trunc('minute', x.t) as t from {source} x group by 1, 3",
+        f"select k, v, t from {source} union all select v, k, t - interval 1 hour from {source}",
+        f"select x.k, y.v, x.t from {source} x left join {source} y on x.t = y.t and x.k = y.v",
+        f"select k, (rank() over (partition by t order by v))::int as v, t from {source}",
+    ])  # fmt: skip
+
+
 LISTED = {
     "projections": [
         "select * from c",
