@@ -241,6 +241,8 @@ public final class TableWriter: Sendable {
         var options: WriteOptions
         /// The checks that DuckDB has yet to evaluate.
         var untested: [TableCheck] = []
+        /// Whether it is an upsert that has become a merge.
+        var keepsIdentities: Bool = false
 
         package var byteCount: Int { message.header.readableBytes + message.body.readableBytes }
     }
@@ -324,7 +326,8 @@ public final class TableWriter: Sendable {
             }
         }
         return Checked(
-            batch: batch, message: message, layout: layout, options: options, untested: untested)
+            batch: batch, message: message, layout: layout, options: options, untested: untested,
+            keepsIdentities: layout != way.layout)
     }
 
     private func lacksEngine(for subject: String) -> DatabaseError {
@@ -389,8 +392,9 @@ public final class TableWriter: Sendable {
             of: message, adding: way.defaults, evaluatedDefaults, byteCountMax: byteCountMax)
         return try reading { (_) throws(ArrowError) in
             var byteCountMax = byteCountMax
+            let converted = try way.conversion?.convert(rows, byteCountMax: &byteCountMax) ?? rows
             return ArrowIPC.encodeRecordBatch(
-                try way.conversion?.convert(rows, byteCountMax: &byteCountMax) ?? rows)
+                try InfiniteDates.restoring(in: converted, from: rows))
         }.buffers
     }
 
@@ -476,8 +480,10 @@ extension TableWriter {
             all.columns.indices.filter { !generated.contains(all.schema.fields[$0].name) })
         var byteCountMax: Int = batchByteCountMax
         let inputs: ArrowRecordBatch = try withTableErrors(target.name) {
-            try ArrowBatchConversion(from: given.schema, to: target.typedSchema.forGeneration)
-                .convert(given, byteCountMax: &byteCountMax)
+            let conversion = try ArrowBatchConversion(
+                from: given.schema, to: target.typedSchema.forGeneration)
+            return try InfiniteDates.restoring(
+                in: conversion.convert(given, byteCountMax: &byteCountMax), from: given)
         }
         return try normalized(inputs, for: .upsert) ?? inputs
     }

@@ -98,6 +98,9 @@ package struct CatalogService: Sendable {
             let rowCount: Int = try await dryRun(change)
             return CatalogReceipt(index: try await commit { change }.index, rowCount: rowCount)
         case .columns(let table, let schema, let renamed, let defaults, var index):
+            try await checkFinite(
+                InfiniteDates.scaledColumns(
+                    of: table, by: schema, renamed: renamed, in: database.catalog), of: table)
             let receipt: CatalogReceipt = try await commit {
                 // Another attempt must not drop the columns that a concurrent change has added.
                 index = index ?? max(node.appliedIndex, database.catalog.lastRedefinition)
@@ -127,6 +130,21 @@ package struct CatalogService: Sendable {
                 _ = try await commit { change }
             }
             return CatalogReceipt(index: index)
+        }
+    }
+
+    /// Throws if a column has an infinite date. SQL then has DuckDB convert it.
+    private func checkFinite(_ columns: [String], of table: String) async throws {
+        for column in columns {
+            var request = ScanRequest(table: table)
+            (request.columns, request.isUnordered) = ([column], true)
+            try await ReadView(node).scan(request) { rows in
+                guard rows.columns[0].hasInfiniteTimes else { return }
+                throw EngineError(
+                    .invalidArgument,
+                    "column \"\(column)\" of table \"\(table)\" has an infinite date, which this conversion would make finite; use ALTER TABLE with USING, or copy the rows into a new table"
+                )
+            }
         }
     }
 

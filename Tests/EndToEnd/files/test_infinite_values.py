@@ -60,6 +60,23 @@ def test_an_infinite_date_stays_infinite_in_another_type(files, kind):
     assert files.rows()["date32"].cast(pa.int64()).to_pylist() == [TICKS, -TICKS]
 
 
+@pytest.mark.parametrize("unit", ["s", "ms"])
+def test_a_write_keeps_an_infinite_date_in_a_timestamp_column(node, table, unit):
+    kind = pa.timestamp(unit)
+    create_table(node, table, pa.schema({"date32": kind, "date64": kind, "list": pa.list_(kind)}))
+    write(node, table, infinities().select(["date32", "date64", "list"]))
+    first, second, lists = read(node, table).columns
+    for column in first, second, lists.combine_chunks().flatten():
+        assert column.cast(pa.int64()).to_pylist() == [TICKS, -TICKS]
+
+
+@pytest.mark.parametrize("kind", ["timestamp_s", slow("timestamp_ms"), slow("timestamp")])
+def test_a_change_of_type_keeps_an_infinite_date(node, table, kind):
+    write(node, table, infinities().select(["date32"]))
+    sql(node, f"alter table {table} alter column date32 type {kind}")
+    assert read(node, table)["date32"].cast(pa.int64()).to_pylist() == [TICKS, -TICKS]
+
+
 def test_the_terminal_and_the_sql_action_print_them(node):
     query = "select 'infinity'::date as d, ['-infinity'::timestamp] as l, '-inf'::double as i, 'nan'::float as n"
     row = {"d": "infinity", "l": ["-infinity"], "i": "-Infinity", "n": "NaN"}
