@@ -161,9 +161,9 @@ final class ChangeFeed: Sendable {
         }
     }
 
-    /// Records whether the log has the rows that a merge of whole rows writes.
-    func noteMerge(at index: RaftIndex, isVerbatim: Bool) {
-        state.withLock { $0.effective.addMerge(at: index, isVerbatim: isVerbatim) }
+    /// Records what the log lacks of the rows that a merge of whole rows writes.
+    func noteMerge(at index: RaftIndex, isVerbatim effect: MergeResolver.Effect) {
+        state.withLock { $0.effective.addMerge(at: index, effect) }
     }
 
     /// The rows of a table have other ranks from now on.

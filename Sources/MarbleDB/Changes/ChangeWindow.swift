@@ -87,6 +87,12 @@ package struct ChangeWindow: Sendable {
             shards: lacking.reduce([]) { $0.union($1.missingShards) })
     }
 
+    /// The entries before the gap.
+    package var completePrefix: ChangeWindow {
+        guard let first = gap?.entries.lowerBound else { return self }
+        return ChangeWindow(changes.filter { $0.index < first }, after: start, through: first - 1)
+    }
+
     /// Adds the rows that the window lacks, and ignores those that it has.
     package mutating func fill(with supplied: [ShardChange]) {
         let positions = Dictionary(uniqueKeysWithValues: zip(ChangeID.of(changes), changes.indices))

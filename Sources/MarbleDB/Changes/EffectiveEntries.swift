@@ -6,7 +6,7 @@ import NIOCore
 ///
 /// A node keeps this in a file beside its snapshots, so that it can serve changes from the log after a restart. The file isn't
 /// replicated state, and losing it only shortens the history (`docs/formats/change-journal.md`).
-struct EffectiveEntries: Sendable, Equatable {
+struct EffectiveEntries: Sendable {
     /// It describes the entries after this one.
     private(set) var begin: RaftIndex
     /// Ascending. Every command in these ranges has changed rows.
@@ -17,8 +17,11 @@ struct EffectiveEntries: Sendable, Equatable {
     private var verbatim: [ClosedRange<RaftIndex>] = []
     /// Whether the last of those ranges ends with the latest merge of whole rows, so that the next one can extend it.
     private var isVerbatimOpen: Bool = false
+    /// Describes the other merges of whole rows. Copies share it, because an entry's values never change.
+    private let history: KeptValueHistory = KeptValueHistory()
 
     private static let rangeCountMax: Int = 8192
+    private static let historySuffix: String = "-values"
     private static let fileByteCountMax: Int = 1 << 20
     /// Marks a range of `verbatim` in the file. Release 0.4.0 takes it for the break of a missing table.
     private static let verbatimFlag: UInt64 = 1 << 63
@@ -38,9 +41,12 @@ struct EffectiveEntries: Sendable, Equatable {
     }
 
     /// Records a merge of whole rows. It must be called for each of them, in the order of the log.
-    mutating func addMerge(at index: RaftIndex, isVerbatim: Bool) {
-        defer { isVerbatimOpen = isVerbatim }
-        guard isVerbatim else { return }
+    mutating func addMerge(at index: RaftIndex, _ effect: MergeResolver.Effect) {
+        defer { isVerbatimOpen = effect == .verbatim }
+        if case .kept(let values) = effect { history.add(values, at: index) }
+        guard effect == .verbatim else { return }
+        // The ranges soon run out if verbatim merges alternate with others.
+        if !history.isEmpty { history.add(KeptValues(), at: index) }
         if isVerbatimOpen, let last = verbatim.last {
             verbatim[verbatim.count - 1] = last.lowerBound...max(last.upperBound, index)
             return
@@ -51,8 +57,10 @@ struct EffectiveEntries: Sendable, Equatable {
 
     func contains(_ index: RaftIndex) -> Bool { Self.contains(index, in: ranges) }
 
-    /// Whether the merge of whole rows at an index is known to have written its rows as they are in the log.
-    func isVerbatim(mergeAt index: RaftIndex) -> Bool { Self.contains(index, in: verbatim) }
+    /// What the merge of whole rows at an index has taken from stored rows; nil if that is unknown.
+    func keptValues(at index: RaftIndex) -> KeptValues? {
+        Self.contains(index, in: verbatim) ? KeptValues() : history[index]
+    }
 
     private static func contains(_ index: RaftIndex, in ranges: [ClosedRange<RaftIndex>]) -> Bool {
         var (low, high): (Int, Int) = (0, ranges.count)
@@ -69,6 +77,7 @@ struct EffectiveEntries: Sendable, Equatable {
     ///
     /// - Parameter end: the last entry that has been applied.
     func save(to path: String, through end: RaftIndex) {
+        history.save(to: path + Self.historySuffix)
         var bytes = ByteBuffer()
         bytes.writeMultipleIntegers(begin, end, UInt64(ranges.count), endianness: .little)
         var pairs: [(UInt64, UInt64)] =
@@ -117,5 +126,6 @@ struct EffectiveEntries: Sendable, Equatable {
             position += 1
         }
         verbatim.sort { $0.lowerBound < $1.lowerBound }
+        history.load(from: path + Self.historySuffix)
     }
 }

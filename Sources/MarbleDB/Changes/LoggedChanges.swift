@@ -5,9 +5,9 @@ import MarbleStore
 
 /// Derives a table's changes from the entries of the log, for a subscriber whose changes are no longer in memory.
 ///
-/// It stops at the first entry whose changes the log alone doesn't determine: a merge that may have used stored values, an
-/// upsert that may be late, an expiry, a commit in parts, an unknown command, or a multi-part batch whose first parts precede
-/// the range.
+/// It stops at the first entry whose changes it can't determine: a merge without `KeptValues`, an upsert that may be late, an
+/// expiry, a commit in parts, an unknown command, or a multi-part batch whose first parts precede the range. If only other nodes
+/// can have the kept values of some shards, the window has a gap.
 package struct LoggedChanges: Sendable {
     /// The entry that it needs next.
     package private(set) var nextIndex: RaftIndex
@@ -63,6 +63,22 @@ package struct LoggedChanges: Sendable {
         return index == start ? nil : ChangeWindow(found, after: start, through: index)
     }
 
+    /// What one of its windows has of the rows that another node lacks.
+    ///
+    /// - Parameter columns: the subscribed columns, in order; nil for all.
+    package func shardChanges(in window: ChangeWindow, of shards: ShardSet, columns: [String]?)
+        throws -> [ShardChange]
+    {
+        guard let table = catalog.withLock({ $0.byID[writeID] }), table.writeID == writeID else {
+            return []
+        }
+        let schema = JournalColumns(table.schema, primaryKey: table.primaryKey).table
+        let selected = try table.positions(of: columns, in: schema).map { schema.select($0) }
+        return try zip(ChangeID.of(window.changes), window.changes).compactMap { id, change in
+            try ShardChange(change, id: id, shards: shards, columns: selected ?? schema)
+        }
+    }
+
     /// Nil if they can't be determined.
     private mutating func changes(of entry: RaftEntry, in table: Table) throws -> [TableChange]? {
         guard entry.kind == .command else { return index == 0 ? nil : [] }
@@ -103,17 +119,45 @@ package struct LoggedChanges: Sendable {
         -> TableChange?
     {
         guard let operation = parts.first?.operation,
-            operation != .merge
-                || parts[0].mergesWholeRows(into: table) && effective.isVerbatim(mergeAt: index),
+            operation != .merge || parts[0].mergesWholeRows(into: table),
             operation != .upsert || parts[0].isExact || !table.options.declaresVersions
         else { return nil }
-        var batches: [ArrowRecordBatch] = []
+        var pieces: [ShardRows] = []
         for part in parts {
-            batches +=
+            pieces +=
                 part.pieces == nil
-                ? [try table.batch(part)]
-                : try BatchPieces.decode(part, for: table).pieces.map(\.rows)
+                ? [ShardRows(shard: 0, rows: try table.batch(part))]
+                : try BatchPieces.decode(part, for: table).pieces
         }
-        return TableChange(batches, operation, of: table, at: index)
+        guard operation == .merge else {
+            return TableChange(pieces.map(\.rows), operation, of: table, at: index)
+        }
+        return try change(merging: pieces, of: parts[0], in: table, at: index)
+    }
+
+    private func change(
+        merging logged: [ShardRows], of command: WriteCommand, in table: Table, at index: RaftIndex
+    ) throws -> TableChange? {
+        let values = effective.keptValues(at: index)
+        let merge = try MergeResolver(command, to: table)
+        var (pieces, isDivided) = (logged, command.pieces != nil)
+        if !isDivided {
+            guard let shardCount = values?.descriptor.shardCount else { return nil }
+            if shardCount > 0 {
+                // The values are in the order in which the table has divided the rows.
+                guard let partitioning = table.partitioning, partitioning.shardCount == shardCount
+                else { return nil }
+                pieces = try merge.divide(.joining(logged.map(\.rows)), by: partitioning).pieces
+                isDivided = true
+            }
+        }
+        let known = try values?.completing(pieces, by: merge) ?? []
+        var change = TableChange(known.map(\.rows), .merge, of: table, at: index)
+        if isDivided {
+            change.batchShards = known.map(\.shard)
+            change.missingShards = ShardSet(shards: pieces.map(\.shard))
+                .subtracting(ShardSet(shards: change.batchShards))
+        }
+        return change
     }
 }

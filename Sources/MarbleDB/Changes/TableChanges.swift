@@ -66,6 +66,19 @@ package struct TableChanges: Sendable {
             ?? (table.writeID, JournalColumns(table.schema, primaryKey: table.primaryKey))
     }
 
+    /// What derives from the log the upserts in a gap that have kept identities; nil if it has none, or memory has them all.
+    package func loggedChanges(of name: String, filling gap: ChangeGap) -> LoggedChanges? {
+        let start = max(gap.entries.lowerBound, 1) - 1
+        guard let table = try? catalog.find(name), table.failure == nil,
+            table.schema.fields.contains(where: UpsertRule.identifiesRows),
+            !changeFeed.reachesBack(to: start, of: table.writeID)
+        else { return nil }
+        return LoggedChanges(
+            ofTable: table.writeID, after: start, through: gap.entries.upperBound,
+            changeFeed.effectiveEntries,
+            catalog: catalog)
+    }
+
     /// What this node retains of the rows that another node's subscriber lacks.
     ///
     /// - Parameter columns: the subscribed columns, in order; nil for all.

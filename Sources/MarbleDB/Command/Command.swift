@@ -121,11 +121,12 @@ struct WriteCommand {
             || operation == .upsert && !isExact && table.options.versionColumn != nil
     }
 
-    /// Whether it is a merge with all current columns of its table, such as an upsert that keeps identities. Its rows are
-    /// then complete unless their keys exist.
+    /// Whether it is a merge with all columns that its writer knew, such as an upsert that keeps identities.
     func mergesWholeRows(into table: Table) -> Bool {
         guard case .someColumns(let given, _) = layout else { return false }
-        return tableID == table.writeID && given.count == table.schema.fields.count
+        let known =
+            tableID == table.writeID ? table.schema : table.columns(writtenAs: tableID).schema
+        return given.count == known.fields.count
     }
 
     /// Whether its outcome depends on the rows that its table has.

@@ -1,15 +1,27 @@
 import MarbleArrow
+import MarbleReplication
 import MarbleStore
+import NIOCore
 
 /// Turns the batch of a merge into the whole rows that an upsert then writes, and drops the late rows of a merge or an upsert.
 /// It changes nothing, so a refusal is atomic.
 struct MergeResolver {
+    /// What a reader of the log needs to know of a merge of whole rows.
+    enum Effect: Sendable, Equatable {
+        /// It has written its rows as they are in the log.
+        case verbatim
+        case kept(KeptValues)
+        /// It may have dropped late rows, or the table has failed.
+        case unknown
+    }
+
     /// In a distributed table, a merge of more rows needs a verdict, because only the shards know how large its result is.
     private static let uncheckedRowCountMax: Int = 4096
 
     private let table: Table
     private let merge: RowMerge
-    /// The table's positions of the batch's columns that only new rows take.
+    /// The table's positions of the batch's columns, and of those among them that only new rows take.
+    private let given: [Int]
     private let initial: [Int]
 
     init(_ command: WriteCommand, to table: Table) throws(DatabaseError) {
@@ -19,7 +31,7 @@ struct MergeResolver {
             : try table.layout(command.layout, writtenAs: command.tableID)
         guard case .someColumns(let given, let initial) = layout
         else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
-        (self.table, self.initial) = (table, initial)
+        (self.table, self.given, self.initial) = (table, given, initial)
         merge = RowMerge(
             given, initial: initial, of: table.schema, keyColumns: table.keyPositions,
             versionColumn: table.versionPosition)
@@ -42,21 +54,62 @@ struct MergeResolver {
         return (try .joining(parts.map(\.rows)), parts.reduce(0) { $0 + $1.byteCount })
     }
 
-    /// Whether a merge of whole rows has left them as they were given. It is false where this node can't tell.
-    func isVerbatim(_ merged: ArrowRecordBatch, of given: ArrowRecordBatch) -> Bool {
-        table.failure == nil && table.versionPosition == nil
-            && initial.allSatisfy { merged.columns[$0] == given.columns[$0] }
+    /// The columns that an existing row keeps.
+    private var kept: [Int] {
+        let all = table.schema.fields.indices
+        return given.count == all.count ? initial : initial + Set(all).subtracting(given).sorted()
     }
 
-    /// The same for a partitioned table.
-    func isVerbatim(_ merged: ShardedWrite, of given: ShardedWrite, in store: PartitionedTable)
-        -> Bool
-    {
-        table.failure == nil && given.missingShards.isEmpty
-            && merged.pieces.count == given.pieces.count
-            && zip(merged.pieces, given.pieces).allSatisfy {
-                store.copies[$0.shard] != nil && isVerbatim($0.rows, of: $1.rows)
+    var keptSchema: ArrowSchema { table.schema.select(kept) }
+
+    /// A batch of the merge, completed with values of `keptSchema`.
+    func whole(_ rows: ArrowRecordBatch, kept values: ArrowRecordBatch) throws -> ArrowRecordBatch {
+        var columns = [ArrowArray](repeating: rows.columns[0], count: table.schema.fields.count)
+        for (position, column) in zip(given + kept, rows.columns + values.columns) {
+            columns[position] = column
+        }
+        return try ArrowRecordBatch(schema: table.schema, columns: columns)
+    }
+
+    /// How the merged rows differ from the received ones.
+    func isVerbatim(_ merged: ArrowRecordBatch, of received: ArrowRecordBatch) -> Effect {
+        effect([merged], of: [received])
+    }
+
+    private func effect(_ merged: [ArrowRecordBatch], of received: [ArrowRecordBatch]) -> Effect {
+        guard table.failure == nil, table.versionPosition == nil else { return .unknown }
+        let isVerbatim =
+            given.count == table.schema.fields.count && merged.count == received.count
+            && zip(merged, received).allSatisfy { new, old in
+                initial.allSatisfy { new.columns[$0] == old.columns[$0] }
             }
+        guard !isVerbatim, !merged.isEmpty else { return .verbatim }
+        guard let rows = try? ArrowRecordBatch.joining(merged.map { $0.select(kept) }) else {
+            return .unknown
+        }
+        var values = KeptValues()
+        (values.descriptor.header, values.body) = ArrowIPC.encodeRecordBatch(rows).buffers
+        return .kept(values)
+    }
+
+    /// The same for the shards of a partitioned table that this node has.
+    func isVerbatim(_ merged: ShardedWrite, of received: ShardedWrite, in store: PartitionedTable)
+        -> Effect
+    {
+        let shards = ShardSet(shards: (0..<store.shardCount).filter(store.holds))
+            .subtracting(ShardSet(shards: received.missingShards))
+        let own = received.pieces.filter { shards[$0.shard] }.map(\.rows)
+        let isComplete = received.missingShards.isEmpty && own.count == received.pieces.count
+        var values = KeptValues()
+        switch effect(merged.pieces.filter { shards[$0.shard] }.map(\.rows), of: own) {
+        case .unknown: return .unknown
+        case .verbatim: if isComplete { return .verbatim }
+        case .kept(let kept): values = kept
+        }
+        (values.descriptor.shards, values.descriptor.shardCount) = (
+            shards, UInt32(store.shardCount)
+        )
+        return .kept(values)
     }
 
     /// A batch that didn't go through the shards, divided among them.

@@ -71,7 +71,8 @@ package struct StreamDivider: Sendable {
     {
         let options = checked.options
         isGrouping =
-            writer.groupsBatches && options.operation == .upsert && options.session == nil
+            writer.groupsBatches && (options.operation == .upsert || checked.keepsIdentities)
+            && options.session == nil
             && options.condition == nil
         let byteCount = checked.message.body.readableBytes
         if !isGrouping || pendingByteCount + byteCount > Self.groupByteCountMax { try finish() }

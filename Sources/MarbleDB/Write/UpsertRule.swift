@@ -20,10 +20,6 @@ struct UpsertRule: Sendable {
     private(set) var identities: [String] = []
 
     private static let uuidFunctions: Set<String> = ["uuid", "uuidv4", "uuidv7", "gen_random_uuid"]
-    /// The words of a cast that preserves a UUID.
-    private static let castWords: Set<String> = [
-        "as", "uuid", "varchar", "text", "string", "char", "bpchar",
-    ]
 
     /// The rule for a stream that omits no such column.
     init() {}
@@ -43,14 +39,22 @@ struct UpsertRule: Sendable {
         if !identities.isEmpty { method = Self.method(keeping: identities, of: table) }
     }
 
-    /// Whether a column's whole default is a call of a UUID function, which may be cast to a string.
+    /// Whether a sequence or a UUID function supplies a column.
+    static func identifiesRows(_ field: ArrowField) -> Bool {
+        !field.sequenceNames.isEmpty || generatesUUID(field)
+    }
+
+    /// Whether a column's default calls a UUID function, as `'user_' || uuid()` does.
     private static func generatesUUID(_ field: ArrowField) -> Bool {
         guard let text = field.defaultExpression?.lowercased() else { return false }
-        // Quotes and operators remain in the words, so a literal or a longer expression doesn't match.
-        let words: [Substring] = text.split { $0.isWhitespace || "():.".contains($0) }
-        let call: ArraySlice<Substring> = words.drop { $0 == "cast" || $0 == "main" }
-        guard let name = call.first, uuidFunctions.contains(String(name)) else { return false }
-        return call.dropFirst().allSatisfy { castWords.contains(String($0)) || UInt($0) != nil }
+        // Every second part is a string literal.
+        let parts = text.split(separator: "'", omittingEmptySubsequences: false)
+        let code = stride(from: 0, to: parts.count, by: 2).map { parts[$0] }.joined(separator: "'")
+        return code.split(separator: "(").dropLast().contains { before in
+            let name = before.reversed().drop { $0.isWhitespace || $0 == "\"" }
+                .prefix { $0.isLetter || $0.isNumber || $0 == "_" }
+            return uuidFunctions.contains(String(name.reversed()))
+        }
     }
 
     /// Generated columns and checks are evaluated before the existing rows are known. One that combines a kept value

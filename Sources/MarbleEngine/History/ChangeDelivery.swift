@@ -136,9 +136,17 @@ struct ChangeDelivery {
         guard var changes = subscription.loggedChanges(after: index, through: end) else { return }
         var log = InlinedLog(from: changes.nextIndex, through: end, on: node)
         while !changes.isStopped, let entries = try await log.next(countMax: .max),
-            let window = changes.window(of: entries)
+            var window = changes.window(of: entries)
         {
-            try await send(window)
+            // Only the nodes that stored a shard know which identities its rows have kept.
+            var search = ShardSearch(node)
+            if node.raft.shards?.pool?.placements != nil {
+                try await RemoteChanges.fill(&window, of: subscription, &search)
+            }
+            try await send(window.completePrefix)
+            guard let gap = window.gap else { continue }
+            if let outage = search.outage(of: gap.shards) { throw resumable(outage) }
+            return
         }
     }
 

@@ -72,10 +72,22 @@ enum RemoteChanges {
         let subscription = try ChangesRequest(
             JSONObjectReader(JSONValue(parsing: request, subject: subject), subject: subject))
         try await node.barrier.waitUntilApplied(last)
-        let changes = try node.database.changes.shardChanges(
-            of: subscription.table,
-            filling: ChangeGap(entries: first...last, shards: ShardSet(rawValue: shards)),
-            columns: subscription.columns)
+        let gap = ChangeGap(entries: first...last, shards: ShardSet(rawValue: shards))
+        let (source, table, columns) = (
+            node.database.changes, subscription.table, subscription.columns
+        )
+        try await send(source.shardChanges(of: table, filling: gap, columns: columns), to: sink)
+        guard var logged = source.loggedChanges(of: table, filling: gap) else { return }
+        var log = InlinedLog(from: logged.nextIndex, through: last, on: node)
+        while !logged.isStopped, let entries = try await log.next(countMax: .max),
+            let window = logged.window(of: entries)
+        {
+            try await send(
+                logged.shardChanges(in: window, of: gap.shards, columns: columns), to: sink)
+        }
+    }
+
+    private static func send(_ changes: [ShardChange], to sink: any MessageSink) async throws {
         for change in changes {
             var metadata = ByteBuffer()
             metadata.writeMultipleIntegers(

@@ -426,6 +426,7 @@ def test_without_the_option_a_subscriber_resumes_from_the_log(make_cluster):
         put(node, f"{table}_kept", {1: 1})
         put(node, f"{table}_kept", {1: 2, 2: 2})
         put(node, f"{table}_new", {20: 1})
+        expected[f"{table}_kept"] = changes(node, f"{table}_kept")
         expected[f"{table}_new"] = changes(node, f"{table}_new")
         assert sorted(expected[f"{table}_new"]["n"].to_pylist()) == list(range(1, 22))
     create(node, "merged", keep_changes=None)
@@ -440,9 +441,8 @@ def test_without_the_option_a_subscriber_resumes_from_the_log(make_cluster):
     restart(cluster)
     for table, found in expected.items():
         assert changes(node, table).equals(found)
-    for table in ("merged", "ordinary_kept", "partitioned_kept"):
-        with pytest.raises(pa.ArrowInvalid, match="no longer retains"):
-            changes(node, table)
+    with pytest.raises(pa.ArrowInvalid, match="no longer retains"):
+        changes(node, "merged")
 
     node.kill()
     (node.data_directory / "effective-entries").unlink()

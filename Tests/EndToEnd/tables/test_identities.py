@@ -64,12 +64,12 @@ def test_an_upsert_keeps_the_identities_of_an_existing_row_and_resets_its_other_
 
 @pytest.mark.parametrize("send", WAYS)
 def test_an_upsert_keeps_the_generated_uuids_of_an_existing_row(node, table, send):
-    uuids = "a uuid default uuid(), b text default uuidv7()::text, c text default gen_random_uuid()"
-    sql(node, f"create table {table} (email varchar primary key, {uuids}, name varchar, note varchar default 'uuid')")
+    uuids = "a uuid default uuid(), b text default uuidv7()::text, c text default 'user_' || gen_random_uuid()"
+    sql(node, f"create table {table} (email varchar primary key, {uuids}, name varchar, note varchar default 'uuid()')")
     sql(node, f"insert into {table} (email, name, note) values ('a', 'first', 'old')")
     (first,) = sql(node, f"from {table}")
     send(node, table, users(["c", "b", "a"], "second"))
-    assert sql(node, f"from {table} where email = 'a'") == [(*first[:4], "second", "uuid")]
+    assert sql(node, f"from {table} where email = 'a'") == [(*first[:4], "second", "uuid()")]
     assert sql(node, f"select count(distinct a), count(distinct b), count(distinct c) from {table}") == [(3, 3, 3)]
 
 
