@@ -5,7 +5,6 @@ import pytest
 from pyarrow import flight
 from rig import placement
 from rig.client import TIMEOUT, connected, write
-from rig.commits import SMALL_ENTRIES
 from rig.sql import changes, sql
 
 COLUMNS = "k bigint primary key, id bigint generated always as identity, u text default uuid(), note varchar"
@@ -36,7 +35,7 @@ def churn(node, table):
 
 @pytest.mark.parametrize("layout", ["", pytest.param("partitioned by (k)", marks=pytest.mark.slow)])
 def test_a_subscriber_resumes_across_upserts_of_a_stream_with_former_columns(make_cluster, layout):
-    (node,) = make_cluster(size=1, flags=[*LITTLE_MEMORY, *SMALL_ENTRIES]).nodes
+    (node,) = make_cluster(size=1, flags=LITTLE_MEMORY).nodes
     sql(node, f"create table t ({COLUMNS}) {layout}")
     with connected(node) as client:
         writer, results = client.do_put(flight.FlightDescriptor.for_path("t"), rows([0]).schema, TIMEOUT)
