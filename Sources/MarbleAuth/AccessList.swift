@@ -37,6 +37,25 @@ struct AccessList: Sendable {
         return found
     }
 
+    /// The callers that have gained or lost the field `on=`, which moves their write sessions to another namespace.
+    func namesWithMovedSessions(since earlier: AccessList) -> [String] {
+        let before = earlier.restrictions
+        return restrictions.filter { name, now in before[name].map { $0 != now } ?? false }.keys
+            .sorted()
+    }
+
+    /// By caller: whether each of its entries has grants.
+    private var restrictions: [String: Set<Bool>] {
+        var all: [String: Set<Bool>] = [:]
+        func add(_ name: String, _ permissions: Permissions) {
+            all[name, default: []].insert(permissions.grants != nil)
+        }
+        for token in tokens { add(token.name, token.permissions) }
+        for (name, user) in users { add(name, user.permissions) }
+        for certificate in certificates.values { add(certificate.name, certificate.permissions) }
+        return all
+    }
+
     /// - Parameter path: for messages.
     /// - Throws: `FAILED_PRECONDITION` that names the line.
     init(_ text: String, path: String) throws(FlightError) {

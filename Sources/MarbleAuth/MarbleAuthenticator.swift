@@ -44,10 +44,18 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         do {
             access = try configuration.accessListPath.map { path in
                 let peer = configuration.peer
+                let previous = NIOLockedValueBox<AccessList?>(nil)
                 return try ReloadedValue(
                     "access list", paths: [path] + (peer?.paths ?? []), logger: logger
                 ) {
-                    try NodeAccess(listPath: path, peer: peer)
+                    let access = try NodeAccess(listPath: path, peer: peer)
+                    let earlier = previous.withLockedValue { exchange(&$0, with: access.list) }
+                    for name in earlier.map(access.list.namesWithMovedSessions) ?? [] {
+                        logger.warning(
+                            "access list: a caller has gained or lost the field on=, and so has new write sessions; check its tables for duplicates if it retries a batch or repeats an import",
+                            metadata: ["caller": "\(name)"])
+                    }
+                    return access
                 }
             }
             jwtKeys = try (configuration.jwt?.keysPath).map { path in
