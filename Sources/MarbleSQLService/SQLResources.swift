@@ -11,6 +11,7 @@ package final class SQLResources: Sendable {
     let transactions: SQLTransactions
     let sessions: SQLSessions
     package let nameSessions: NameSessions
+    let unreadMarks: UnreadMarks = UnreadMarks()
     let prepared = PreparedStatements()
     let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()

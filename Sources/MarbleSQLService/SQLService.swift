@@ -29,7 +29,9 @@ package struct SQLService: Sendable {
         var sql: SQLService = self
         sql.host.access = TableAccess(context.identity, database)
         sql.host.access.isForSQL = true
-        sql.sessionLookup = resources.nameSessions.find(context)
+        sql.sessionLookup =
+            resources.unreadMarks.hasLostState(context)
+            ? .lost(.unread) : resources.nameSessions.find(context)
         return sql
     }
 
@@ -209,6 +211,9 @@ package struct SQLService: Sendable {
             let name = try resources.transactions.begin(
                 SQLTransactionMode(begin: ticket.sql), by: context.identity,
                 at: context.remoteAddress)
+            if ticket.sql == Self.beginOfCursor {
+                try resources.transactions.find(name).noteBegin(by: .cursor)
+            }
             return try ArrowRecordBatch(.text(name), in: Self.beginSchema)
         case .commit, .rollback:
             guard let transaction = ticket.transaction else {
@@ -230,6 +235,9 @@ package struct SQLService: Sendable {
         }
     }
 
+    /// The exact text with which the Python package begins a cursor's transaction. Its released versions give no other sign.
+    private static let beginOfCursor: String = "BEGIN ISOLATION LEVEL snapshot"
+
     /// The result of a statement that changes rows, where one is asked for.
     private static let changeSchema = ArrowSchema([ArrowField("rows", .int64, nullable: false)])
     private static let beginSchema = ArrowSchema([
@@ -247,10 +255,16 @@ package struct SQLService: Sendable {
     func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
         try resources.transactions.checkUser(of: name, context)
         let transaction = resources.transactions.end(name)
+        if !commits, let table = transaction?.committedTables.min() {
+            throw FlightError(
+                .failedPrecondition,
+                "the transaction was rolled back only in part: \(Self.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes; with ADBC, open a new connection"
+            )
+        }
         if !commits, let table = transaction?.irreversibleTables.min() {
             throw FlightError(
                 .failedPrecondition,
-                "the transaction was rolled back, except for an ingestion into table \"\(table)\", which was committed because it replaced the table or needed a newer definition; open a new connection. To replace rows in a transaction, delete them and ingest with the mode append"
+                "the transaction was rolled back, except for an ingestion into table \"\(table)\", which was committed because it replaced the table, needed a newer definition or was too large; open a new connection. To replace rows in a transaction, delete them and ingest with the mode append"
             )
         }
         // A transaction that isn't open has been rolled back, which is what the client wants.
@@ -305,10 +319,22 @@ package struct SQLService: Sendable {
     private func commit(_ transaction: SQLTransaction, _ context: FlightCallContext) async throws
         -> Int64
     {
-        guard let commit = try await transaction.takeCommit() else { return 0 }
-        let rowCount: Int64 = try await apply(commit, context)
-        transaction.recordCommit()
-        return rowCount
+        let earlierTable = transaction.committedTables.min()
+        do {
+            guard let commit = try await transaction.takeCommit() else { return 0 }
+            let rowCount = try await apply(commit, context)
+            transaction.recordCommit(commit)
+            return rowCount
+        } catch {
+            guard let earlierTable,
+                let status = error as? FlightError ?? (error as? DatabaseError)?.status
+            else { throw error }
+            throw status.afterPartialCommit(Self.implicitCommit(of: earlierTable))
+        }
+    }
+
+    private static func implicitCommit(of table: String) -> String {
+        "CREATE, ALTER or DROP had already committed the preceding changes, including those of table \"\(table)\""
     }
 
     private func apply(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64 {

@@ -4,9 +4,15 @@
 /// client's credential if it has one. A mark authenticates nobody.
 package enum AuthorizationMark {
     fileprivate static let prefix: String = "MarbleSession "
+    /// Precedes the text if the driver has stored a credential with the mark.
+    private static let storedFlag: Character = "+"
 
     /// The text of a request's mark; nil if it has none.
     package static func text(in metadata: FlightMetadata) -> Substring? {
+        value(in: metadata)?.drop { $0 == storedFlag }
+    }
+
+    private static func value(in metadata: FlightMetadata) -> Substring? {
         metadata.values(FlightCredentials.authorizationHeader).last { $0.hasPrefix(prefix) }?
             .dropFirst(prefix.count)
     }
@@ -16,35 +22,46 @@ package enum AuthorizationMark {
         metadata.first("user-agent")?.utf8.starts(with: "ADBC ".utf8) ?? false
     }
 
-    /// Whether the other end of a call's connection is the driver itself.
+    /// What a response must repeat beside a mark, so that the driver's credentials stay as they are.
+    package enum Stored: Sendable, Equatable {
+        case nothing
+        case credential(String)
+    }
+
+    /// What the driver has stored. Nil if that is unknown, or unless the other end of the connection is the driver itself.
     ///
     /// A proxy may have added the credential, which its client must then not receive. It may also have removed one, which the
     /// client would lose. Headers can't rule that out, but a PING can, because no proxy of HTTP/2 forwards it.
-    package static func isPossible(in context: FlightCallContext) -> Bool {
-        context.connection?.isPeerGRPCGo == true && isOfADBC(context.metadata)
+    ///
+    /// - Parameter isOpening: whether the driver makes the call to open a connection, before a program can add headers.
+    package static func stored(in context: FlightCallContext, isOpening: Bool) -> Stored? {
+        guard let connection = context.connection, connection.isPeerGRPCGo,
+            isOfADBC(context.metadata)
+        else { return nil }
+        // The driver would have sent a stored credential with every call.
+        return stored(in: context.metadata, isOpening: isOpening)
+            ?? (connection.hadCallWithoutCredential ? .nothing : nil)
     }
 
-    /// Whether a mark would be all of a client's `authorization` header, which releases before 0.5.0 reject as a credential.
-    package static func replacesCertificate(in context: FlightCallContext) -> Bool {
-        context.identity != nil
-            && context.metadata.first(FlightCredentials.authorizationHeader) == nil
+    /// The driver sends a stored credential after those of a statement or a connection, which must not outlast their options.
+    static func stored(in metadata: FlightMetadata, isOpening: Bool) -> Stored? {
+        let last: String? = metadata.values(FlightCredentials.authorizationHeader)
+            .last { !$0.hasPrefix(prefix) }
+        guard let last else { return .nothing }
+        guard let mark = value(in: metadata) else { return isOpening ? .credential(last) : nil }
+        return mark.first == storedFlag ? .credential(last) : .nothing
     }
 
     /// Has the driver send a text with its later calls.
     ///
     /// The call must succeed, because the driver copies the trailers of a failed call into its error, which programs log.
-    package static func set(_ text: String, in context: FlightCallContext) {
-        precondition(isPossible(in: context), "only its sender may receive a credential")
-        if let credential = storedCredential(in: context.metadata) {
+    package static func set(_ text: String, beside stored: Stored, in context: FlightCallContext) {
+        var mark = prefix
+        if case .credential(let credential) = stored {
             context.addResponseTrailer(FlightCredentials.authorizationHeader, credential)
+            mark.append(storedFlag)
         }
-        context.addResponseTrailer(FlightCredentials.authorizationHeader, prefix + text)
-    }
-
-    /// The credential that a response would replace. The driver sends it after those of a statement, a connection or OAuth,
-    /// which take precedence, and must not outlast their options.
-    static func storedCredential(in metadata: FlightMetadata) -> String? {
-        metadata.values(FlightCredentials.authorizationHeader).last { !$0.hasPrefix(prefix) }
+        context.addResponseTrailer(FlightCredentials.authorizationHeader, mark + text)
     }
 }
 

@@ -11,6 +11,7 @@ package final class FlightServerConnection: Hashable, Sendable {
     private let streams: any NIOHTTP2StreamDelegate
     private let hold = NIOLockedValueBox(Hold.none)
     private let hasGoPing: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
+    private let lacksCredential: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
     /// grpc-go measures the bandwidth with this PING, as soon as it has received a message.
     private static let goPing: UInt64 = 0x0204_1010_090E_0707
@@ -32,6 +33,11 @@ package final class FlightServerConnection: Hashable, Sendable {
 
     /// Whether the other end is known to be gRPC's library for Go.
     var isPeerGRPCGo: Bool { hasGoPing.withLockedValue { $0 } }
+
+    /// Whether a call other than a handshake has had neither a token nor a password.
+    var hadCallWithoutCredential: Bool { lacksCredential.withLockedValue { $0 } }
+
+    func noteCallWithoutCredential() { lacksCredential.withLockedValue { $0 = true } }
 
     func pingCame(_ data: HTTP2PingData) {
         if data == HTTP2PingData(withInteger: Self.goPing) {

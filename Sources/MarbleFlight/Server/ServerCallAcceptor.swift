@@ -139,6 +139,7 @@ final class ServerCallAcceptor: Sendable {
             return handler.begin(stream)
         }
         let authorization = FlightCredentials.authorization(stream.metadata)
+        if authorization == nil { stream.connection?.serverConnection?.noteCallWithoutCredential() }
         if let known = speaker.knownIdentity(authorization, authentication.authenticator) {
             return start(stream, as: known)
         }

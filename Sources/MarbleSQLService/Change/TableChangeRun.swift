@@ -123,7 +123,7 @@ struct TableChangeRun: Sendable {
                 "view \"\(creation.table)\" exists already; drop it first, or choose another name",
                 reason: .objectExists)
         }
-        if old == nil { try TemporaryLimits.checkRoom(for: creation.table, in: host.database) }
+        if old == nil { try TemporaryLimits.checkRoom(for: creation.table, in: sql) }
         if let old, !creation.isReplacing {
             throw SQLService.tableExists(old.name, wanted: creation.table)
         }

@@ -9,6 +9,9 @@ internal import NIOCore
 package struct FlightSQLService: Sendable {
     private typealias Caller = SQLSessions.Caller
 
+    /// ADBC's driver opens a connection by querying whether transactions are supported. Programs can't make it send this request.
+    private static let openingRequest: FlightSQLMetadata = .sqlInfo(codes: [8])
+
     package let sql: SQLService
 
     package init(sql: SQLService) { self.sql = sql }
@@ -26,6 +29,7 @@ package struct FlightSQLService: Sendable {
         _ context: FlightCallContext, _ body: (Caller) async throws -> Result
     ) async rethrows -> Result {
         let caller = Caller(context)
+        sessions.endAbandoned(by: caller, context)
         var hasSucceeded = false
         defer {
             sessions.setCookie(of: caller, in: context)
@@ -139,6 +143,10 @@ package struct FlightSQLService: Sendable {
             try await writer.write(contentsOf: [
                 FlightData(schema: batch.schema), FlightData(batch: batch),
             ])
+            guard metadata == Self.openingRequest else { return }
+            let caller = Caller(context)
+            let marker = SessionMarker(sql: sql, caller: caller, context: context, isOpening: true)
+            if !caller.hasCookie, marker.isReturned { marker.update(afterSuccess: true) }
         case .statementTicket(let handle):
             if let rows = try sql.resources.returnedRows.find(handle) {
                 return try await writer.write(result: rows)
@@ -225,6 +233,8 @@ package struct FlightSQLService: Sendable {
                 try sql.resources.transactions.checkUser(of: transaction, context)
                 try sql.resources.transactions.find(transaction).notePreparedChange()
             }
+            // It reads the mark at once if it sends the statement as a query.
+            let needsMark = caller.isADBC && (change.controlsTransaction || change.setsUpSession)
             return [
                 FlightSQLResult.preparedStatement(
                     handle: prepared.add(SQLTicket(sql: text, transaction: transaction)),
@@ -232,7 +242,7 @@ package struct FlightSQLService: Sendable {
                     parameterSchema: ByteBuffer(
                         encapsulating: ParameterTimeUnits(context).applied(
                             to: description.parameterSchema)),
-                    isUpdate: change != .query && change.returning == nil)
+                    isUpdate: change != .query && change.returning == nil && !needsMark)
             ]
         case .closePreparedStatement(let handle):
             prepared.remove(handle)
@@ -241,7 +251,7 @@ package struct FlightSQLService: Sendable {
             let name = try sql.resources.transactions.begin(
                 SQLTransactionMode(), by: caller.identity, at: caller.address, owners: caller.owners
             )
-            try sql.resources.transactions.find(name).noteBeginByDriver()
+            try sql.resources.transactions.find(name).noteBegin(by: .driver)
             return [FlightSQLResult.transaction(name)]
         case .endTransaction(let transaction, let commits):
             try sql.resources.transactions.checkUser(of: transaction, context)

@@ -99,7 +99,7 @@ struct IngestRun: Sendable {
             return try await append(
                 messages, in: joined, mayCommitAlone: !isNamed && !joined.depends(on: ingest.table))
         case (false, _, _):
-            try TemporaryLimits.checkRoom(for: ingest.table, in: sql.host.database)
+            try TemporaryLimits.checkRoom(for: ingest.table, in: sql)
             if let joined, !isNamed, !isTemporary {
                 return try await append(
                     messages, in: joined, mayCommitAlone: true, createsTable: true)
@@ -239,6 +239,7 @@ struct IngestRun: Sendable {
                     "the transaction would change more than \(byteText(DatabaseTransaction.byteCountMax)) of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
                 )
             }
+            if !isTemporary { transaction.noteIrreversibleIngestion(into: ingest.table) }
             return try await loadAlone()
         }
         let batches = stream.batches

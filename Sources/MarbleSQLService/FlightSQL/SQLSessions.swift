@@ -13,7 +13,7 @@ internal import NIOCore
 final class SQLSessions: Sendable {
     /// Who makes a call.
     struct Caller: Sendable {
-        /// The session's ID: from the cookie, or new.
+        /// The session's ID: from the cookie or the mark, or new.
         let id: String
         /// Whether the request had the cookie.
         let hasCookie: Bool
@@ -35,7 +35,7 @@ final class SQLSessions: Sendable {
             isADBC = AuthorizationMark.isOfADBC(context.metadata)
             address = context.remoteAddress
             mark = SessionMark(context.metadata)
-            id = parts.first ?? RandomID.make()
+            id = parts.first ?? mark.clientID ?? RandomID.make()
             cookieTransaction = parts.dropFirst().first
             let isProxied = SQLSessions.proxyHeaders.contains { context.metadata.first($0) != nil }
             connection = isProxied ? nil : context.connection
@@ -70,6 +70,8 @@ final class SQLSessions: Sendable {
         var ended = RecentNames()
         /// The clients whose last `COMMIT` has failed, the oldest first.
         var failedCommits: [SQLClient] = []
+        /// The transactions that weren't open here when their clients ended them, the oldest first.
+        var abandoned: [(callerID: String, name: String)] = []
     }
 
     private static let cookieName = "arrow_flight_session_id"
@@ -78,6 +80,7 @@ final class SQLSessions: Sendable {
     /// A connection has one transaction at a time.
     private static let holder: String = "transaction"
     private static let failedCommitCountMax = 256
+    private static let abandonedCountMax: Int = 256
     static let cookieRemedy =
         "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
 
@@ -118,6 +121,7 @@ final class SQLSessions: Sendable {
     func driverTransaction(of caller: Caller) -> String? {
         guard caller.isADBC, let client = caller.client else { return nil }
         return transactions.newest(.named, of: client) ?? unlessEnded(caller.mark.driverTransaction)
+            ?? transactions.newest(.named, of: .cookie(caller.id))
     }
 
     /// Notes that ADBC's driver has named a transaction, which it may have begun before it reconnected.
@@ -169,7 +173,28 @@ final class SQLSessions: Sendable {
     /// Notes that the caller has ended its transaction: its next statements are outside of one.
     func forget(_ name: String, of caller: Caller) {
         unbind(name, from: caller.connection)
-        state.withLockedValue { $0.ended.insert(name) }
+        // The name comes from the client, and goes into a header.
+        let isAbandoned = !transactions.isOpen(name) && UUID(uuidString: name) != nil
+        state.withLockedValue { state in
+            state.ended.insert(name)
+            guard isAbandoned else { return }
+            state.abandoned =
+                state.abandoned.suffix(Self.abandonedCountMax - 1) + [(caller.id, name)]
+        }
+    }
+
+    /// The last transaction that the caller has ended although this node didn't have it.
+    func lastAbandoned(by caller: Caller) -> String? {
+        state.withLockedValue { state in state.abandoned.last { $0.callerID == caller.id }?.name }
+    }
+
+    /// Rolls back what the caller has ended on other nodes, so that its statements don't join a transaction that never commits.
+    func endAbandoned(by caller: Caller, _ context: FlightCallContext) {
+        for name in caller.mark.abandoned where transactions.isOpen(name) {
+            guard (try? transactions.checkUser(of: name, context)) != nil else { continue }
+            forget(name, of: caller)
+            transactions.end(name)
+        }
     }
 
     func noteFailedCommit(of caller: Caller) {
@@ -230,6 +255,6 @@ final class SQLSessions: Sendable {
         associate(caller.mark.transaction, with: caller)
         associate(caller.mark.driverTransaction, with: caller)
         if let name = transaction(of: caller) { forget(name, of: caller) }
-        if let client = caller.client { transactions.endAll(of: client) }
+        for owner in caller.owners { transactions.endAll(of: owner) }
     }
 }

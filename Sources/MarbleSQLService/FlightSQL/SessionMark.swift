@@ -15,7 +15,12 @@ struct SessionMark: Sendable, Equatable {
     var transaction: String?
     /// The transaction of ADBC's driver, once it may have a statement that changes rows.
     var driverTransaction: String?
+    /// Identifies ADBC's driver without cookies across its connections.
+    var clientID: String?
+    /// The last transactions that the client has ended on a node that didn't have them. Their own nodes may still have them open.
+    private(set) var abandoned: [String] = []
 
+    private static let abandonedCountMax: Int = 4
     private static let cookieName: String = "marble_state"
 
     /// Whether the client relies on a `NameSession`.
@@ -34,7 +39,20 @@ struct SessionMark: Sendable, Equatable {
             if part == "reported" { isLossReported = true }
             if let name = Self.name(in: part, after: "begun-") { transaction = name }
             if let name = Self.name(in: part, after: "driver-") { driverTransaction = name }
+            if let name = Self.name(in: part, after: "client-") { clientID = name }
+            if let name = Self.name(in: part, after: "abandoned-") { abandon(name) }
         }
+    }
+
+    mutating func abandon(_ transaction: String) {
+        guard !abandoned.contains(transaction) else { return }
+        abandoned = abandoned.suffix(Self.abandonedCountMax - 1) + [transaction]
+    }
+
+    /// Whether a client that returns this mark is unaware of a session or a `BEGIN` that a later mark has.
+    func lacksState(of later: SessionMark) -> Bool {
+        later.needsSession && !needsSession
+            || later.transaction != nil && later.transaction != transaction
     }
 
     private static func name(in part: Substring, after prefix: String) -> String? {
@@ -50,6 +68,8 @@ struct SessionMark: Sendable, Equatable {
         if isLossReported { parts.append("reported") }
         if let transaction { parts.append("begun-\(transaction)") }
         if let driverTransaction { parts.append("driver-\(driverTransaction)") }
+        if let clientID { parts.append("client-\(clientID)") }
+        parts += abandoned.map { "abandoned-\($0)" }
         return parts.isEmpty ? "none" : parts.joined(separator: ".")
     }
 

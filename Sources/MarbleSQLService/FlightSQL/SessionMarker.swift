@@ -7,20 +7,30 @@ struct SessionMarker: Sendable {
     let sql: SQLService
     let caller: SQLSessions.Caller
     let context: FlightCallContext
+    /// Whether this is the call with which ADBC's driver opens a connection.
+    var isOpening: Bool = false
 
-    private var usesAuthorization: Bool {
-        guard !caller.hasCookie, AuthorizationMark.isPossible(in: context) else { return false }
-        return !AuthorizationMark.replacesCertificate(in: context)
-            || sql.host.database.membersHave(.sessionMarks)
+    /// Nil unless the mark is an `AuthorizationMark`.
+    private var stored: AuthorizationMark.Stored? {
+        guard !caller.hasCookie,
+            let stored = AuthorizationMark.stored(in: context, isOpening: isOpening)
+        else { return nil }
+        // Releases before 0.5.0 take a lone mark for a credential, and so reject a client with a certificate.
+        let isRejectable = stored == .nothing && context.identity != nil
+        return !isRejectable || sql.host.database.membersHave(.sessionMarks) ? stored : nil
     }
 
-    /// Whether a Flight SQL client is known to return a mark. Any other one may see the state of others on its connection.
-    var isReturned: Bool { caller.hasCookie || usesAuthorization }
+    private var usesAuthorization: Bool { stored != nil }
 
-    /// To be called before the first message of the response.
+    /// Whether a Flight SQL client is known to return a mark. Any other one may see the state of others on its connection.
+    var isReturned: Bool { caller.hasCookie || caller.mark.clientID != nil || usesAuthorization }
+
+    /// For a client with cookies, this must precede the first message of the response.
     func update(afterSuccess hasSucceeded: Bool) {
         // The report of the loss sets the mark.
         if case .lost(.unreported) = sql.sessionLookup { return }
+        // The unread mark must remain, so that later statements fail too.
+        if case .lost(.unread) = sql.sessionLookup { return }
         let sessions: SQLSessions = sql.resources.sessions
         var mark: SessionMark = caller.mark
         // Without a session, the mark stays as it is: the client has none, or has lost it.
@@ -28,10 +38,13 @@ struct SessionMarker: Sendable {
             (mark.hasNames, mark.hasTimeZone) = contents
             mark.isLossReported = false
         }
-        mark.transaction = usesAuthorization ? sessions.transaction(of: caller) : nil
+        mark.transaction =
+            usesAuthorization || mark.clientID != nil ? sessions.transaction(of: caller) : nil
         mark.driverTransaction = sessions.driverTransaction(of: caller).flatMap { name in
             sql.resources.transactions.mayChangeRows(name) ? name : nil
         }
+        if let name = sessions.lastAbandoned(by: caller) { mark.abandon(name) }
+        if usesAuthorization { mark.clientID = caller.id }
         send(mark, afterSuccess: hasSucceeded)
     }
 
@@ -39,8 +52,9 @@ struct SessionMarker: Sendable {
     func clear() { send(SessionMark(), afterSuccess: true) }
 
     private func send(_ mark: SessionMark, afterSuccess hasSucceeded: Bool) {
+        sql.resources.unreadMarks.record(mark, for: caller)
         guard mark != caller.mark else { return }
-        guard usesAuthorization else { return mark.setCookie(in: context) }
-        if hasSucceeded { AuthorizationMark.set(mark.text, in: context) }
+        guard let stored else { return mark.setCookie(in: context) }
+        if hasSucceeded { AuthorizationMark.set(mark.text, beside: stored, in: context) }
     }
 }

@@ -38,6 +38,8 @@ package final class NameSessions: Sendable {
         case reported
         /// The client keeps no cookies, so the node can't tell whether it has received the error.
         case withConnection
+        /// The same for state that only `UnreadMarks` knows of, which may be a transaction.
+        case unread
     }
 
     private struct Owner: Hashable {
@@ -97,6 +99,13 @@ package final class NameSessions: Sendable {
         let caller = SQLSessions.Caller(context)
         let user: String? = context.identity?.name
         let lookup: Lookup = state.withLockedValue { state in
+            // A client that returns with another node's session has given up the one that it had here.
+            if let token, caller.hasCookie, state.entries[token] == nil,
+                !state.reported.contains(token),
+                let former = state.tokens[Owner(client: .cookie(caller.id), user: user)]
+            {
+                end(former, &state)
+            }
             if let own = Self.session(of: caller, presenting: token, user: user, in: state) {
                 // The client keeps cookies, so the session doesn't depend on its connection.
                 if own == token { bind(own, to: caller.hasCookie ? caller.client : nil, &state) }
@@ -106,6 +115,10 @@ package final class NameSessions: Sendable {
                 return .lost(.unreported(token: token))
             }
             guard mark.needsSession else { return .none }
+            // The mark describes the session of another user on this connection.
+            if mark.clientID != nil, caller.connection.map(state.watched.contains) == true {
+                return .none
+            }
             // ADBC's driver ignores the cookies of a failed call, and so still has the token.
             return .lost(token != nil || mark.isLossReported ? .reported : .withConnection)
         }
@@ -164,6 +177,7 @@ package final class NameSessions: Sendable {
 
     /// The refusal of a client that has lost its session. A client with the session's cookie may set up a new one afterwards.
     func report(_ loss: Loss, _ context: FlightCallContext) -> FlightError {
+        if loss == .unread { return Self.lostUnread }
         guard case .unreported(let token) = loss else {
             return loss == .reported ? Self.lost : Self.lostWithConnection
         }
@@ -179,6 +193,11 @@ package final class NameSessions: Sendable {
     private static let lostWithConnection: FlightError = FlightError(
         .notFound,
         "the session's time zone, temporary tables and default schema are gone, because the client has reconnected or changed nodes. The statement wasn't run; open a new connection, and set the session up again",
+        reason: .objectNotFound)
+
+    private static let lostUnread: FlightError = FlightError(
+        .notFound,
+        "the session's transaction, time zone, temporary tables and default schema are gone, because the client has reconnected. The statement wasn't run; open a new connection, and set the session up again",
         reason: .objectNotFound)
 
     private static let lost = FlightError(
@@ -275,6 +294,12 @@ package final class NameSessions: Sendable {
     /// The IDs of the open sessions.
     package var ids: Set<String> {
         state.withLockedValue { Set($0.entries.values.map(\.session.id)) }
+    }
+
+    func ids(of user: String) -> Set<String> {
+        state.withLockedValue {
+            Set($0.entries.values.filter { $0.user == user }.map(\.session.id))
+        }
     }
 
     /// How many sessions have ended.

@@ -119,7 +119,7 @@ struct ObjectChangeRun: Sendable {
             table != nil || database.catalog.objects.object(.view, named: view.name) != nil
         if exists, ifExists == .keep { return }
         if let table { throw SQLService.tableExists(table.name, wanted: view.name) }
-        if !exists { try TemporaryLimits.checkRoom(for: view.name, in: database) }
+        if !exists { try TemporaryLimits.checkRoom(for: view.name, in: sql) }
         try await apply(
             .define(
                 try await ViewBinder(sql: sql).definition(of: view).object(named: view.name),

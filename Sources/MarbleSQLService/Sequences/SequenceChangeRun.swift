@@ -17,7 +17,7 @@ struct SequenceChangeRun {
         if change.isConditional, (old != nil) == change.creates { return }
         switch change.action {
         case .create(let sequence, let isReplacing):
-            if old == nil { try TemporaryLimits.checkRoom(for: change.name, in: host.database) }
+            if old == nil { try TemporaryLimits.checkRoom(for: change.name, in: objects.sql) }
             try await define(sequence, as: old?.name ?? change.name, isReplacing: isReplacing)
         case .restart(let value):
             var sequence: SequenceDefinition = try withStatus { () throws(DatabaseError) in

@@ -20,6 +20,20 @@ extension FlightError {
             reason: .outcomeUnknown, cause: self)
     }
 
+    /// The error of a commit whose transaction has partly taken effect, so that clients must not repeat it.
+    func afterPartialCommit(_ effect: String) -> FlightError {
+        guard reason == .conflict || reason == .tableAltered else {
+            var error = afterEffect(effect)
+            if error.reason != .outcomeUnknown { error.message += ". \(effect)" }
+            return error
+        }
+        // Programs also recognize a conflict by its message.
+        return FlightError(
+            .failedPrecondition,
+            "the transaction was committed only in part: \(effect), and the later ones conflict with a concurrent write. Repeat only the later statements",
+            cause: self)
+    }
+
     /// DuckDB's error without its excerpt of the statement.
     var withoutExcerpt: FlightError {
         var error = self

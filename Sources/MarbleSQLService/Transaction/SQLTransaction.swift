@@ -13,6 +13,15 @@ final class SQLTransaction: Sendable {
         fileprivate var version: Int
     }
 
+    /// What has begun a transaction. Only `program` shows that the program knows of it.
+    enum Origin: Sendable {
+        case program
+        /// A driver, by Flight SQL's action.
+        case driver
+        /// A cursor of the Python package.
+        case cursor
+    }
+
     private struct State {
         var transaction: DatabaseTransaction?
         /// The catalog's version just before the snapshot was taken.
@@ -30,7 +39,8 @@ final class SQLTransaction: Sendable {
         var hasPermanentTarget: Bool = false
         var hasRowsOfStatements: Bool = false
         var irreversibleTables: Set<String> = []
-        var isOfDriver: Bool = false
+        var committedTables: Set<String> = []
+        var origin: Origin = .program
     }
 
     let name: String
@@ -72,13 +82,18 @@ final class SQLTransaction: Sendable {
 
     func notePreparedChange() { state.withLockedValue { $0.hasPreparedChange = true } }
 
-    /// Notes that a driver has begun it by Flight SQL's action, and so perhaps without the program's knowledge.
-    func noteBeginByDriver() { state.withLockedValue { $0.isOfDriver = true } }
+    func noteBegin(by origin: Origin) { state.withLockedValue { $0.origin = origin } }
 
-    /// Whether DDL on a temporary object leaves it open. Until a driver's transaction has a changing statement on a permanent
-    /// table, programs rely on such DDL to renew the snapshot, and to let later ingestions commit on their own.
+    /// Whether DDL on a temporary object leaves it open. Programs that never commit rely on such DDL to renew the snapshot. With
+    /// a driver, they also rely on it to let later ingestions commit on their own.
     var outlastsTemporaryDefinition: Bool {
-        state.withLockedValue { !$0.isOfDriver || $0.hasPermanentTarget }
+        state.withLockedValue { state in
+            switch state.origin {
+            case .program: true
+            case .driver: state.hasPermanentTarget
+            case .cursor: state.hasChangingStatement
+            }
+        }
     }
 
     /// Whether anything but an ingestion has changed at least one row.
@@ -166,7 +181,16 @@ final class SQLTransaction: Sendable {
     /// How often its changes were committed. It continues after the implicit commit of DDL.
     var commitCount: Int { state.withLockedValue { $0.commitCount } }
 
-    func recordCommit() { state.withLockedValue { $0.commitCount += 1 } }
+    /// The permanent tables whose changes were committed. A rollback can't undo those.
+    var committedTables: Set<String> { state.withLockedValue { $0.committedTables } }
+
+    func recordCommit(_ commit: Commit) {
+        let tables = commit.writes.map(\.table) + commit.emptiedTables + commit.drafts.map(\.name)
+        state.withLockedValue { state in
+            state.commitCount += 1
+            state.committedTables.formUnion(tables.filter { !QualifiedName.isTemporary($0) })
+        }
+    }
 
     func record(_ reads: ReadSet) {
         state.withLockedValue { state in
@@ -180,6 +204,7 @@ final class SQLTransaction: Sendable {
             state.version += 1
             (state.hasChangingStatement, state.hasPreparedChange) = (false, false)
             (state.hasPermanentTarget, state.hasRowsOfStatements) = (false, false)
+            state.committedTables.formUnion(state.irreversibleTables)
             state.irreversibleTables = []
             return (state.transaction.take(), state.reads.take())
         }

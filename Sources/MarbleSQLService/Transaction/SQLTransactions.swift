@@ -107,7 +107,8 @@ final class SQLTransactions: Sendable {
             guard let entry = entries[name], entry.user == identity?.name,
                 !entry.owners.contains(.connection(connection))
             else { return }
-            entries[name]?.owners = [.connection(connection)]
+            let cookies = entry.owners.filter { if case .cookie = $0 { true } else { false } }
+            entries[name]?.owners = cookies + [.connection(connection)]
         }
     }
 

@@ -24,7 +24,7 @@ struct TypeChangeRun: Sendable {
         switch change.action {
         case .create(let definition, let query, let isReplacing):
             if old != nil, change.isConditional { return }
-            if old == nil { try TemporaryLimits.checkRoom(for: change.name, in: host.database) }
+            if old == nil { try TemporaryLimits.checkRoom(for: change.name, in: sql) }
             let expanded: String = try await expanded(definition, query: query)
             if isReplacing { try checkUnused(remedy: "drop or alter that first") }
             let type = CatalogObject(kind: .type, name: change.name, definition: expanded)

@@ -53,11 +53,19 @@ final class SQLSession {
 
     /// Rolls back what wasn't committed, and closes the session. Returns what to say of the rollback; nil if there was none.
     func end() async -> String? {
-        let isOpen: Bool = transaction != nil
-        if isOpen { try? await run("ROLLBACK") }
+        var notice: String?
+        if transaction != nil {
+            notice = "rolled back, as there was no COMMIT"
+            do { try await run("ROLLBACK") } catch {
+                // After any other failure, the transaction expires.
+                if let status = error as? FlightError, status.code == .failedPrecondition {
+                    notice = "there was no COMMIT, and \(status.message)"
+                }
+            }
+        }
         // A session that isn't closed expires.
         _ = try? await client.closeSession(options: FlightCallOptions(timeout: .seconds(2)))
-        return isOpen ? "rolled back, as there was no COMMIT" : nil
+        return notice
     }
 
     // MARK: A person's

@@ -9,6 +9,7 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import Access
+from rig.cluster import Cluster
 from rig.commands import marble
 from rig.grants import SharedCluster
 from rig.processes import wait_until
@@ -17,6 +18,7 @@ from rig.sql import flight_sql, sql
 pytestmark = pytest.mark.cluster(size=1)
 
 COOKIES = {"adbc.flight.sql.rpc.with_cookie_middleware": "true"}
+CALL_TOKEN = "adbc.flight.sql.rpc.call_header.authorization"
 GONE = "default schema are gone"
 NOT_OPEN = "isn't open"
 
@@ -84,9 +86,12 @@ def relayed(node, options, autocommit=True):
         adbc.connect(relay.location, options, autocommit=autocommit) as connection,
     ):
 
-        def reconnect():
+        def reconnect(target=node, waits=True):
+            relay.node = target
             relay.cut()
-            wait_for_node(connection)
+            # Waiting makes the driver collect garbage, and so read the marks of its updates.
+            if waits:
+                wait_for_node(connection)
 
         yield connection, reconnect
 
@@ -97,6 +102,21 @@ def wait_for_node(connection):
             return connection.adbc_get_table_types()
 
     wait_until(answers, 60, "the driver has reconnected")
+
+
+def once_connected(call):
+    """Repeats a call while it fails on the broken connection."""
+
+    def has_arrived():
+        try:
+            call()
+        except adbc.Error as error:
+            if error.status_code.name != "IO" and "EOF" not in str(error):
+                raise
+            return False
+        return True
+
+    wait_until(has_arrived, 60, "the driver has reconnected")
 
 
 def run(connection, *statements):
@@ -229,14 +249,124 @@ def test_a_client_with_cookies_is_refused_until_it_sets_its_session_up_again(mak
 
 
 def test_a_statement_s_own_credential_does_not_replace_the_connection_s(secured, table):
-    node, header = secured.nodes[0], "adbc.flight.sql.rpc.call_header.authorization"
+    node = secured.nodes[0]
     options = {"adbc.flight.sql.authorization_header": f"Bearer {secured.tokens['reader']}"}
     with adbc.connect(node.location, options, autocommit=True) as connection:
-        with connection.cursor(adbc_stmt_kwargs={header: f"Bearer {secured.tokens['root']}"}) as cursor:
+        with connection.cursor(adbc_stmt_kwargs={CALL_TOKEN: f"Bearer {secured.tokens['root']}"}) as cursor:
             cursor.execute("begin")
             cursor.execute("rollback")
         with pytest.raises(adbc.Error, match="role"):
             run(connection, f"create table {table} (id int)")
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_a_statement_s_credential_does_not_stay_with_a_connection_that_has_none(secured, reconnects):
+    options = {CALL_TOKEN: f"Bearer {secured.tokens['root']}"}
+    with contextlib.closing(Relay(secured.nodes[0])) as relay, adbc.connect(relay.location, autocommit=True) as connection:
+        if reconnects:
+            relay.cut()
+        with connection.cursor(adbc_stmt_kwargs=options) as cursor:
+            once_connected(lambda: cursor.execute("begin"))
+            cursor.execute("rollback")
+        with pytest.raises(adbc.Error, match="credentials are missing"):
+            run(connection, "select 1")
+
+
+def test_a_mark_protects_a_connection_whose_token_is_a_call_header(secured):
+    with relayed(secured.nodes[0], {}) as (connection, reconnect):
+        connection.adbc_connection.set_options(**{CALL_TOKEN: f"Bearer {secured.tokens['root']}"})
+        run(connection, "set TimeZone = 'Japan'")
+        reconnect()
+        with pytest.raises(adbc.Error, match=GONE):
+            run(connection, "select 1")
+
+
+def test_one_user_s_session_does_not_refuse_another_user_of_the_connection(secured):
+    with secured.caller("root", secured.nodes[0]).cursor() as cursor:
+        run(cursor.connection, "create temp table own (id int)")
+        with cursor.connection.cursor(adbc_stmt_kwargs={CALL_TOKEN: f"Bearer {secured.tokens['reader']}"}) as other:
+            assert other.execute("select 1").fetchall() == [(1,)]
+        assert cursor.execute("from own").fetchall() == []
+
+
+@pytest.mark.parametrize("setup", ["create temp table {t} (id int)", "begin"])
+def test_a_script_s_state_is_missed_after_a_reconnect(site, table, setup):
+    node, options = site
+    sql(node, f"create table {table} as select 1 as id")
+    with relayed(node, options) as (connection, reconnect), connection.cursor() as cursor:
+        cursor.executescript(setup.format(t=table))
+        reconnect(waits=False)
+        for _ in range(2):
+            # If the driver has happened to read the mark, its transaction continues.
+            with contextlib.suppress(adbc.Error) if setup == "begin" else pytest.raises(adbc.Error, match=GONE):
+                once_connected(lambda: cursor.executescript(f"delete from {table}"))
+    assert sql(node, f"from {table}") == [(1,)]
+
+
+def test_a_script_that_leaves_no_state_reconnects_unnoticed(site):
+    with relayed(*site) as (connection, reconnect), connection.cursor() as cursor:
+        cursor.executescript("begin")
+        cursor.executescript("commit")
+        reconnect(waits=False)
+        once_connected(lambda: cursor.execute("select 2"))
+
+
+def test_an_ingestion_joins_a_script_s_change_after_a_reconnect(site, table):
+    node, options = site
+    sql(node, f"create table {table} (id bigint)")
+    with relayed(node, options, autocommit=False) as (connection, reconnect), connection.cursor() as cursor:
+        cursor.executescript(f"delete from {table} where id = 1")
+        reconnect(waits=False)
+        once_connected(lambda: cursor.adbc_ingest(table, pa.table({"id": [7]}), mode="append"))
+        connection.rollback()
+    assert sql(node, f"from {table}") == []
+
+
+@pytest.fixture(scope="module")
+def followers(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("followers")) as running:
+        yield running.followers()
+
+
+@pytest.mark.parametrize("options", [{}, COOKIES])
+def test_a_transaction_that_was_rolled_back_on_another_node_takes_no_later_statements(followers, table, options):
+    first, second = followers
+    sql(first, f"create table {table} (id bigint)")
+    with relayed(first, options) as (connection, reconnect):
+        run(connection, "begin", f"insert into {table} values (1)")
+        reconnect(second)
+        run(connection, "rollback")
+        reconnect(first)
+        run(connection, f"insert into {table} values (2)")
+    assert sql(first, f"from {table}") == [(2,)]
+
+
+@pytest.mark.parametrize("options", [{}, COOKIES])
+@pytest.mark.parametrize(("setup", "refusal"), [("create temp table {t} (id int)", GONE), ("begin", NOT_OPEN)])
+def test_another_node_misses_the_state_of_a_cursor_that_is_still_open(followers, table, options, setup, refusal):
+    first, second = followers
+    sql(first, f"create table {table} (id bigint)")
+    with relayed(first, options) as (connection, reconnect), connection.cursor() as one, connection.cursor() as other:
+        one.execute(setup.format(t=table))
+        reconnect(second, waits=False)
+        with pytest.raises(adbc.Error, match=refusal):
+            once_connected(lambda: other.execute(f"insert into {table} values (1)"))
+
+
+def test_a_client_that_returns_to_a_node_does_not_get_its_former_session(followers, table):
+    first, second = followers
+    sql(first, f"create table {table} as select 1 as id")
+    with relayed(first, COOKIES) as (connection, reconnect):
+        run(connection, "create temp table former (id int)")
+        reconnect(second)
+        with pytest.raises(adbc.Error, match=GONE):
+            run(connection, "select 1")
+        run(connection, f"create temp table {table} (id int)")
+        reconnect(first)
+        for _ in range(2):
+            with pytest.raises(adbc.Error, match=GONE):
+                run(connection, f"delete from {table}")
+    assert sql(first, f"from {table}") == [(1,)]
 
 
 def test_a_mark_protects_a_client_with_a_certificate_and_does_not_outlast_a_token(tmp_path):

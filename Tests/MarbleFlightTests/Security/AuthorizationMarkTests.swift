@@ -20,8 +20,20 @@ struct AuthorizationMarkTests {
     @Test func `the first credential counts, and the last one is returned`() {
         var metadata: FlightMetadata = ["authorization": "Bearer statement"]
         metadata.add("authorization", "Bearer stored")
-        metadata.add("authorization", "MarbleSession names")
+        metadata.add("authorization", "MarbleSession +names")
         #expect(FlightCredentials.authorization(metadata) == "Bearer statement")
-        #expect(AuthorizationMark.storedCredential(in: metadata) == "Bearer stored")
+        #expect(AuthorizationMark.text(in: metadata) == "names")
+        #expect(
+            AuthorizationMark.stored(in: metadata, isOpening: false) == .credential("Bearer stored")
+        )
+    }
+
+    @Test func `only the opening call shows that a credential is stored`() {
+        var metadata: FlightMetadata = ["authorization": "Bearer secret"]
+        #expect(AuthorizationMark.stored(in: metadata, isOpening: false) == nil)
+        #expect(
+            AuthorizationMark.stored(in: metadata, isOpening: true) == .credential("Bearer secret"))
+        metadata.add("authorization", "MarbleSession names")
+        #expect(AuthorizationMark.stored(in: metadata, isOpening: true) == .nothing)
     }
 }

@@ -336,8 +336,10 @@ class Connection:
 
     def close(self) -> None:
         """Rolls back the cursors' transaction, drops the temporary tables, and closes the connection."""
-        self._implicit.rollback()
-        self._cluster.close()
+        try:
+            self._implicit.rollback()
+        finally:
+            self._cluster.close()
 
     def __enter__(self) -> Self:
         return self

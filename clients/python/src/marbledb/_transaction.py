@@ -1,12 +1,13 @@
 """Transactions, which exist on one node, and the loop that retries them."""
 
 import os
+import warnings
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
 from typing import Any, Literal, TypeVar
 
 import pyarrow as pa
 
+from . import errors
 from ._cluster import Backoff, Cluster, Node
 from ._parameters import many_rows, one_row
 from ._reading import encode
@@ -29,7 +30,7 @@ Isolation = Literal["snapshot", "serializable"]
 def begin_statement(isolation: Isolation, read_only: bool = False) -> str:
     if isolation not in ("snapshot", "serializable"):
         raise InterfaceError(f'isolation must be "snapshot" or "serializable", not {isolation!r}')
-    return f"BEGIN ISOLATION LEVEL {isolation}{' READ ONLY' if read_only else ''}"
+    return f"BEGIN ISOLATION LEVEL {isolation.upper()}{' READ ONLY' if read_only else ''}"
 
 
 def refuse_control(statement: Statement) -> Statement:
@@ -51,6 +52,8 @@ class Transaction:
         self._is_open = True
         self._loss: Error | None = None
         self._has_changes = False
+        #: Whether a definition has followed a change, and so may have committed it.
+        self._may_have_committed: bool = False
 
     def sql(self, statement: str, params: Sequence[Any] | None = None) -> pa.Table:
         """Runs a statement in the transaction. A change returns its count in the column `rows`."""
@@ -85,6 +88,7 @@ class Transaction:
         except BaseException:
             self._loss = TransactionLostError("a statement of the transaction was interrupted; roll back")
             raise
+        self._may_have_committed |= self._has_changes and kind is Kind.DEFINITION
         self._has_changes |= kind is Kind.CHANGE
         return result
 
@@ -124,11 +128,21 @@ class Transaction:
             raise error if isinstance(error, OutcomeUnknownError) else _lost(error) from None
 
     def _rollback(self) -> None:
+        # An exception would interrupt the cleanup of SQLAlchemy or dbt, and hide the error that has caused it.
+        if partial := self._end():
+            warnings.warn(str(partial), errors.Warning, stacklevel=4)
+
+    def _end(self) -> Error | None:
+        """Rolls back, and returns the node's error if a definition had committed changes."""
         was_open, self._is_open = self._is_open, False
         if was_open and self._process_id == os.getpid():
-            # A transaction that the node doesn't hear from expires.
-            with suppress(Error):
+            try:
                 self._node.action("sql", encode({"sql": "ROLLBACK", "transaction": self._name}), timeout=5)
+            except Error as error:
+                # A transaction that the node doesn't hear from expires.
+                if self._has_changes and error.reason == "failed_precondition":
+                    return error
+        return None
 
 
 def _lost(cause: Error) -> TransactionLostError:
@@ -144,9 +158,18 @@ def transact(cluster: Cluster, function: Callable[[Transaction], T], begin: str)
             transaction._commit()
             return result
         except Error as error:
-            transaction._rollback()
             can_succeed = isinstance(error, ConflictError | TransactionLostError) or error.reason == "table_altered"
-            if not (can_succeed and backoff.wait()):
+            if not can_succeed:
+                raise
+            # Another attempt would repeat the changes that a definition has committed.
+            if partial := transaction._end():
+                raise partial from error
+            if isinstance(error, TransactionLostError) and transaction._may_have_committed:
+                raise OutcomeUnknownError(
+                    "the transaction was lost, but CREATE, ALTER or DROP may have committed its earlier changes;"
+                    " check before you repeat it"
+                ) from error
+            if not backoff.wait():
                 raise
         finally:
             transaction._rollback()

@@ -4,7 +4,7 @@ import builtins
 
 
 class Warning(builtins.Warning):
-    """Reports data that a write leaves out, such as a pandas index for which the table has no column."""
+    """Reports data that a write leaves out, such as a pandas index, or changes that a rollback can't undo."""
 
 
 class Error(Exception):

@@ -1,0 +1,99 @@
+"""DDL commits a transaction's earlier changes, which a rollback or a retry must not conceal."""
+
+import adbc_driver_flightsql.dbapi as adbc
+import marbledb
+import pyarrow as pa
+import pytest
+from rig.commands import at, try_marble
+from rig.sql import REFUSED, begin, sql
+
+pytestmark = [pytest.mark.cluster(size=1), pytest.mark.filterwarnings("error::marbledb.Warning")]
+
+
+@pytest.fixture
+def node(cluster, table):
+    sql(cluster.nodes[0], f"create table {table} (id bigint primary key, n bigint)")
+    sql(cluster.nodes[0], f"insert into {table} values (1, 0)")
+    return cluster.nodes[0]
+
+
+@pytest.mark.parametrize("change", ["delete from {t} where id = 1", "truncate {t}"])
+def test_a_rollback_reports_what_ddl_has_committed(node, table, change):
+    name = begin(node)
+    for text in change, "create table {t}_new (id int)", "insert into {t} values (2, 0)":
+        sql(node, text.format(t=table), transaction=name)
+    with pytest.raises(REFUSED, match=f"only in part.*{table}"):
+        sql(node, "rollback", transaction=name)
+    assert sql(node, f"from {table}") == []
+
+
+def test_a_rollback_succeeds_if_ddl_has_committed_no_rows(node, table):
+    name = begin(node)
+    for text in "delete from {t} where id = 9", "create table {t}_new (id int)", "delete from {t}", "rollback":
+        sql(node, text.format(t=table), transaction=name)
+    assert sql(node, f"from {table}") == [(1, 0)]
+
+
+def test_ddl_does_not_conceal_a_replacement_from_a_rollback(node, table):
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        cursor.execute(f"delete from {table} where id = 9")
+        cursor.adbc_ingest(table, pa.table({"id": [5]}), mode="replace")
+        cursor.execute(f"create table {table}_new (id int)")
+        with pytest.raises(adbc.Error, match="only in part"):
+            connection.rollback()
+
+
+def test_the_python_package_warns(node, table):
+    with marbledb.connect(node.endpoint) as db:
+        db.cursor().execute(f"delete from {table}")
+        db.cursor().execute(f"create table {table}_new (id int)")
+        with pytest.warns(marbledb.Warning, match="only in part"):
+            db.rollback()
+
+
+def test_the_shell_reports_it_at_the_end_of_its_input(node, table):
+    done = try_marble("sql", *at(node), input=f"begin; delete from {table}; create table {table}_new (id int);")
+    assert "only in part" in done.stderr
+
+
+@pytest.mark.parametrize("fault", ["conflict", "loss"])
+def test_transact_does_not_repeat_what_ddl_has_committed(node, table, fault):
+    attempts = []
+
+    def work(transaction):
+        attempts.append(transaction)
+        transaction.sql(f"update {table} set n = n + 1")
+        transaction.sql(f"create or replace table {table}_new (id int)")
+        transaction.sql(f"update {table} set n = n + 10")
+        if len(attempts) > 1:
+            return
+        sql(node, f"update {table} set n = n + 100")
+        if fault == "loss":
+            raise marbledb.TransactionLostError("the node has failed")
+
+    with marbledb.connect(node.endpoint) as db, pytest.raises(marbledb.Error, match="only in part"):
+        db.transact(work)
+    assert sql(node, f"select n from {table}") == [(101,)]
+
+
+def test_temporary_ddl_renews_a_cursor_s_snapshot_until_it_changes_rows(node, table):
+    with marbledb.connect(node.endpoint) as db:
+        cursor = db.cursor()
+        cursor.execute(f"from {table}")
+        db.write(table, {"id": [2], "n": [0]})
+        cursor.execute(f"create temp table copied as from {table}")
+        cursor.execute("delete from copied")
+        cursor.execute("create temp table other (id int)")
+        db.rollback()
+        assert db.sql("from copied").num_rows == 2
+
+
+def test_temporary_ddl_keeps_the_snapshot_of_transact(node, table):
+    def work(transaction):
+        transaction.sql(f"from {table}")
+        sql(node, f"delete from {table}")
+        transaction.sql(f"create temp table copied as from {table}")
+        return transaction.sql("from copied").num_rows
+
+    with marbledb.connect(node.endpoint) as db:
+        assert db.transact(work) == 1
