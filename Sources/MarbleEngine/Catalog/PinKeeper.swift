@@ -12,6 +12,8 @@ final class PinKeeper: Sendable {
 
     /// The share of the clients' pins that one owner may hold, which leaves the rest to other teams.
     private static let ownerCountMax: Int = PinRegistry.countMax * 4 / 5
+    /// A new leader doesn't know who owns the earlier pins. They count toward the share of each owner that has this many.
+    private static let modestCountMax: Int = 5
 
     /// How long a flight's pin outlives its last read, so that a client can retry a stream that broke near its end.
     private static let flightGracePeriod = Duration.seconds(3)
@@ -24,15 +26,17 @@ final class PinKeeper: Sendable {
     func reserve(for owner: String) throws(EngineError) {
         let isReserved: Bool = reservations.withLock { reservations in
             let pins: [PinDescription] = database.pins.descriptions.filter { $0.purpose == .client }
-            let held: Int = owners.withLock { owners in pins.count { owners[$0.index] == owner } }
-            guard held + reservations[owner, default: 0] < Self.ownerCountMax else { return false }
+            let names: [String?] = owners.withLock { owners in pins.map { owners[$0.index] } }
+            let held = names.count { $0 == owner } + reservations[owner, default: 0]
+            let unknown = held < Self.modestCountMax ? 0 : names.count { $0 == nil }
+            guard held + unknown < Self.ownerCountMax else { return false }
             reservations[owner, default: 0] += 1
             return true
         }
         guard !isReserved else { return }
         throw EngineError(
             .resourceExhausted,
-            "\(owner) has too many pinned snapshots (limit \(Self.ownerCountMax) for a caller with grants). Release one with unpin, or wait for one to expire"
+            "\(owner) has too many pinned snapshots (limit \(Self.ownerCountMax) for a caller with grants, including those without a known owner). Release one with unpin, or wait for one to expire"
         )
     }
 

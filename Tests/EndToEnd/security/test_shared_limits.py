@@ -1,5 +1,6 @@
-"""A caller with grants leaves a share of the transactions and pins to other teams."""
+"""A caller with grants leaves a share of the transactions, pins and temporary objects to other teams."""
 
+import contextlib
 import json
 
 import pyarrow as pa
@@ -43,3 +44,31 @@ def test_one_caller_cannot_take_all_pins(teams):
     act(sales, "pin")
     act(guest, "unpin", {"index": indexes[0]})
     act(guest, "pin")
+
+
+def test_a_new_leader_gives_a_caller_no_second_share_of_pins(tmp_path):
+    cluster = SharedCluster(tmp_path)
+    for name in "guest", "sales":
+        cluster.token(name, "writer", f"{name}.*")
+    with cluster:
+        successor = cluster.followers()[0]
+        guest = cluster.caller("guest", successor)
+        for _ in range(80):
+            act(guest, "pin")
+        act(cluster.leader(), "transfer_leadership", {"node_id": successor.number})
+        with pytest.raises(pa.ArrowException, match="guest has too many"):
+            [act(guest, "pin") for _ in range(6)]
+        act(cluster.caller("sales"), "pin")
+
+
+@pytest.mark.slow
+def test_one_caller_cannot_take_all_temporary_objects(teams):
+    guest, sales = teams
+    with contextlib.ExitStack() as stack:
+        for _ in range(8):
+            cursor = stack.enter_context(guest.cursor())
+            for number in range(200):
+                cursor.executescript(f"create temp sequence s{number}")
+        with pytest.raises(pa.ArrowException, match="this caller has 1600 temporary"):
+            guest.sql("create temp table more (id int)")
+        sales.sql("create temp table more (id int)")
