@@ -323,7 +323,7 @@ package struct SQLService: Sendable {
         do {
             guard let commit = try await transaction.takeCommit() else { return 0 }
             let rowCount = try await apply(commit, context)
-            transaction.recordCommit(commit)
+            transaction.recordCommit(commit, rowCount: rowCount)
             return rowCount
         } catch {
             guard let earlierTable,

@@ -184,8 +184,10 @@ final class SQLTransaction: Sendable {
     /// The permanent tables whose changes were committed. A rollback can't undo those.
     var committedTables: Set<String> { state.withLockedValue { $0.committedTables } }
 
-    func recordCommit(_ commit: Commit) {
-        let tables = commit.writes.map(\.table) + commit.emptiedTables + commit.drafts.map(\.name)
+    func recordCommit(_ commit: Commit, rowCount: Int64) {
+        // A delete by key is a write even if the key doesn't exist.
+        let written = rowCount == 0 ? [] : commit.writes.map(\.table)
+        let tables = written + commit.emptiedTables + commit.drafts.map(\.name)
         state.withLockedValue { state in
             state.commitCount += 1
             state.committedTables.formUnion(tables.filter { !QualifiedName.isTemporary($0) })
