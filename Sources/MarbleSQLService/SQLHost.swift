@@ -40,6 +40,9 @@ package protocol SQLHost: Sendable {
     /// Reports that an endpoint has been read, so that its pin is released after the last one. Doesn't wait.
     func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext)
 
+    /// Writes a warning to the node's log.
+    func logWarning(_ message: String)
+
     /// Runs `body` with a client of the SQL process.
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
 

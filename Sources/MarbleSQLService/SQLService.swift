@@ -211,9 +211,6 @@ package struct SQLService: Sendable {
             let name = try resources.transactions.begin(
                 SQLTransactionMode(begin: ticket.sql), by: context.identity,
                 at: context.remoteAddress)
-            if ticket.sql == Self.beginOfCursor {
-                try resources.transactions.find(name).noteBegin(by: .cursor)
-            }
             return try ArrowRecordBatch(.text(name), in: Self.beginSchema)
         case .commit, .rollback:
             guard let transaction = ticket.transaction else {
@@ -235,9 +232,6 @@ package struct SQLService: Sendable {
         }
     }
 
-    /// The exact text with which the Python package begins a cursor's transaction. Its released versions give no other sign.
-    private static let beginOfCursor: String = "BEGIN ISOLATION LEVEL snapshot"
-
     /// The result of a statement that changes rows, where one is asked for.
     private static let changeSchema = ArrowSchema([ArrowField("rows", .int64, nullable: false)])
     private static let beginSchema = ArrowSchema([
@@ -255,11 +249,12 @@ package struct SQLService: Sendable {
     func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
         try resources.transactions.checkUser(of: name, context)
         let transaction = resources.transactions.end(name)
-        if !commits, let table = transaction?.committedTables.min() {
-            throw FlightError(
-                .failedPrecondition,
-                "the transaction was rolled back only in part: \(Self.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes; with ADBC, open a new connection"
-            )
+        if !commits, let transaction, let table = transaction.committedTables.min() {
+            let message =
+                "the transaction was rolled back only in part: \(Self.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes"
+            host.logWarning(message)
+            // Drivers and their pools roll back routinely. The Python package does too, but its cursors never raise this error.
+            if !transaction.isOfDriver { throw FlightError(.failedPrecondition, message) }
         }
         if !commits, let table = transaction?.irreversibleTables.min() {
             throw FlightError(

@@ -54,7 +54,7 @@ final class CommandApplier: Sendable {
     private func applyDespiteDamage(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)
         throws(DatabaseError) -> AppliedOutcome
     {
-        let (operation, tableID, _) = command.head
+        let (operation, tableID, name) = command.head
         let footprint: CommandTraits.Footprint = operation.traits.footprint
         let table: Table? =
             footprint == .definition || footprint == .expiry
@@ -72,6 +72,11 @@ final class CommandApplier: Sendable {
                 storage.failIfDamaged(error)
                 if footprint.changesTables, StandInTables(state).install() { continue }
                 throw error
+            }
+            if operation == .redefineTable || operation == .changeColumns, let table, let name,
+                !name.utf8.elementsEqual(table.name.utf8)
+            {
+                state.sequencer.followRename(ofTable: table.name, to: name)
             }
             if let tableID { try storage.failedTables.checkOutcome(ofTable: tableID) }
             return outcome

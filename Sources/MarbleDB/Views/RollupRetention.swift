@@ -199,7 +199,7 @@ extension SharedCatalog {
     package func expiryHorizon(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
         guard !views.sourceViews(of: view).isEmpty else { return nil }
         return current.retentions(of: view).map {
-            now.rewound(by: $0.isOnTimeColumn ? $0.slack - RollupRetention.grace : .zero)
+            now.rewound(by: $0.slack - RollupRetention.grace)
         }.max()
     }
 

@@ -27,6 +27,8 @@ package struct StreamDivider: Sendable {
     private let hashedTable: Table?
     private var pending: [TableWriter.Checked] = []
     private var pendingByteCount = 0
+    /// The key hashes of the pending batches that keep identities.
+    private var pendingKeys: Set<UInt64> = []
 
     /// In the order of the stream.
     package private(set) var groups: [Group] = []
@@ -79,6 +81,12 @@ package struct StreamDivider: Sendable {
         guard isGrouping else {
             return groups.append(try group(of: checked))
         }
+        if checked.keepsIdentities, byteCount <= Self.groupByteCountMax {
+            // A merge keeps only stored identities, so a new key that it repeats would be published with two.
+            let keys = writer.keyHashes(of: checked)
+            if !pendingKeys.isDisjoint(with: keys) { try finish() }
+            pendingKeys.formUnion(keys)
+        }
         pending.append(checked)
         pendingByteCount += byteCount
     }
@@ -87,7 +95,7 @@ package struct StreamDivider: Sendable {
     private mutating func finish() throws(DatabaseError) {
         guard !pending.isEmpty else { return }
         let batches = pending
-        (pending, pendingByteCount) = ([], 0)
+        (pending, pendingByteCount, pendingKeys) = ([], 0, [])
         // Batches that can't be divided together go one by one, so that an error names the right one.
         if batches.count > 1, let rows = try? ArrowRecordBatch.concatenate(batches.map(\.batch)),
             var group = try? group(of: batches[0], replacingRowsWith: rows)

@@ -247,6 +247,10 @@ public final class TableWriter: Sendable {
         package var byteCount: Int { message.header.readableBytes + message.body.readableBytes }
     }
 
+    func keyHashes(of checked: Checked) -> [UInt64] {
+        checked.batch.keyHashes(columns: target.keyPositions(in: checked.layout), domain: target.id)
+    }
+
     /// False for an empty message. One that says something, but not about a batch, is refused.
     private func hasBatch(
         _ message: Message, _ appMetadata: ByteBuffer

@@ -6,8 +6,10 @@ internal import NIOCore
 
 /// Has a second voter confirm the leader's time before anything expires, so that one fast clock deletes nothing early.
 struct ClockCheck: Sendable {
+    private enum Warning { case unanswered, ahead }
+
     private let node: NodeContext
-    private var warnedAt: Instant?
+    private var warnedAt: [Warning: Instant] = [:]
 
     private static let tolerance: Duration = .seconds(1)
     private static let timeout: Duration = .seconds(10)
@@ -30,18 +32,29 @@ struct ClockCheck: Sendable {
         if voters.isEmpty { return time }
         let sufficient = time.rewound(by: Self.tolerance)
         guard let latest = await latestTime(of: voters, sufficient: sufficient) else {
+            if !Task.isCancelled, admit(.unanswered) {
+                node.logger.warning(
+                    "expiry is paused, because no other voter has reported its time; check the connections to the voters"
+                )
+            }
             throw EngineError(.unavailable, "no other voter has reported its time")
         }
         if latest >= sufficient { return time }
-        let now = node.runtime.now
-        if warnedAt.map({ now - $0 >= Self.warningInterval }) ?? true {
-            warnedAt = now
+        if admit(.ahead) {
             let seconds = time.microseconds / 1_000_000 - latest.microseconds / 1_000_000
             node.logger.warning(
                 "this node's clock is ahead of the other voters, so expiry follows theirs; synchronize the clocks",
                 metadata: ["ahead_seconds": "\(seconds)"])
         }
         return latest
+    }
+
+    /// Returns true at most once per interval for each warning.
+    private mutating func admit(_ warning: Warning) -> Bool {
+        let now = node.runtime.now
+        if let last = warnedAt[warning], now - last < Self.warningInterval { return false }
+        warnedAt[warning] = now
+        return true
     }
 
     /// Stops at the first sufficient time, so that a voter that is down delays nothing.

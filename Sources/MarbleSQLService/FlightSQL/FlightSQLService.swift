@@ -251,7 +251,7 @@ package struct FlightSQLService: Sendable {
             let name = try sql.resources.transactions.begin(
                 SQLTransactionMode(), by: caller.identity, at: caller.address, owners: caller.owners
             )
-            try sql.resources.transactions.find(name).noteBegin(by: .driver)
+            try sql.resources.transactions.find(name).noteBeginByDriver()
             return [FlightSQLResult.transaction(name)]
         case .endTransaction(let transaction, let commits):
             try sql.resources.transactions.checkUser(of: transaction, context)

@@ -13,15 +13,6 @@ final class SQLTransaction: Sendable {
         fileprivate var version: Int
     }
 
-    /// What has begun a transaction. Only `program` shows that the program knows of it.
-    enum Origin: Sendable {
-        case program
-        /// A driver, by Flight SQL's action.
-        case driver
-        /// A cursor of the Python package.
-        case cursor
-    }
-
     private struct State {
         var transaction: DatabaseTransaction?
         /// The catalog's version just before the snapshot was taken.
@@ -40,7 +31,7 @@ final class SQLTransaction: Sendable {
         var hasRowsOfStatements: Bool = false
         var irreversibleTables: Set<String> = []
         var committedTables: Set<String> = []
-        var origin: Origin = .program
+        var isOfDriver: Bool = false
     }
 
     let name: String
@@ -82,18 +73,15 @@ final class SQLTransaction: Sendable {
 
     func notePreparedChange() { state.withLockedValue { $0.hasPreparedChange = true } }
 
-    func noteBegin(by origin: Origin) { state.withLockedValue { $0.origin = origin } }
+    /// Notes that a driver has begun it by Flight SQL's action, and so perhaps without the program's knowledge.
+    func noteBeginByDriver() { state.withLockedValue { $0.isOfDriver = true } }
 
-    /// Whether DDL on a temporary object leaves it open. Programs that never commit rely on such DDL to renew the snapshot. With
-    /// a driver, they also rely on it to let later ingestions commit on their own.
+    var isOfDriver: Bool { state.withLockedValue { $0.isOfDriver } }
+
+    /// Whether DDL on a temporary object leaves it open. Until a driver's transaction has a changing statement on a permanent
+    /// table, programs rely on such DDL to renew the snapshot, and to let later ingestions commit on their own.
     var outlastsTemporaryDefinition: Bool {
-        state.withLockedValue { state in
-            switch state.origin {
-            case .program: true
-            case .driver: state.hasPermanentTarget
-            case .cursor: state.hasChangingStatement
-            }
-        }
+        state.withLockedValue { !$0.isOfDriver || $0.hasPermanentTarget }
     }
 
     /// Whether anything but an ingestion has changed at least one row.

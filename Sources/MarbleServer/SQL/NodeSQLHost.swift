@@ -1,3 +1,4 @@
+internal import Logging
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEngine
@@ -63,6 +64,8 @@ struct NodeSQLHost: SQLHost {
     func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext) {
         pins.reportRead(request, context)
     }
+
+    func logWarning(_ message: String) { engine.node.logger.warning("\(message)") }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
         try await RunningStatements.interruptibly { try await sqlProcess.call(body) }

@@ -74,6 +74,19 @@ def test_a_file_is_remembered_across_a_change_of_type(files):
     assert files.column("id") == [1]
 
 
+def test_a_file_is_remembered_across_a_change_of_type_and_a_rename(files):
+    name = files.add("a.csv", "id\n1\n")
+    files.load(name)
+    files.sql("alter table TABLE alter column id type int")
+    files.sql("alter table TABLE rename to renamed")
+    files.table = "renamed"
+    restart_from_snapshot(files.node)
+    code, report = files.run("import", files.table, name)
+    assert (code, "--resume" in report) == (1, True)
+    files.load(name, "--resume")
+    assert files.column("id") == [1]
+
+
 def test_the_files_of_a_caller_with_grants_are_remembered(tmp_path):
     cluster = SharedCluster(tmp_path, size=1)
     cluster.token("ann", "writer", "main.events")

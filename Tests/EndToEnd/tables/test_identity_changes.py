@@ -70,3 +70,9 @@ def test_the_upserts_share_commits(distributed):
     batches = [rows([each % 7], str(each)).replace_schema_metadata({"marble.group_commit": "true"}) for each in range(210)]
     assert len({each["index"] for each in write(node, "t", batches)}) < len(batches)
     assert sql(node, "from t") == [(*row, str(203 + row[0])) for row in before]
+
+
+def test_grouped_upserts_of_a_new_key_publish_one_identity(distributed):
+    node = distributed[1]
+    write(node, "t", [rows([each // 3]).replace_schema_metadata({"marble.group_commit": "true"}) for each in range(210)])
+    assert len(changes(node, "t", after=0).group_by(["k", "id", "u"]).aggregate([])) == 70

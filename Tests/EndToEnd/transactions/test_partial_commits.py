@@ -5,6 +5,7 @@ import marbledb
 import pyarrow as pa
 import pytest
 from rig.commands import at, try_marble
+from rig.processes import wait_until
 from rig.sql import REFUSED, begin, sql
 
 pytestmark = [pytest.mark.cluster(size=1), pytest.mark.filterwarnings("error::marbledb.Warning")]
@@ -34,13 +35,31 @@ def test_a_rollback_succeeds_if_ddl_has_committed_no_rows(node, table):
     assert sql(node, f"from {table}") == [(1, 0)]
 
 
-def test_ddl_does_not_conceal_a_replacement_from_a_rollback(node, table):
+def wait_for_warning(node, table):
+    def is_logged():
+        return any("only in part" in line and table in line for line in node.process.output().splitlines())
+
+    wait_until(is_logged, 30, "the node logs the partial rollback")
+
+
+def test_the_rollback_of_a_driver_succeeds_and_is_logged(node, table):
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        for text in "insert into {t} values (2, 0)", "create index {t}_n on {t} (n)", "from {t}":
+            cursor.execute(text.format(t=table))
+            cursor.fetchall()
+        connection.rollback()
+        cursor.execute(f"select count(*) from {table}")
+        assert cursor.fetchall() == [(2,)]
+    wait_for_warning(node, table)
+
+
+def test_a_rollback_logs_a_replacement_that_preceded_ddl(node, table):
     with adbc.connect(node.location) as connection, connection.cursor() as cursor:
         cursor.execute(f"delete from {table} where id = 9")
         cursor.adbc_ingest(table, pa.table({"id": [5]}), mode="replace")
         cursor.execute(f"create table {table}_new (id int)")
-        with pytest.raises(adbc.Error, match="only in part"):
-            connection.rollback()
+        connection.rollback()
+    wait_for_warning(node, table)
 
 
 def test_the_python_package_warns(node, table):
@@ -49,6 +68,7 @@ def test_the_python_package_warns(node, table):
         db.cursor().execute(f"create table {table}_new (id int)")
         with pytest.warns(marbledb.Warning, match="only in part"):
             db.rollback()
+    wait_for_warning(node, table)
 
 
 def test_the_shell_reports_it_at_the_end_of_its_input(node, table):
@@ -56,7 +76,7 @@ def test_the_shell_reports_it_at_the_end_of_its_input(node, table):
     assert "only in part" in done.stderr
 
 
-@pytest.mark.parametrize("fault", ["conflict", "loss"])
+@pytest.mark.parametrize("fault", ["conflict", "loss", "forgotten"])
 def test_transact_does_not_repeat_what_ddl_has_committed(node, table, fault):
     attempts = []
 
@@ -68,24 +88,29 @@ def test_transact_does_not_repeat_what_ddl_has_committed(node, table, fault):
         if len(attempts) > 1:
             return
         sql(node, f"update {table} set n = n + 100")
-        if fault == "loss":
+        if fault == "forgotten":
+            transaction._end()  # The node can no longer report the commit.
+        if fault != "conflict":
             raise marbledb.TransactionLostError("the node has failed")
 
-    with marbledb.connect(node.endpoint) as db, pytest.raises(marbledb.Error, match="only in part"):
+    error, text = marbledb.Error, "only in part"
+    if fault == "forgotten":
+        error, text = marbledb.OutcomeUnknownError, "may have committed"
+    with marbledb.connect(node.endpoint) as db, pytest.raises(error, match=text):
         db.transact(work)
     assert sql(node, f"select n from {table}") == [(101,)]
 
 
-def test_temporary_ddl_renews_a_cursor_s_snapshot_until_it_changes_rows(node, table):
+def test_temporary_ddl_does_not_conceal_a_concurrent_update(node, table):
     with marbledb.connect(node.endpoint) as db:
         cursor = db.cursor()
+        cursor.execute("BEGIN ISOLATION LEVEL snapshot")
         cursor.execute(f"from {table}")
-        db.write(table, {"id": [2], "n": [0]})
-        cursor.execute(f"create temp table copied as from {table}")
-        cursor.execute("delete from copied")
+        sql(node, f"update {table} set n = 100")
         cursor.execute("create temp table other (id int)")
-        db.rollback()
-        assert db.sql("from copied").num_rows == 2
+        cursor.execute(f"update {table} set n = 1")
+        with pytest.raises(marbledb.ConflictError):
+            db.commit()
 
 
 def test_temporary_ddl_keeps_the_snapshot_of_transact(node, table):

@@ -205,6 +205,15 @@ def test_expiry_is_no_ignored_change(db, query):
     assert (total(db), db.status("rollup")["ignored_changes"]) == (5, 2)
 
 
+def test_a_late_change_is_counted_despite_a_retention_on_another_column(db):
+    db.run("create table raw (moment timestamptz, ends timestamptz)", retention("7 days", "ends"))
+    db.run("insert into raw values (now() - interval 3 days, now())")
+    db.create("near", "select moment from raw")
+    db.create("rollup", counts("near"), HOURLY)
+    db.run("delete from raw where ends is not null")
+    assert (total(db), db.status("rollup")["ignored_changes"]) == (1, 1)
+
+
 def test_a_joined_table_keeps_its_own_retention(db):
     db.run("create table raw (id int, moment timestamptz)", "create table muted (id int, since timestamptz)")
     db.run(retention("1 second", "since", "muted"))

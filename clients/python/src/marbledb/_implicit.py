@@ -9,7 +9,7 @@ from ._cluster import Backoff, Cluster
 from ._parameters import concatenated, many_rows
 from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
-from ._transaction import Isolation, Transaction
+from ._transaction import Isolation, Transaction, begin_statement
 from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
 
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
@@ -78,8 +78,7 @@ class ImplicitTransaction:
         """The caller has seen nothing of the transaction yet, so it can begin again on another node."""
         backoff = Backoff(self._cluster.settings.retry_seconds)
         while True:
-            # The node recognizes a cursor's transaction by this spelling, with the level in lowercase.
-            self._transaction = Transaction(self._cluster, f"BEGIN ISOLATION LEVEL {self.isolation}")
+            self._transaction = Transaction(self._cluster, begin_statement(self.isolation))
             if self.isolation != "snapshot":
                 self._inserts = None  # Only the server's transaction can validate its reads.
             try:

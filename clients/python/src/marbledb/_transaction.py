@@ -30,7 +30,7 @@ Isolation = Literal["snapshot", "serializable"]
 def begin_statement(isolation: Isolation, read_only: bool = False) -> str:
     if isolation not in ("snapshot", "serializable"):
         raise InterfaceError(f'isolation must be "snapshot" or "serializable", not {isolation!r}')
-    return f"BEGIN ISOLATION LEVEL {isolation.upper()}{' READ ONLY' if read_only else ''}"
+    return f"BEGIN ISOLATION LEVEL {isolation}{' READ ONLY' if read_only else ''}"
 
 
 def refuse_control(statement: Statement) -> Statement:
