@@ -108,9 +108,8 @@ def test_temporary_ddl_does_not_conceal_a_concurrent_update(node, table):
         cursor.execute(f"from {table}")
         sql(node, f"update {table} set n = 100")
         cursor.execute("create temp table other (id int)")
-        cursor.execute(f"update {table} set n = 1")
         with pytest.raises(marbledb.ConflictError):
-            db.commit()
+            cursor.execute(f"update {table} set n = 1")
 
 
 def test_temporary_ddl_keeps_the_snapshot_of_transact(node, table):
