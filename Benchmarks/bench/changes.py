@@ -2,6 +2,7 @@
 
 import argparse
 import itertools
+import json
 import shutil
 import signal
 import sys
@@ -79,6 +80,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--rows", type=int, default=100_000_000, help="the number of rows for ADD UNIQUE")
     group.add_argument("--nodes", type=int, default=3, help="nodes beyond three join as learners")
     group.add_argument("--partitioned", action="store_true", help="partition the large tables")
+    group.add_argument("--keep-changes", action="store_true", help="give the changed table a journal")
     group.add_argument("--memory-gib", type=float, default=2, help="the memory limit of each node")
     parser.set_defaults(rounds=3)
 
@@ -135,6 +137,13 @@ class Case:
         writer.done_writing()
         receiver.join()
         writer.close()
+
+    def wait_for_change(self, table: str, after: int) -> None:
+        """The first change of a large commit arrives once its journal is written."""
+        feed = self.client.do_get(flight.Ticket(json.dumps({"changes": table, "after": after})))
+        while not feed.read_chunk().data.num_rows:
+            pass
+        feed.cancel()
 
     def terms(self) -> int:
         """The sum of the latest terms of all Raft groups."""
@@ -217,8 +226,8 @@ def new_case(options: argparse.Namespace) -> Iterator[Case]:
                 shutil.copy(log, RESULTS / f"changes-{log.name}")
 
 
-def statement_case(layout: str, statement: str, gib: float) -> str:
-    return f"{statement.capitalize()}, {layout}, {gib:g} GiB"
+def statement_case(layout: str, statement: str, gib: float, keeps_changes: bool = False) -> str:
+    return f"{statement.capitalize()}, {layout}, {gib:g} GiB" + ", `keep_changes`" * keeps_changes
 
 
 def unique_case(row_count: int) -> str:
@@ -265,7 +274,16 @@ def measure_statement(layout: str, statement: str, case: Case, options: argparse
     case.expect("select count(*) from target", [count])
     yield "load", load
     case.load("source", count, 1)
-    change = case.observe(partial(case.execute, STATEMENTS[statement]), "small")
+    if options.keep_changes:
+        case.query("alter table target set (keep_changes = '1 day')")
+    start = act(case.cluster.leader(), "status")["groups"][0]["applied_index"]
+
+    def work() -> None:
+        case.execute(STATEMENTS[statement])
+        if options.keep_changes:
+            case.wait_for_change("target", start)
+
+    change = case.observe(work, "small")
     digest = "bit_xor(hash(id, revision, note))"
     expected = [count, 1, *case.query(f"select {digest} from source")]
     case.expect(f"select count(*), min(revision), {digest} from target", expected)
@@ -301,7 +319,8 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     if "statements" in options.scenarios:
         print(f"Statements change {options.gib:g} GiB in rows of {ROW_BYTES} bytes, which LZ4 about halves.")
         for layout, statement in itertools.product(options.layouts, options.statements):
-            cases[statement_case(layout, statement, options.gib)] = partial(measure_statement, layout, statement)
+            name = statement_case(layout, statement, options.gib, options.keep_changes)
+            cases[name] = partial(measure_statement, layout, statement)
     if "unique" in options.scenarios:
         cases[unique_case(options.rows)] = measure_unique
     print(flush=True)

@@ -18,7 +18,12 @@ extension Database: RaftFileStateMachine {
             storage.releaseDeadRows(at: lastApplied)
             catalog.releaseOutdatedCaptures()
         }
-        if !damagedFiles.isEmpty { progress.betweenEntries { storage.cancelAbandonedMerges() } }
+        if !damagedFiles.isEmpty {
+            progress.betweenEntries {
+                storage.cancelAbandonedMerges()
+                storage.failUnwritableJournals()
+            }
+        }
         storage.damageReporter.announce()
         return storage.maintain(at: lastApplied, pins: pins, progress: progress) && !isIncomplete
     }

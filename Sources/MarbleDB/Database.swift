@@ -82,7 +82,8 @@ public final class Database: RaftStateMachine {
             memoryByteCount: configuration.memoryByteCount)
         rows = RowStateMachine(catalog, storage: storage, changeFeed: changeFeed)
         sequencer = WriteSequencer(configuration, rows: rows, catalog: catalog, features: features)
-        drafting = DraftStorage(configuration, features: features, storage: storage)
+        drafting = DraftStorage(
+            configuration, catalog: catalog, features: features, storage: storage)
         commands = CommandBuilder(
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
             pins: pins, features: features)

@@ -240,7 +240,19 @@ package final class AppendTable: ShardStore {
         if isDue { seal() }
     }
 
-    package func seal() {
+    /// Seals the table, and appends a run. A table without files derives the rows at once.
+    package func append(deferred rows: DeferredRows, version: UInt64) throws(StoreError) {
+        guard configuration.files != nil else {
+            return try rows.forEachBatch { restore($0, version: version) }
+        }
+        seal()
+        restore(rows.placeholder, version: version)
+        seal(writing: rows)
+    }
+
+    package func seal() { seal(writing: nil) }
+
+    private func seal(writing deferred: DeferredRows?) {
         guard let files = configuration.files else { return }
         mergeSmall()
         content.withLock { content in
@@ -264,7 +276,7 @@ package final class AppendTable: ShardStore {
                 RunJob(
                     runID: id, inputs: [],
                     capture: content.capture.only(content.capture.runs.suffix(1)),
-                    target: target(files)))
+                    target: target(files), deferred: deferred))
         }
     }
 
@@ -444,6 +456,7 @@ extension AppendTable.Content {
                     .map { UInt32(Int($0) + shift) }
             }
         }
+        capture.count(rows, of: job)
         fullStart += shift
         smallStart += shift
         return true

@@ -33,28 +33,7 @@ package struct ReplacedRows: Sendable {
 }
 
 extension KeyedTable {
-    private enum Origin {
-        case none
-        case table(Place)
-        /// An earlier row of the same write.
-        case write(batch: Int, row: Int)
-    }
-
-    /// What all parts of a write share, so that a file's batch isn't decoded again for each part.
-    private struct Sources {
-        var gather: ArrowGather
-        /// The first source.
-        let blank: ArrowRecordBatch
-        /// The rows of the table that have yet to be decoded.
-        var found: ArraySlice<ScanStep>
-        /// The decoded rows that have yet to be gathered.
-        var steps: ArraySlice<ScanStep> = []
-        /// The sources of the write's batches, by position.
-        var written: [Int: Int] = [:]
-    }
-
-    private static let replacedByteCountMax: Int = 4 << 20
-    private static let decodedByteCountMax: Int = 16 << 20
+    private typealias Origin = PreviousRows.Origin
 
     /// Finds the rows that a write is about to replace or delete. Only the table's writer may call it.
     ///
@@ -68,39 +47,11 @@ extension KeyedTable {
         by batches: [ArrowRecordBatch], keyColumns: [Int], isDelete: Bool, blank: ArrowRecordBatch
     ) throws -> [ReplacedRows] {
         let origins: [Origin] = try origins(of: batches, keyColumns: keyColumns, isDelete: isDelete)
-        let steps: [ScanStep] = origins.compactMap {
-            if case .table(let place) = $0 { place.step } else { nil }
-        }
-        var sources = Sources(
-            gather: ArrowGather(
-                schema: blank.schema, rowCountMax: blank.rowCount,
-                byteCountMax: Self.replacedByteCountMax),
-            blank: blank, found: steps[...])
         var parts: [ReplacedRows] = []
-        var start: Int = 0
-        for batch in batches {
-            var (written, own) = (batch, Array(origins[start..<start + batch.rowCount]))
-            start += batch.rowCount
-            let found: [Int] = own.indices.filter {
-                if case .none = own[$0] { false } else { true }
+        try PreviousRows(lookups: configuration.files?.directory.lookups, chunk: rows(ofChunk:))
+            .forEachPart(of: batches, origins: origins, isDelete: isDelete, blank: blank) {
+                parts.append($0)
             }
-            if found.isEmpty {
-                if !isDelete { parts += ReplacedRows.none(of: batch, blank: blank) }
-                continue
-            }
-            if isDelete, found.count < batch.rowCount {
-                (written, own) = (try batch.take(rows: found), found.map { own[$0] })
-            }
-            var first: Int = 0
-            while first < own.count {
-                let (previous, existed) = try gather(own[first...], batches: batches, &sources)
-                parts.append(
-                    ReplacedRows(
-                        written: written.slice(offset: first, length: existed.count),
-                        previous: previous, existed: existed))
-                first += existed.count
-            }
-        }
         return parts
     }
 
@@ -138,43 +89,6 @@ extension KeyedTable {
             origins[$0] = .table($1)
         }
         return origins
-    }
-
-    /// Copies the rows of the first origins, as many as make one part.
-    private func gather(
-        _ origins: ArraySlice<Origin>, batches: [ArrowRecordBatch], _ sources: inout Sources
-    ) throws -> (rows: ArrowRecordBatch, existed: [Bool]) {
-        var hasDecoded: Bool = !sources.steps.isEmpty
-        if !hasDecoded {
-            sources.gather.removeSources()
-            sources.written = [:]
-            _ = try sources.gather.addSource(sources.blank)
-        }
-        var existed: [Bool] = []
-        for origin in origins {
-            // The next part releases the decoded rows before it decodes more.
-            if case .table = origin, hasDecoded, sources.steps.isEmpty { break }
-            switch origin {
-            case .none: sources.gather.append(source: 0, row: existed.count)
-            case .write(let batch, let row):
-                let source: Int =
-                    try sources.written[batch] ?? sources.gather.addSource(batches[batch])
-                sources.written[batch] = source
-                sources.gather.append(source: source, row: row)
-            case .table:
-                if !exchange(&hasDecoded, with: true) {
-                    sources.steps = try sources.gather.addSources(
-                        for: &sources.found, columns: Array(sources.blank.columns.indices),
-                        byteCountMax: Self.decodedByteCountMax,
-                        noting: configuration.files?.directory.lookups, rows(ofChunk:))
-                }
-                let step: ScanStep = sources.steps.removeFirst()
-                sources.gather.append(source: step.chunk, rows: step.rows)
-            }
-            if case .none = origin { existed.append(false) } else { existed.append(true) }
-            if sources.gather.isFull { break }
-        }
-        return (try sources.gather.finish(), existed)
     }
 
     private func rows(ofChunk place: Int) -> ChunkRows {

@@ -17,6 +17,15 @@ package struct TableCapture: Sendable {
         }
     }
 
+    /// About how large a live row is; 0 if there is none.
+    package var meanRowByteCount: Int {
+        var byteCount: Int = 0
+        for case let chunk? in chunks where chunk.liveCount > 0 {
+            byteCount += chunk.liveCount * chunk.rows.rowByteCount
+        }
+        return byteCount / max(rowCount, 1)
+    }
+
     /// How many bytes the chunks hold, dead rows included. A batch that shards share counts once.
     package var byteCount: Int {
         var counted: Set<ObjectIdentifier> = []

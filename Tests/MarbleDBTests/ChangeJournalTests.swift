@@ -14,16 +14,18 @@ import Testing
 
     private let disk = VirtualFileSystem()
 
-    private func open() -> Database {
+    private func open(on other: VirtualFileSystem? = nil) -> Database {
         let database = Database(
-            configuration: DatabaseConfiguration(), fileSystem: disk, directory: "tables",
+            configuration: DatabaseConfiguration(), fileSystem: other ?? disk, directory: "tables",
             sealedRowCount: 50, hasThreads: false)
         database.commands.setShardCount(3)
         return database
     }
 
-    private func create(isPartitioned: Bool = false) throws -> LoggedDatabase {
-        let log = LoggedDatabase(open())
+    private func create(isPartitioned: Bool = false, on other: VirtualFileSystem? = nil) throws
+        -> LoggedDatabase
+    {
+        let log = LoggedDatabase(open(on: other))
         var metadata: ArrowMetadata = ["marble.keep_changes": "10 seconds"]
         if isPartitioned { metadata["marble.partition_by"] = "id" }
         let schema = ArrowSchema(DatabaseFixtures.schema.fields, metadata: metadata)
@@ -40,6 +42,47 @@ import Testing
             CommitTime(microseconds: seconds * 1_000_000)
         }
         try log.commit(stamped[0])
+    }
+
+    private struct Unwritten: Error {}
+
+    /// Does what a gateway and the leader do for a commit in parts, and returns its index.
+    private func commitInParts(_ rows: [Row], deleting ids: Range<Int64>, _ log: LoggedDatabase)
+        throws -> RaftIndex
+    {
+        let database: Database = log.database
+        var transaction = try DatabaseTransaction(database)
+        try transaction.beginDraft(of: "t")
+        for (operation, rows) in [
+            (RowOperation.upsert, rows), (.delete, ids.map { Row(id: $0, price: nil) }),
+        ]
+        where !rows.isEmpty {
+            let write = TableWrite(
+                table: "t", operation: operation, rows: DatabaseFixtures.batch(rows))
+            _ = try transaction.apply(transaction.converted(write))
+        }
+        func stage(_ source: DraftChanges.Source) throws -> StagedRowsReference.Part {
+            var part = StagedRowsReference.Part()
+            guard let batch = try source.next() else { return part }
+            let name = StagingTable.name(node: 1, run: 1, number: UInt32(database.lastApplied))
+            part.tableID = try log.commit(
+                database.createTableCommand(
+                    name: name, schemaMessage: DatabaseFixtures.schemaMessage(source.schema),
+                    primaryKey: source.primaryKey)
+            ).index
+            try log.commit(log.payload(batch.with(schema: source.schema), table: name))
+            (part.rowCount, part.byteCount) = (batch.rowCount, batch.byteCount)
+            return part
+        }
+        var commit = try transaction.commit(reads: transaction.reads)
+        let draft = commit.drafts[0]
+        var reference = draft.reference(in: database)
+        reference.rows = try stage(draft.writtenRows(batchByteCountMax: 1 << 20))
+        reference.deletedKeys = try stage(draft.deletedKeys(batchByteCountMax: 1 << 20))
+        commit.add(reference, for: draft)
+        guard case .one(let payload) = try database.commands.entries(for: commit, streamID: 1)
+        else { throw DatabaseError(.internalError, "a commit has several entries") }
+        return try log.commit(payload).index
     }
 
     private struct Change: Equatable {
@@ -61,6 +104,7 @@ import Testing
             for rows in try database.changes.journalRows(in: merge.range, at: merge.demand) {
                 merge.add(rows)
             }
+            guard merge.demand.isEmpty else { throw Unwritten() }
             guard let stored = try merge.next() else { return found }
             for batch in try subscription.batches(ofJournal: stored, from: 0, through: 0) {
                 let columns = batch.rows.columns
@@ -133,6 +177,78 @@ import Testing
         #expect(
             other.catalog.current.sortedByID.map(\.store.changes)
                 == log.database.catalog.current.sortedByID.map(\.store.changes))
+    }
+
+    @Test(arguments: [false, true])
+    func `a commit in parts is applied before its changes are written, which are the same`(
+        isPartitioned: Bool
+    ) throws {
+        let log = try create(isPartitioned: isPartitioned)
+        let old = try create(isPartitioned: isPartitioned, on: VirtualFileSystem())
+        old.database.setMemberFeatures {
+            RaftFeatures.database.union(.replication).subtracting(.deferredJournals)
+        }
+        var index: RaftIndex = 0
+        for each in [log, old] {
+            try write((0..<90).map { Row(id: $0, price: 1) }, at: 1, each)
+            try write([Row(id: 70, price: 2)], at: 2, each)
+            index = try commitInParts(
+                (60..<120).map { Row(id: $0, price: 3) }, deleting: -10..<20, each)
+            try write([Row(id: 70, price: 4)], at: 3, each)
+        }
+        #expect(!old.database.changes.isWritingJournal(of: "t"))
+        #expect(throws: Unwritten.self) { try changes(log.database, after: 0) }
+        #expect(try changes(log.database, after: index).map(\.previousPrice) == [3])
+
+        let hash = log.database.stateHash()
+        let restored = open()
+        try restored.restore(from: SnapshotChunks(of: log.database), index: index + 1)
+        let prompt = open(on: VirtualFileSystem())
+        for entry in log.entries {
+            _ = prompt.apply([entry])
+            prompt.runFileJobs()
+        }
+        let expected = try changes(old.database, after: 0)
+        #expect(expected.count { $0.index == index } == 80)
+        for database in [log.database, restored, prompt] {
+            #expect(try changes(database, after: 0) == expected)
+            _ = database.maintain()
+            #expect(database.stateHash() == hash)
+            #expect(journalFiles(database) == journalFiles(restored))
+        }
+    }
+
+    private func journalFiles(_ database: Database) -> [String] {
+        database.storage.tableFiles.filter { JournalSegmentName.isName($0.table) }.map(\.file.name)
+    }
+
+    @Test(arguments: [false, true], [Int64(0), 100])
+    func `replicas agree on a commit in parts that expires before it is written`(
+        isPartitioned: Bool, firstID: Int64
+    ) throws {
+        let log = try create(isPartitioned: isPartitioned)
+        func expire() throws {
+            for command in log.database.catalog.current.changeExpiries(
+                at: CommitTime(microseconds: 1 << 40))
+            {
+                try log.commit(CommandEncoder.expireChanges(command))
+            }
+        }
+        try write((0..<40).map { Row(id: $0, price: 1) }, at: 1, log)
+        try expire()
+        let index = try commitInParts([], deleting: firstID..<firstID + 30, log)
+        try expire()
+        let prompt = open(on: VirtualFileSystem())
+        for entry in log.entries {
+            _ = prompt.apply([entry])
+            prompt.runFileJobs()
+        }
+        #expect(prompt.stateHash() == log.database.stateHash())
+        log.database.runFileJobs()
+        _ = log.database.maintain()
+        #expect(prompt.stateHash() == log.database.stateHash())
+        try write([Row(id: 35, price: 2)], at: 2, log)
+        #expect(try changes(log.database, after: index).map(\.previousPrice) == [1])
     }
 
     @Test func `a delete whose previous rows would be too large is refused`() throws {

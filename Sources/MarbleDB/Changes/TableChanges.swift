@@ -105,7 +105,8 @@ package struct TableChanges: Sendable {
 
     /// Reads the next rows of those shards of a journal that this node has. It must have applied the range's entries.
     ///
-    /// - Returns: nothing for a shard whose rows at the position have expired, or whose journal is gone.
+    /// - Returns: nothing for a shard whose rows at the position have expired, or whose journal is gone. A shard whose
+    ///   next rows are still being written has no batches, and isn't complete.
     package func journalRows(
         in range: JournalRange, at positions: [JournalPosition]
     ) throws(DatabaseError) -> [JournalRows] {
@@ -115,7 +116,8 @@ package struct TableChanges: Sendable {
         guard range.columns.first == JournalColumns.index, range.end < .max,
             range.columns.allSatisfy(segment.schema.fields.indices.contains)
         else { throw DatabaseError(.invalidArgument, "a read of a change journal is malformed") }
-        let capture: TableCapture = segment.store.capture()
+        var capture: TableCapture = segment.store.capture()
+        capture.resolvePlaceholders()
         try segment.checkIntact()
         // Expiry changes the journal before it removes rows, so the capture has all that this leaves.
         let expiredIndex: RaftIndex? = catalog.withLock { catalog in
@@ -128,14 +130,17 @@ package struct TableChanges: Sendable {
         let byteCountMax: Int = min(Self.journalByteCountMax / shards.count, Self.shardByteCountMax)
         var found: [JournalRows] = []
         for position in positions where position.index > expiredIndex {
-            guard shards.indices.contains(position.shard), let rows = shards[position.shard]
+            guard shards.indices.contains(position.shard), let shard = shards[position.shard]
             else { continue }
+            let (rows, unwrittenIndex) = shard.prefix(beforePlaceholderFrom: position.index)
             let (batches, isAll) = try withTableErrors(segment.name) {
                 try rows.rows(
                     from: position.index, offset: position.offset, schema: segment.schema,
                     columns: range.columns, byteCountMax: byteCountMax)
             }
-            var part = JournalRows(shard: position.shard, batches: [], isAll: isAll)
+            var part = JournalRows(
+                shard: position.shard, batches: [],
+                isAll: isAll && unwrittenIndex ?? .max > range.end)
             for batch in batches {
                 let count: Int = batch.columns[0].count(below: range.end + 1)
                 if count > 0 { part.batches.append(batch.slice(offset: 0, length: count)) }
@@ -144,6 +149,14 @@ package struct TableChanges: Sendable {
             found.append(part)
         }
         return found
+    }
+
+    /// Whether this node is still writing a commit in parts to a table's journal.
+    package func isWritingJournal(of table: String) -> Bool {
+        let segments: [Table] = catalog.withLock { catalog in
+            (catalog.journals[table]?.segments ?? []).compactMap { catalog.byID[$0.tableID] }
+        }
+        return segments.contains { $0.store.capture().awaitsDeferredRows }
     }
 
     /// Retains changes for the subscribers of another node, in place of that node's previous hold.

@@ -617,7 +617,10 @@ package final class CommandBuilder: Sendable {
         return .one(
             try transactionCommand(
                 commit.writes, condition: nil, emptying: commit.emptiedTables,
-                spareIndexes: spareIndexes, header: commit.header, isCommit: true))
+                spareIndexes: spareIndexes,
+                header: features.contains(.deferredJournals)
+                    ? commit.header : commit.header.undeferred,
+                isCommit: true))
     }
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {

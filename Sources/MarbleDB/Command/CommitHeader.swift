@@ -23,6 +23,9 @@ package struct StagedRowsReference: Sendable {
     var isInsert: Bool
     /// The rows that are deleted from a table without a key, by shard. A split leaves such rows in their shards.
     var removed: [Int: RowRanks] = [:]
+    /// The estimated size of the rows that are replaced or deleted. With it, the table's journal is written in the background
+    /// (`RaftFeatures.deferredJournals`).
+    var previousByteCount: Int?
 
     var deletedCount: Int { removed.values.reduce(deletedKeys.rowCount) { $0 + $1.count } }
     package var rankByteCount: Int { removed.values.reduce(0) { $0 + 8 * $1.words.count } }
@@ -37,14 +40,27 @@ struct CommitHeader: Sendable {
     var staged: [StagedRowsReference] = []
     var positions: [PositionChange] = []
 
+    private static let insertFlag: Int = 1
+    private static let deferredFlag: Int = 2
+
     var isEmpty: Bool { staged.isEmpty && positions.isEmpty }
+
+    /// The form for members without `RaftFeatures.deferredJournals`.
+    var undeferred: CommitHeader {
+        var header: CommitHeader = self
+        for position in staged.indices { header.staged[position].previousByteCount = nil }
+        return header
+    }
 
     var encoded: ByteBuffer {
         var writer: Commit.Writer = Commit.Writer()
         writer.count(staged.count)
         for change in staged {
             writer.number(change.tableID)
-            writer.flag(change.isInsert)
+            writer.count(
+                (change.isInsert ? Self.insertFlag : 0)
+                    | (change.previousByteCount == nil ? 0 : Self.deferredFlag))
+            if let byteCount = change.previousByteCount { writer.count(byteCount) }
             for part in [change.rows, change.deletedKeys] {
                 writer.number(part.tableID)
                 writer.count(part.rowCount)
@@ -83,8 +99,10 @@ extension CommitHeader {
         }
         func text() throws(DatabaseError) -> String? { try reader.flag() ? reader.text() : nil }
         for _ in 0..<(try count(below: 1 << 16)) {
-            var change: StagedRowsReference = try StagedRowsReference(
-                tableID: reader.number(), isInsert: reader.flag())
+            let (tableID, flags) = try (reader.number(), count(below: 2 * Self.deferredFlag))
+            var change = StagedRowsReference(
+                tableID: tableID, isInsert: flags & Self.insertFlag != 0)
+            if flags & Self.deferredFlag != 0 { change.previousByteCount = try count() }
             (change.rows, change.deletedKeys) = try (part(), part())
             for _ in 0..<(try count()) {
                 let shard: Int = try count(below: Int(ShardPool.countMax))

@@ -64,12 +64,15 @@ extension RaftFeatures {
     /// Snapshots that include the evicted sessions of imports.
     package static let importLedger: RaftFeatures = RaftFeatures(rawValue: 1 << 27)
 
+    /// Commits in parts whose changes are written to the journal in the background.
+    package static let deferredJournals: RaftFeatures = RaftFeatures(rawValue: 1 << 28)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
-        .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger,
+        .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
     ]
 }
 

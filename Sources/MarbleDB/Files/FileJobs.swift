@@ -2,11 +2,12 @@ import MarbleReplication
 import MarbleStore
 import Synchronization
 
-/// The jobs that write tables' files. Merges may take long, and have a thread of their own, so that they don't hold up
-/// the writing of sealed memory.
+/// The jobs that write tables' files. Merges and the deferred rows of journals may take long, and each have a thread of
+/// their own, so that they don't hold up the writing of sealed memory.
 final class FileJobs: Sendable {
     private let sealer: JobQueue
     private let merger: JobQueue
+    private let journaler: JobQueue
     private let pace: Mutex<WritePace>
     private let pausedTime = Mutex(Duration.zero)
     let failure: FilesFailure
@@ -28,6 +29,9 @@ final class FileJobs: Sendable {
             failure.set($0, of: .sealing)
             for merge in merger.openJobs { merge.releaseFlushedRows() }
         }
+        journaler = JobQueue(threadName: hasThreads ? "marble-journal" : nil) {
+            failure.set($0, of: .journaling)
+        }
         pace = Mutex(WritePace(limitByteCount: memoryByteCountMax))
     }
 
@@ -42,17 +46,22 @@ final class FileJobs: Sendable {
     }
 
     func run(_ jobs: [RunJob], of table: String, id: UInt64) {
-        for job in jobs { (job.isMerge ? merger : sealer).run(job, of: table, id: id) }
+        for job in jobs {
+            let queue: JobQueue = job.isDeferred ? journaler : job.isMerge ? merger : sealer
+            queue.run(job, of: table, id: id)
+        }
     }
 
     /// Gives up the jobs of the tables whose IDs are selected.
     func cancel(ofTables isSelected: (UInt64) -> Bool) {
         sealer.cancel { _, id in isSelected(id) }
         merger.cancel { _, id in isSelected(id) }
+        journaler.cancel { _, id in isSelected(id) }
     }
 
-    /// Gives up the selected merges among those that damage has stopped, and the merges that wait for them.
+    /// Gives up the selected jobs among those that damage has stopped, and the merges that wait for them.
     func cancelDamaged(where isSelected: (RunJob, _ tableID: UInt64) -> Bool) {
+        journaler.cancel { job, id in job.damage != nil && isSelected(job, id) }
         var cancelled: [RunJob] = []
         merger.cancel { job, id in
             guard
@@ -66,7 +75,7 @@ final class FileJobs: Sendable {
 
     /// Runs all jobs here, in the place of the threads. True if there were any.
     func runAll(merges: Bool) -> Bool {
-        let hasSealed = sealer.runAll()
+        let hasSealed = [sealer.runAll(), journaler.runAll()].contains(true)
         // A merge waits for files that aren't written yet.
         guard merges, sealer.byteCount == 0 else { return hasSealed }
         return merger.runAll() || hasSealed
@@ -80,7 +89,7 @@ final class FileJobs: Sendable {
             return merges.contains { allMerges || merges.contains(where: $0.waits(for:)) }
         }
         _ = runAll(merges: isChained)
-        guard isChained || !sealer.openJobs.isEmpty else { return }
+        guard isChained || isJournaling || !sealer.openJobs.isEmpty else { return }
         throw failure.current ?? StoreError(.inputOutput, "a table's files can't be written")
     }
 
@@ -88,6 +97,7 @@ final class FileJobs: Sendable {
     func close() {
         sealer.close()
         merger.close()
+        journaler.close()
     }
 
     /// How many bytes of rows wait in memory for their files.
@@ -95,6 +105,12 @@ final class FileJobs: Sendable {
 
     /// How many bytes wait to be merged.
     var mergedByteCount: Int { merger.byteCount }
+
+    /// Whether deferred rows of journals are yet to be written.
+    var isJournaling: Bool { !journaler.openJobs.isEmpty }
+
+    /// The damage that has stopped such jobs.
+    var journalingDamage: [StoreError] { journaler.openJobs.compactMap(\.damage) }
 
     /// How long writers have waited since the process started.
     var writePauses: Duration { pausedTime.withLock { $0 } }
@@ -131,7 +147,9 @@ final class FileJobs: Sendable {
     }
 
     /// What is being done, what waits, and what was done last.
-    var descriptions: [CompactionDescription] { sealer.descriptions + merger.descriptions }
+    var descriptions: [CompactionDescription] {
+        sealer.descriptions + merger.descriptions + journaler.descriptions
+    }
 }
 
 /// A job of writing files, for those who look at the storage.

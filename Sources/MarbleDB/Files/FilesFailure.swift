@@ -4,7 +4,7 @@ import Synchronization
 /// Whether files can be written now, as the last attempt of each kind of work has shown.
 final class FilesFailure: Sendable {
     enum Work: CaseIterable {
-        case sealing, merging
+        case sealing, merging, journaling
     }
 
     private struct State {

@@ -149,7 +149,8 @@ package final class TableStorage: Sendable {
 
     var isWritingFiles: Bool {
         guard let jobs = files?.jobs else { return false }
-        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.failure.current == nil
+        return (jobs.sealedByteCount + jobs.mergedByteCount > 0 || jobs.isJournaling)
+            && jobs.failure.current == nil
     }
 
     /// How many bytes may be in memory of all tables together before some are sealed. The same on all nodes.
@@ -437,6 +438,15 @@ package final class TableStorage: Sendable {
             }
             let tables: [Table] = catalog.byID[id].map { [$0] } ?? catalog.sortedByID
             return !tables.contains { job.isAwaited(by: $0.store.capture()) }
+        }
+    }
+
+    /// Treats a lost file that a journal's deferred rows need like one that their entry has read. Only between entries.
+    func failUnwritableJournals() {
+        guard let files else { return }
+        for damage in files.jobs.journalingDamage
+        where damage.file.map(files.directory.damaged.lost.contains) == true {
+            fail(damage)
         }
     }
 

@@ -217,9 +217,7 @@ final class JournalWriter: Sendable {
         guard case (var time, var rowByteCount)? = known, pending.size.rowCount > 0 else { return }
         time = max(time, entryTime)
         if pending.operation == .upsert || pending.operation == .insert {
-            let weight: Int = rowByteCount == 0 ? 0 : Self.meanRowCount
-            rowByteCount =
-                (weight * rowByteCount + pending.size.byteCount) / (weight + pending.size.rowCount)
+            rowByteCount = Self.mean(rowByteCount, after: pending.size)
         }
         let sizes = sizes(of: pending, rowByteCount: rowByteCount)
         storage.changing(segment) {
@@ -259,6 +257,55 @@ final class JournalWriter: Sendable {
             catalog.journals[table.name]?.add(
                 byteCount: sizes.counted, at: index, options: table.options)
         }
+    }
+
+    private static func mean(_ rowByteCount: Int, after write: (rowCount: Int, byteCount: Int))
+        -> Int
+    {
+        guard write.rowCount > 0 else { return rowByteCount }
+        let weight: Int = rowByteCount == 0 ? 0 : meanRowCount
+        return (weight * rowByteCount + write.byteCount) / (weight + write.rowCount)
+    }
+
+    /// Records a commit in parts that has taken effect, without reading its rows.
+    ///
+    /// - Parameter shards: this node's shards that it has changed.
+    func append(
+        deferred shards: [Int: DeferredChanges], missingShards: [Int],
+        of commit: StagedRowsReference, to table: Table, at index: RaftIndex
+    ) {
+        guard commit.changedRowCount > 0, let encoder = encoder(of: table),
+            var journal = catalog.withLock({ $0.journals[table.name] })
+        else { return }
+        journal.time = max(journal.time, entryTime)
+        let segment: Table = encoder.segment
+        storage.changing(segment) {
+            orFail {
+                let rows: [Int: DeferredRows] = try shards.mapValues {
+                    try $0.journalRows(
+                        by: encoder, at: index, time: journal.time,
+                        noting: storage.files?.directory.lookups)
+                }
+                try segment.partitioned?.append(
+                    deferred: rows, missingShards: missingShards, version: index)
+                if let store = segment.ordinary as? AppendTable, let all = rows[0] {
+                    try store.append(deferred: all, version: index)
+                }
+            }
+        }
+        journal.rowByteCount = Self.mean(
+            journal.rowByteCount, after: (commit.rows.rowCount, commit.rows.byteCount))
+        var previous: Int = table.isKeyed ? commit.previousByteCount ?? 0 : 0
+        if table.isKeyed, table.isDistributed, !commit.isInsert {
+            // The gateway has measured only its own shards.
+            let usual: Double = Double(commit.changedRowCount) * Double(journal.rowByteCount)
+            previous = max(previous, Int(min(usual, 0x1p44)))
+        }
+        journal.add(
+            byteCount: commit.rows.byteCount + commit.deletedKeys.byteCount + previous
+                + commit.changedRowCount * JournalColumns.fixedByteCount,
+            at: index, options: table.options)
+        catalog.withLock { [journal] in $0.journals[table.name] = journal }
     }
 
     /// Appends to an ordinary segment, and decides once whether to seal it.

@@ -10,13 +10,24 @@ package struct PinnedSnapshot: Sendable {
     package let index: RaftIndex
     /// That entry's term.
     package let term: RaftTerm
-    /// The tables in the order of their IDs.
-    package let tables: [(name: String, rowCount: Int)]
     private let capture: DatabaseCapture
 
     init(_ pin: DatabasePin) {
         (index, term, capture) = (pin.state.index, pin.term, pin.state)
-        tables = capture.tables.map { ($0.table.name, $0.rows.rowCount) }
+    }
+
+    /// The tables in the order of their IDs.
+    package var tables: [(name: String, rowCount: Int)] {
+        capture.tables.map { ($0.table.name, $0.rows.resolvedRowCount) }
+    }
+
+    /// Whether a journal is still being written, so that its number of rows is unknown.
+    package var awaitsJournals: Bool { capture.tables.contains { $0.rows.awaitsDeferredRows } }
+
+    /// Blocks until none is. Throws the `StoreError` that prevents that.
+    package func waitForJournals() throws {
+        if let files = capture.files, !files.hasThreads { try files.jobs.runAwaited() }
+        for table in capture.tables { try table.rows.waitForDeferredRows() }
     }
 
     /// The shards that were on other nodes.

@@ -124,7 +124,8 @@ struct ReplicatedState: Sendable {
             }
             let capture = table.store.capture()
             hash.combine(capture.version)
-            hash.combine(capture.contentHash(isKeyed: table.isKeyed))
+            let rows: TableCapture = (try? capture.derivingDeferredRows()) ?? capture
+            hash.combine(rows.contentHash(isKeyed: table.isKeyed))
         }
         for record in ChangeJournal.records(of: catalog.current.journals) + catalog.objects.records
             + catalog.positions.records

@@ -43,7 +43,10 @@ package final class ShardSections: Sendable {
     /// The rows of the shards, by table name.
     package var rowCounts: [String: Int] {
         let counts = capture.tables.map { table in
-            (table.table.name, table.rows.shards?.capture(of: shards.shards).rowCount ?? 0)
+            (
+                table.table.name,
+                shards.shards.reduce(0) { $0 + table.rows.byShard[$1].resolvedRowCount }
+            )
         }
         return Dictionary(counts) { first, _ in first }
     }

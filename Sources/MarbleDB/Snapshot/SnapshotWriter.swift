@@ -107,7 +107,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         var named: [TableFile] = []
         for table in tables {
             let stores = table.stores
-            let inline = stores.map { inlineRows(of: $0.rows) }
+            let inline = try stores.map { try inlineRows(of: $0.rows) }
             try write(table, inlineRowCounts: inline.map(\.rowCount), to: sink)
             for (store, rows) in zip(stores, inline) {
                 named += try write(store, inline: rows, of: table.table, to: sink)
@@ -137,8 +137,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
         try Self.write(.end, ByteBuffer(integer: UInt64(rowCount), endianness: .little), to: sink)
     }
 
-    private func inlineRows(of rows: TableCapture) -> TableCapture {
-        files == nil ? rows : rows.unsealed
+    private func inlineRows(of rows: TableCapture) throws -> TableCapture {
+        files == nil ? try rows.derivingDeferredRows() : rows.unsealed
     }
 
     /// Writes the runs and rows of an ordinary table or of one shard, and returns the files that it has named.
@@ -169,7 +169,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         for table in tables {
             guard let shards = table.rows.shards, let ledger = shards.ledger, shards.held[shard]
             else { continue }
-            let rows = inlineRows(of: shards.captures[shard])
+            let rows = try inlineRows(of: shards.captures[shard])
             var record = ByteBuffer()
             record.writeMultipleIntegers(
                 UInt32(shard), UInt32(shards.held.count), table.table.writeID, ledger.stepCount,

@@ -24,7 +24,7 @@ package struct CommitPreparation: Sendable {
         CommandEncoder.prepareCommit(
             changes.map { change in
                 var reference: StagedRowsReference = change.reference
-                reference.removed = [:]
+                (reference.removed, reference.previousByteCount) = ([:], nil)
                 return reference
             })
     }

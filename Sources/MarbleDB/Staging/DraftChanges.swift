@@ -51,9 +51,12 @@ package struct DraftChanges: Sendable {
     }
 
     /// Without the staging tables.
-    package var reference: StagedRowsReference {
+    package func reference(in database: Database) -> StagedRowsReference {
         var reference: StagedRowsReference = StagedRowsReference(
             tableID: table.writeID, isInsert: isInsert)
+        if database.drafting.defersJournal(of: name) {
+            reference.previousByteCount = rows.removedByteCount
+        }
         guard !table.isKeyed else { return reference }
         (reference.removed, reference.deletedKeys.byteCount) = (
             rows.removedRanks, rows.removedByteCount

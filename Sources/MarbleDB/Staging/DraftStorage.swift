@@ -19,6 +19,7 @@ package final class DraftStorage: Sendable {
         deinit { storage.reservedByteCount.subtract(byteCount, ordering: .relaxed) }
     }
 
+    private let catalog: SharedCatalog
     private let features: MemberFeatures
     private let storage: TableStorage
     private let entryByteCountMax: Int
@@ -28,8 +29,11 @@ package final class DraftStorage: Sendable {
     /// Smaller scratch tables always stay in memory, so that a small refresh never waits for the disk.
     private static let spilledByteCountMin: Int = 1 << 20
 
-    init(_ configuration: DatabaseConfiguration, features: MemberFeatures, storage: TableStorage) {
-        (self.features, self.storage) = (features, storage)
+    init(
+        _ configuration: DatabaseConfiguration, catalog: SharedCatalog, features: MemberFeatures,
+        storage: TableStorage
+    ) {
+        (self.catalog, self.features, self.storage) = (catalog, features, storage)
         entryByteCountMax = min(
             (configuration.entryByteCountMax ?? .max) / 3, DatabaseTransaction.byteCountMax)
         byteCountMax = Atomic(configuration.transactionByteCountMax)
@@ -38,6 +42,24 @@ package final class DraftStorage: Sendable {
     /// Larger changes are committed in parts; nil while a member can't do that.
     package var thresholdByteCount: Int? {
         features.contains(.largeCommits) ? entryByteCountMax : nil
+    }
+
+    /// Whether a commit in parts would write a journal of the table in the background.
+    func defersJournal(of table: String) -> Bool {
+        catalog.hasJournal(table) && features.contains(.deferredJournals)
+    }
+
+    /// Estimates the previous values that a write copies into a journal while all other entries wait, unless it is committed
+    /// in parts. A few keys can replace or delete many bytes.
+    package func previousByteCount(of operation: RowOperation, rowCount: Int, in name: String)
+        -> Int
+    {
+        guard operation != .insert, defersJournal(of: name), let table = try? catalog.find(name),
+            table.isKeyed
+        else { return 0 }
+        let mean: Int = catalog.withLock { $0.journals[name]?.rowByteCount ?? 0 }
+        guard mean == 0, rowCount > 1 else { return rowCount * mean }
+        return rowCount * table.store.capture().meanRowByteCount
     }
 
     /// The size of the batches in which large changes are processed.

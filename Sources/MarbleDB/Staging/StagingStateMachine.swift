@@ -76,8 +76,9 @@ struct StagingStateMachine: Sendable {
         let missing: ShardSet = ShardSet.all(change.shardCount).subtracting(
             ShardSet(shards: adoptions.map(\.shard)))
         let changed: [Rows] = rows(of: change, in: shards)
+        let isDeferred: Bool = change.reference.previousByteCount != nil
         do throws(StoreError) {
-            for rows in changed where definitions.catalog.hasJournal(table.name) {
+            for rows in changed where !isDeferred && definitions.catalog.hasJournal(table.name) {
                 try record(rows, of: table, missing: missing, at: index)
             }
             try announce(changed, of: change, missing: missing, at: index)
@@ -88,6 +89,11 @@ struct StagingStateMachine: Sendable {
                         try adoptions.first?.apply(to: store, schema: table.schema, version: index)
                     }
                 }
+            }
+            if isDeferred {
+                journal.append(
+                    deferred: deferredChanges(changed, of: change, in: shards),
+                    missingShards: missing.shards, of: change.reference, to: table, at: index)
             }
         } catch {
             storage.fail(error)
@@ -111,6 +117,31 @@ struct StagingStateMachine: Sendable {
                 shards: shards.map { ($1.shard, $1.rows) },
                 rowCount: reference.rows.rowCount, byteCount: reference.rows.byteCount),
         ].filter { $0.rowCount > 0 }
+    }
+
+    /// What a commit that has taken effect has changed, by shard.
+    private func deferredChanges(
+        _ changed: [Rows], of change: StagedTableChange,
+        in shards: [(target: TableCapture, adoption: Adoption)]
+    ) -> [Int: DeferredChanges] {
+        let (table, isInsert): (Table, Bool) = (change.table, change.reference.isInsert)
+        let after: [TableCapture] = table.store.capture().byShard
+        var deferred: [Int: DeferredChanges] = [:]
+        for (position, (before, adoption)) in shards.enumerated() {
+            // A placeholder must stand for at least one row, but none of the deleted keys may have had one.
+            guard adoption.rows.rowCount > 0 || after[adoption.shard].rowCount < before.rowCount
+            else { continue }
+            let steps: [DeferredChanges.Step] = changed.map {
+                DeferredChanges.Step(
+                    operation: $0.operation == .delete ? .delete : isInsert ? .insert : .upsert,
+                    schema: $0.schema, rows: $0.shards[position].rows)
+            }
+            deferred[adoption.shard] = DeferredChanges(
+                steps: steps.filter { $0.rows.rowCount > 0 },
+                before: table.isKeyed && !isInsert ? before : .empty, keyColumns: table.keyPositions
+            )
+        }
+        return deferred
     }
 
     /// Adds the rows to the change history, if they fit.
@@ -142,6 +173,7 @@ struct StagingStateMachine: Sendable {
     }
 
     /// Appends the rows to the table's journal, in steps that are the same on all nodes, whichever shards they have.
+    /// All other entries wait meanwhile, so only the commits without `RaftFeatures.deferredJournals` do this.
     private func record(_ rows: Rows, of table: Table, missing: ShardSet, at index: RaftIndex)
         throws(StoreError)
     {

@@ -46,8 +46,13 @@ package struct DatabaseTransaction: Sendable {
         var deletedKeys: [ArrowRecordBatch] = []
         /// The size of these rows.
         var byteCount: Int = 0
+        /// See `DraftStorage.previousByteCount`.
+        var previousByteCount: Int = 0
         /// Has all changes instead, once they are large.
         var draft: DraftChanges?
+
+        /// What counts towards the size from which changes are large.
+        var weight: Int { max(byteCount, previousByteCount) }
     }
 
     /// A write in the form that the table stores, with the remote rows that decide its outcome.
@@ -128,6 +133,9 @@ package struct DatabaseTransaction: Sendable {
         if let draft = changes[table.name]?.draft { return try apply(prepared, to: draft) }
         var changes = changes[table.name] ?? Changes()
         changes.byteCount += batch.byteCount
+        changes.previousByteCount += database.drafting.previousByteCount(
+            of: write.isDelete ? .delete : write.change == .insert ? .insert : .upsert,
+            rowCount: batch.rowCount, in: table.name)
         // An insert stays one, so that a concurrent insert of its key is reported as a duplicate. After a delete, the table may
         // still have the key until the commit.
         let staysInsert = write.change == .insert && changes.deletedKeys.isEmpty
@@ -182,9 +190,9 @@ package struct DatabaseTransaction: Sendable {
         self.changes[table.name] = changes
         state.tables.replace(prepared.table, with: capture)
         while let limit = database.drafting.thresholdByteCount,
-            self.changes.values.reduce(0, { $0 + $1.byteCount }) > limit,
+            self.changes.values.reduce(0, { $0 + $1.weight }) > limit,
             let largest = self.changes.max(by: {
-                ($0.value.byteCount, $0.key) < ($1.value.byteCount, $1.key)
+                ($0.value.weight, $0.key) < ($1.value.weight, $1.key)
             })?.key
         {
             try beginDraft(of: largest)

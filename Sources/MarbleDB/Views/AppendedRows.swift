@@ -27,7 +27,7 @@ package struct AppendedRows: Sendable {
             let segment = catalog.byID[journal.openSegment.tableID]
         else { return nil }
         capture = segment.store.capture()
-        guard segment.failure == nil else { return nil }
+        guard segment.failure == nil, capture.resolvePlaceholders() else { return nil }
         // Expiry changes the journal before it removes rows.
         guard capture.shards?.held.contains(false) != true,
             database.catalog.current.journals[source.table]?.reachesBack(toView: start) == true

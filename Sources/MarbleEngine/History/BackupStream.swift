@@ -27,6 +27,7 @@ struct BackupStream: Sendable {
     }
 
     func write(to sink: any MessageSink) async throws {
+        try await waitForJournals()
         let (suppliers, rowCounts) = try await findMissingShards()
         let summary: ByteBuffer = JSONWriter.object { writer in
             writer.member("index", snapshot.index)
@@ -69,6 +70,7 @@ struct BackupStream: Sendable {
         let (snapshot, shards) = (backup.snapshot, ShardSet(rawValue: bits))
         switch part {
         case .rowCounts:
+            try await backup.waitForJournals()
             let held: ShardSet = shards.subtracting(snapshot.missingShards)
             let rowCounts = try held.isEmpty ? [:] : snapshot.sections(of: held).rowCounts
             let items = rowCounts.sorted(by: <).map { (UInt64($1), ByteBuffer(string: $0)) }
@@ -80,6 +82,16 @@ struct BackupStream: Sendable {
             } to: {
                 try await sink.write(StreamMessage(body: $0), isFollowed: $1)
             }
+        }
+    }
+
+    private func waitForJournals() async throws {
+        guard snapshot.awaitsJournals else { return }
+        try await stream { [snapshot] (_: (Int) throws -> Void) in
+            try snapshot.waitForJournals()
+        } byteCount: { _ in
+            0
+        } to: { _, _ in
         }
     }
 

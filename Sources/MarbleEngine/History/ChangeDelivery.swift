@@ -158,7 +158,12 @@ struct ChangeDelivery {
         var search = ShardSearch(node)
         var lastRowIndex: RaftIndex = 0
         while true {
-            let missing: ShardSet = try await JournalReader.fill(&merge, &search)
+            guard let missing = try await JournalReader.fill(&merge, &search) else {
+                // This throws if the subscription has ended meanwhile.
+                _ = try subscription.source(after: index)
+                try await send([], through: index)
+                continue
+            }
             guard missing.isEmpty else {
                 // Other nodes may be ahead in expiring or dropping the journal.
                 try await node.barrier.linearize()

@@ -6,26 +6,62 @@ internal import NIOCore
 /// Supplies a merge with the rows of a journal's shards, from this node or from their holders
 /// (`docs/formats/change-journal.md`). No node keeps any state for it between two reads.
 enum JournalReader {
-    /// Reads what the merge demands, and returns the shards that no node has supplied.
+    private static let pollInterval: Duration = .milliseconds(50)
+
+    /// Waits until this node has written the earlier commits in parts to a table's journal.
+    ///
+    /// - Returns: false if it can't write files now.
+    static func waitUntilWritten(_ table: String, on node: NodeContext) async throws -> Bool {
+        while node.database.changes.isWritingJournal(of: table) {
+            guard node.database.storage.filesFailure == nil else { return false }
+            try await node.runtime.sleep(for: pollInterval)
+        }
+        return true
+    }
+
+    /// Reads what the merge demands.
+    ///
+    /// - Returns: the shards that no node has supplied; nil, after a pause, if their rows are still being written.
     static func fill(_ merge: inout JournalMerge, _ search: inout ShardSearch) async throws
-        -> ShardSet
+        -> ShardSet?
     {
         let database: Database = search.context.database
         guard !merge.demand.isEmpty else { return [] }
-        for rows in try database.changes.journalRows(in: merge.range, at: merge.demand) {
+        var found: ShardSet = []
+        for rows in try localRows(in: merge.range, at: merge.demand, of: database) {
+            found[rows.shard] = true
             merge.add(rows)
         }
         search.askAgain()
-        while database.isDistributed, !merge.demand.isEmpty {
-            let (range, schema, demand) = (merge.range, merge.schema, merge.demand)
+        while database.isDistributed {
+            let (range, schema) = (merge.range, merge.schema)
+            let demand: [JournalPosition] = merge.demand.filter { !found[$0.shard] }
+            if demand.isEmpty { break }
             let answers = try await search.ask(
                 .journal, for: ShardSet(shards: demand.map(\.shard)),
                 request: { shards in request(range, at: demand.filter { shards[$0.shard] }) },
                 decode: { try decode($0, schema) })
             guard let answers else { break }
-            for rows in answers.flatMap(\.answer) { merge.add(rows) }
+            for rows in answers.flatMap(\.answer)
+            where demand.contains(where: { $0.shard == rows.shard }) {
+                found[rows.shard] = true
+                merge.add(rows)
+            }
         }
-        return ShardSet(shards: merge.demand.map(\.shard))
+        let missing: ShardSet = ShardSet(shards: merge.demand.map(\.shard)).subtracting(found)
+        guard missing.isEmpty, !merge.demand.isEmpty else { return missing }
+        try await search.context.runtime.sleep(for: pollInterval)
+        return nil
+    }
+
+    /// Omits the shards whose next rows this node can't write, so that another holder supplies them.
+    private static func localRows(
+        in range: JournalRange, at positions: [JournalPosition], of database: Database
+    ) throws -> [JournalRows] {
+        try database.changes.journalRows(in: range, at: positions).filter {
+            $0.isAll || !$0.batches.isEmpty || !database.isDistributed
+                || database.storage.filesFailure == nil
+        }
     }
 
     private static func request(_ range: JournalRange, at positions: [JournalPosition])
@@ -86,7 +122,7 @@ enum JournalReader {
         guard end <= node.appliedIndex, request.readableBytes == 0 else {
             throw EngineError.malformedHistoryMessage
         }
-        for rows in try node.database.changes.journalRows(in: range, at: positions) {
+        for rows in try localRows(in: range, at: positions, of: node.database) {
             let metadata = ByteBuffer(bytes: [UInt8(rows.shard), rows.isAll ? 1 : 0])
             try await sink.gather(StreamMessage(appMetadata: metadata))
             for batch in rows.batches { try await sink.gather(StreamMessage(batch: batch)) }

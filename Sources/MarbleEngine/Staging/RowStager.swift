@@ -32,7 +32,11 @@ struct RowStager: Sendable {
         let size: Int = node.database.drafting.partByteCount / 2
         for draft in commit.drafts {
             do {
-                var reference: StagedRowsReference = try await worker.run { draft.reference }
+                // Otherwise a series of commits could outrun the journal, and retain ever more replaced rows.
+                _ = try await JournalReader.waitUntilWritten(draft.name, on: node)
+                var reference: StagedRowsReference = try await worker.run {
+                    draft.reference(in: node.database)
+                }
                 guard reference.rankByteCount <= node.database.commitByteCountMax else {
                     throw EngineError(
                         .resourceExhausted,

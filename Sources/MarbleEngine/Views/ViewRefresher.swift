@@ -58,6 +58,15 @@ struct ViewRefresher: Sendable {
             }
             guard catalog.backlogTime(of: view, at: progress.position) != nil else { return }
             try catalog.checkRetentions(of: view)
+            // Only written rows can be read in place.
+            for source in view.sources where view.isIncremental {
+                guard try await JournalReader.waitUntilWritten(source.table, on: node) else {
+                    throw EngineError(
+                        .unavailable,
+                        "node \(node.id) can't write the changes of a view's source to its disk; check its free space"
+                    )
+                }
+            }
             let version: String = try await evaluator.version()
             do {
                 try await refresh(
@@ -215,7 +224,7 @@ struct ViewRefresher: Sendable {
         for var merge in changes.merges {
             while changes.isComplete {
                 try Task.checkCancellation()
-                let missing: ShardSet = try await JournalReader.fill(&merge, &search)
+                guard let missing = try await JournalReader.fill(&merge, &search) else { continue }
                 guard missing.isEmpty else {
                     throw search.outage(of: missing) ?? node.directory.unavailable(missing)
                 }

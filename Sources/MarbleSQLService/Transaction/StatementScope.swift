@@ -253,6 +253,9 @@ final class StatementScope: Sendable {
             let threshold = draftThreshold(
                 deletingKeys: operation == .delete && rows.rowCount <= host.statementRowCountMax),
             rows.byteCount > threshold
+                || database.drafting.previousByteCount(
+                    of: operation, rowCount: rows.rowCount, in: table.name)
+                    > database.drafting.thresholdByteCount ?? .max
         {
             try await beginDraft(of: table)
         }

@@ -247,6 +247,27 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         }
     }
 
+    /// Seals a table without a key, and appends a run to some shards. A copy that is being fetched misses its run.
+    ///
+    /// - Parameter missingShards: those whose rows this node can't determine.
+    package func append(deferred rows: [Int: DeferredRows], missingShards: [Int], version: UInt64)
+        throws(StoreError)
+    {
+        try publishing(isSlow: true, version: version) { () throws(StoreError) in
+            for shard in missingShards { copies.copies[shard].missWrite(at: version) }
+            hasNewJobs = true
+            _ = try takeInAllShards(.seal)
+            copies.ledger?.changes = UnsealedChanges()
+            for (shard, own) in rows {
+                if let store = copies[shard] as? AppendTable {
+                    try store.append(deferred: own, version: version)
+                } else {
+                    copies.copies[shard].missWrite(at: version)
+                }
+            }
+        }
+    }
+
     package func stage(_ batch: ArrowRecordBatch, for change: StagedChange) {
         staged = (change, (staged?.parts ?? []) + [batch])
     }

@@ -18,7 +18,7 @@ extension TableCapture {
         var captures: [TableCapture] = shards.captures
         for shard in captures.indices { captures[shard].releaseFlushedRows() }
         let united: TableCapture = TableCapture(uniting: captures)
-        (chunks, runs) = (united.chunks, united.runs)
+        (chunks, runs, rowCount) = (united.chunks, united.runs, united.rowCount)
         self.shards = ShardCaptures(shards, captures: captures)
     }
 
@@ -41,6 +41,7 @@ extension TableCapture {
             }
         }
         chunks = kept
+        count(rows, of: flush)
         for run in runs.indices {
             if runs[run].job === flush { runs[run].job = nil }
             runs[run].parts = runs[run].parts.map { part in

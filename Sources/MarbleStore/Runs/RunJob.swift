@@ -11,7 +11,7 @@ package enum FilePatience: Sendable {
     case untilFailure
 }
 
-/// Writes a run's files, beside the table's changes: of memory that was sealed, or of other runs.
+/// Writes a run's files, beside the table's changes: of memory that was sealed, of other runs, or of `DeferredRows`.
 package final class RunJob: Sendable {
     /// A run that is merged: as it was when that was decided.
     struct Input: Sendable {
@@ -40,6 +40,8 @@ package final class RunJob: Sendable {
     private static let followedRowCountMax = 4096
     private static let followCountMax = 8
     private static let lookInterval = DispatchTimeInterval.milliseconds(100)
+    private static let cancellation: StoreError = StoreError(
+        .inputOutput, "the table is closed, so its files can no longer be written")
 
     private enum State {
         case waiting
@@ -63,16 +65,32 @@ package final class RunJob: Sendable {
     private let failure = Mutex<StoreError?>(nil)
     /// The output with what has died since, to be put in place.
     private let followed = Mutex<RunOutput?>(nil)
+    /// Whether it writes `DeferredRows` instead of its sealed row, which is their placeholder.
+    package let isDeferred: Bool
+    /// Nil once the job has ended, so that their sources are released.
+    private let deferred: Mutex<DeferredRows?>
 
-    init(runID: UInt64, inputs: [Input], capture: TableCapture, target: Target) {
+    init(
+        runID: UInt64, inputs: [Input], capture: TableCapture, target: Target,
+        deferred: DeferredRows? = nil
+    ) {
+        isDeferred = deferred != nil
+        self.deferred = Mutex(deferred)
         self.runID = runID
         self.inputs = inputs.map { $0.job?.isMerge == true ? $0 : Input(id: $0.id) }
         captured = Mutex(capture)
         self.target = target
-        byteCount = capture.byteCount(of: inputs.isEmpty ? [runID] : inputs.map(\.id))
+        byteCount =
+            deferred?.byteCount
+            ?? capture.byteCount(of: inputs.isEmpty ? [runID] : inputs.map(\.id))
     }
 
     private var capture: TableCapture { captured.withLock { $0 } }
+
+    /// The table's version when the run was decided on.
+    var version: UInt64 { captured.withLock { $0.version } }
+
+    var deferredRows: DeferredRows? { deferred.withLock { $0 } }
 
     /// Has a merge release the memory of the inputs that have been flushed. It may wait and run for much longer than they do.
     package func releaseFlushedRows() {
@@ -109,6 +127,7 @@ package final class RunJob: Sendable {
 
     /// The files that it has written, or else those that it reads.
     var neededFiles: [TableFile] {
+        if let deferredRows { return deferredRows.sources.flatMap(\.neededFiles) }
         if let output = takeFollowed() { return output.rows.files }
         let capture: TableCapture = capture
         return capture.runs.flatMap(\.parts).flatMap { $0.files ?? [] }
@@ -152,9 +171,10 @@ package final class RunJob: Sendable {
             compresses: compression.withLock { $0 }.isEnabled())
         let files: [TableFile]
         do throws(StoreError) {
-            files = try writer.write(rows)
+            files = isDeferred ? try writeDeferredRows(to: &writer) : try writer.write(rows)
         } catch {
             writer.abandon()
+            if case .cancelled = state.withLock({ $0 }) { return }
             throw error
         }
         for columns in indexes.withLock({ $0 }) {
@@ -168,6 +188,15 @@ package final class RunJob: Sendable {
             if try latest.follow(now) <= Self.followedRowCountMax { break }
         }
         finish(output, latest)
+    }
+
+    private func writeDeferredRows(to writer: inout RunWriter) throws(StoreError) -> [TableFile] {
+        guard let rows = deferredRows else { throw Self.cancellation }
+        try rows.forEachBatch { batch in
+            guard case .waiting = state.withLock({ $0 }) else { throw Self.cancellation }
+            try writer.append(batch)
+        }
+        return try writer.finish()
     }
 
     private func finish(_ output: RunOutput, _ latest: RunOutput? = nil) {
@@ -205,6 +234,7 @@ package final class RunJob: Sendable {
             state = end
             return true
         }
+        deferred.withLock { $0 = nil }
         if isFirst { ended.signal() }
     }
 
@@ -241,8 +271,7 @@ package final class RunJob: Sendable {
         }
         ended.signal()
         guard case .finished(let output) = state.withLock({ $0 }) else {
-            throw StoreError(
-                .inputOutput, "the table is closed, so its files can no longer be written")
+            throw Self.cancellation
         }
         return output
     }

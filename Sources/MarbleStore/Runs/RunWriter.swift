@@ -88,6 +88,17 @@ struct RunWriter {
                 try append(step.rows, of: step.chunk, steps.chunk(step.chunk))
             }
         } while !due.isEmpty
+        return try finish()
+    }
+
+    /// Writes the next rows of a table without a key. `finish` must follow the last ones.
+    mutating func append(_ batch: ArrowRecordBatch) throws(StoreError) {
+        (sources, open, takenCounts, isCompacted) = ([nil], [nil], [0], [false])
+        let chunk = RowChunk(ChunkRows(batch: batch, keys: nil), level: .full)
+        try append(0..<batch.rowCount, of: 0, chunk)
+    }
+
+    mutating func finish() throws(StoreError) -> [TableFile] {
         try finishBlock()
         try finishBatch()
         try finishFile()

@@ -80,10 +80,12 @@ extension TableCapture {
         var stored: [StoredRun] = []
         for run in runs where run.rowCount > 0 {
             let parts: [StoredRun.Part]
+            var rowCount: Int = run.rowCount
             if let merged = try run.job?.unmergedParts(in: self, patience) {
                 parts = merged
             } else {
                 let rows = try self.stored(RunJob.Input(id: run.id, job: run.job), patience)
+                if run.job?.isDeferred == true { rowCount = rows.liveCount }
                 parts = [
                     StoredRun.Part(
                         runID: run.id, files: rows.files,
@@ -94,7 +96,7 @@ extension TableCapture {
             if filled.isEmpty { continue }
             stored.append(
                 StoredRun(
-                    id: run.id, rowCount: run.rowCount, sealCount: run.sealCount, parts: filled))
+                    id: run.id, rowCount: rowCount, sealCount: run.sealCount, parts: filled))
         }
         return stored
     }

@@ -126,4 +126,6 @@ struct StoredRows: Sendable {
     var files: [TableFile]
     /// The chunks of all files, one behind the other.
     var chunks: [RowChunk]
+
+    var liveCount: Int { chunks.reduce(0) { $0 + $1.liveCount } }
 }

@@ -27,6 +27,8 @@ LAYOUTS = ["ordinary", "partitioned", "distributed"]
 KEYED, UNKEYED = ([f"{key}-{each}" for each in LAYOUTS] for key in ("keyed", "unkeyed"))
 UNDISTRIBUTED = KEYED[:2] + UNKEYED[:2]
 KEEP_CHANGES = "with (keep_changes = '1 hour')"
+#: Begins the paths of all journals' files, whose table IDs start at 2⁶².
+JOURNAL_FILES = "tables/t46116860184"
 #: The kinds on a single node. The others run on three nodes, or on five if they are distributed.
 ONE_KEYED, ONE_UNKEYED, ONE_KEYED_PARTITIONED, ONE_UNKEYED_PARTITIONED = (
     f"{key}-{layout}-single" for layout in LAYOUTS[:2] for key in ("keyed", "unkeyed")
@@ -465,6 +467,54 @@ def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):
     assert delivered["_index"].unique().to_pylist() == [logged(t.node, "transaction", start)[0]["index"]]
     assert_same(rows_of(delivered), rows_of(changes(t.node, t.name, after=start)))
     assert_same(replayed(changes(t.cluster.leader(), t.name), t.is_keyed), t.expected())
+
+
+@on(ONE_KEYED, ONE_UNKEYED_PARTITIONED, others=[ONE_UNKEYED, ONE_KEYED_PARTITIONED])
+def test_nothing_waits_for_the_journal_of_a_commit_and_a_restart_writes_it(make_cluster, kind, tmp_path):
+    cluster = make_cluster(start=False, size=1, flags=SMALL_ENTRIES)
+    disk = FaultyDisk(cluster.nodes[0])
+    cluster.start()
+    t, other = Twins(cluster, "t", kind, options=KEEP_CHANGES), Twins(cluster, "other", kind)
+    totals = "select v, count(*) n from t group by v"
+    t.sql(f"create materialized view totals as {totals}")
+    t.change("update $t set v = 8 where id >= 4000")
+    changes(t.node, "t")
+    marble("backup", tmp_path / "backup", "--endpoint", t.node.endpoint)
+
+    disk.fail(["write"], JOURNAL_FILES)
+    t.change("update $t set id = -id - 1, v = 9 where id < 2000")
+    start = last_index(t.node)
+    for each in (other, t):
+        each.run("delete from $t where id = -1 or id = 1")
+        each.check()
+    assert changes(t.node, "t", after=start)["id"].to_pylist() == [-1]
+    with connected(t.node) as client:
+        jobs = client.do_get(flight.Ticket(json.dumps({"system": "compactions"})), TIMEOUT).read_all().to_pylist()
+    assert any(each["table"].startswith("marble.changes.") and each["state"] != "done" for each in jobs)
+
+    cluster.stop()
+    disk.slow(500, folder=JOURNAL_FILES)
+    cluster.start()
+    marble("backup", tmp_path / "backup", "--endpoint", t.node.endpoint)
+    disk.heal()
+    marble("verify", tmp_path / "backup")
+    for node in (t.node, restored(make_cluster, tmp_path / "backup")):
+        assert_same(replayed(changes(node, "t"), t.is_keyed), t.expected())
+    wait_until(lambda: t.sql("from totals") == t.expected(totals), 30, "the view has all changes")
+
+
+@on(ONE_KEYED, others=KEYED)
+def test_few_keys_with_large_old_rows_are_committed_in_parts(make_twins):
+    t = make_twins(options=KEEP_CHANGES, is_filled=False)
+    t.run("insert into $t select range, 0, repeat('x', 1000) from range(200)")
+    t.change("delete from $t where id < 50")
+    with in_parts(t.node):
+        t.begin()
+        for first in range(50, 100, 10):
+            t.run(f"delete from $t where id between {first} and {first + 9}")
+        t.end()
+    t.change("update $t set note = ''")
+    assert_same(replayed(changes(t.node, t.name), t.is_keyed), t.expected())
 
 
 # Limits

@@ -80,7 +80,9 @@ final class ShardProcess: @unchecked Sendable {
         let database: Database =
             tables?.database
             ?? Database(configuration: DatabaseConfiguration(on: machine, in: world))
-        database.setMemberFeatures { Database.features.union(.replication) }
+        // The commits through one node record their changes as during an upgrade, so that a log has both forms.
+        let unused: RaftFeatures = machine.id == 3 ? .deferredJournals : []
+        database.setMemberFeatures { Database.features.union(.replication).subtracting(unused) }
         let ports = EnginePorts(
             runtime: runtime, raft: SimulatedRaft(process: self), peers: peers,
             replicas: SimulatedPlacement(self),
