@@ -12,6 +12,12 @@ extension Database: RaftFileStateMachine {
 
     package var isWritingFiles: Bool { storage.isWritingFiles }
 
+    package var replayByteCountMax: UInt64 { UInt64(storage.replayLimit) }
+
+    package var isSnapshotDelayed: Bool {
+        !storage.namesFiles || files?.jobs.delaysSnapshots == true
+    }
+
     package func maintain() -> Bool {
         progress.betweenEntries {
             StandInTables(state).maintain()

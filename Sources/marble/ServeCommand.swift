@@ -45,6 +45,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.memoryByteCountMax) var memoryByteCountMax: Int?
     @Option(.changesByteCountMax) var changesByteCountMax: Int?
     @Option(.transactionByteCountMax) var transactionByteCountMax: Int?
+    @Option(.replayByteCountMax) var replayByteCountMax: Int?
     @Option(.archiveLogByteCountMax) var archiveLogByteCountMax: Int?
     @Option(.stalledReadTimeout) var stalledReadTimeoutMilliseconds: Int?
     @Option(.logLevel) var logLevel: String?
@@ -98,6 +99,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.memoryByteCountMax = memoryByteCountMax
         settings.changesByteCountMax = changesByteCountMax
         settings.transactionByteCountMax = transactionByteCountMax
+        settings.replayByteCountMax = replayByteCountMax
         settings.archiveLogByteCountMax = archiveLogByteCountMax
         settings.stalledReadTimeoutMilliseconds = stalledReadTimeoutMilliseconds
         settings.logLevel = logLevel

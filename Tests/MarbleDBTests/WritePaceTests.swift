@@ -31,6 +31,15 @@ import Testing
             pace.pause(beforeApplying: 1_000_000, waitingByteCount: 1 << 30) >= .milliseconds(15))
     }
 
+    @Test func `writers are slower than the disk before twice the backlog is the replay limit`() {
+        var pace = WritePace(limitByteCount: 100 << 30)
+        pace.replayByteCountMax = 1 << 30
+        pace.wrote(100_000_000, in: .seconds(1))
+        #expect(pace.pause(beforeApplying: 1_000_000, waitingByteCount: 256 << 20) == .zero)
+        #expect(
+            pace.pause(beforeApplying: 1_000_000, waitingByteCount: 400 << 20) > .milliseconds(10))
+    }
+
     @Test func `unsealed rows count only under a small budget, and only during a flush`() {
         func pace(budget: Int) -> WritePace {
             var pace = WritePace(

@@ -37,6 +37,10 @@ extension RaftGroup: RaftDriverPorts {
 
     var isWritingFiles: Bool { fileStateMachine?.isWritingFiles ?? false }
 
+    var replayByteCountMax: UInt64 { fileStateMachine?.replayByteCountMax ?? .max }
+
+    var isSnapshotDelayed: Bool { fileStateMachine?.isSnapshotDelayed ?? false }
+
     var skippedShards: ShardSet? { shardedStateMachine?.skippedShards }
 
     func makeSnapshot(index: RaftIndex, term: RaftTerm) {

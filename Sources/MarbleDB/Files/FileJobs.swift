@@ -40,6 +40,10 @@ final class FileJobs: Sendable {
         pace.withLock { $0.limitByteCount = byteCount }
     }
 
+    func setReplayLimit(byteCount: Int) {
+        pace.withLock { $0.replayByteCountMax = byteCount }
+    }
+
     /// Notes the size of the memtables that aren't sealed.
     func noteUnsealed(byteCount: Int) {
         pace.withLock { $0.unsealedByteCount = byteCount }
@@ -84,14 +88,19 @@ final class FileJobs: Sendable {
     /// Runs the jobs that a snapshot or a split would wait for: all but the merges that no other merge needs. Throws if one
     /// fails, because without threads the wait would never end.
     func runAwaited(merges allMerges: Bool = false) throws(StoreError) {
-        var isChained: Bool {
-            let merges: [RunJob] = merger.openJobs
-            return merges.contains { allMerges || merges.contains(where: $0.waits(for:)) }
-        }
+        var isChained: Bool { allMerges ? !merger.openJobs.isEmpty : hasChainedMerges }
         _ = runAll(merges: isChained)
         guard isChained || isJournaling || !sealer.openJobs.isEmpty else { return }
         throw failure.current ?? StoreError(.inputOutput, "a table's files can't be written")
     }
+
+    private var hasChainedMerges: Bool {
+        let merges: [RunJob] = merger.openJobs
+        return merges.contains { merges.contains(where: $0.waits(for:)) }
+    }
+
+    /// Whether a snapshot may have to wait for more than the flushes, whose backlog is limited.
+    var delaysSnapshots: Bool { failure.current != nil || isJournaling || hasChainedMerges }
 
     /// Gives up all jobs, those that are yet to come as well, and ends the threads.
     func close() {

@@ -21,6 +21,7 @@ package final class TableStorage: Sendable {
     private let maintenance = Mutex(Maintenance())
     /// In bytes. Determining the default reads several system files.
     private let memoryBudget: Atomic<Int>
+    private let replayByteCountMax: Atomic<Int> = Atomic(.max)
 
     init(
         _ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration,
@@ -124,6 +125,15 @@ package final class TableStorage: Sendable {
 
     /// The limit that ``setMemoryLimit(byteCount:)`` or the configuration has set, in bytes.
     package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
+
+    /// Changes how much of the log a restart may have to apply again. There is no limit until then.
+    package func setReplayLimit(byteCount: Int) {
+        replayByteCountMax.store(max(byteCount, 1), ordering: .relaxed)
+        files?.jobs.setReplayLimit(byteCount: byteCount)
+    }
+
+    /// In bytes.
+    var replayLimit: Int { replayByteCountMax.load(ordering: .relaxed) }
 
     package var budget: MemoryBudget { MemoryBudget(byteCount: memoryLimit) }
 

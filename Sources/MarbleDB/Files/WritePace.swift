@@ -4,11 +4,17 @@ struct WritePace {
     /// So many bytes may wait before writers do.
     var startByteCount: Int { endByteCount / 2 }
     /// With so many, writers are held to half of the speed of the disk; to its full speed under the smallest budget.
-    var endByteCount: Int { min(limitByteCount, Self.endByteCountMax) }
+    var endByteCount: Int {
+        min(
+            limitByteCount, Self.endByteCountMax,
+            max(replayByteCountMax / 2, 2 * Self.rampByteCountMin))
+    }
     /// For all memtables, sealed or not.
     var limitByteCount: Int
     /// The size of the memtables that aren't sealed.
     var unsealedByteCount: Int = 0
+    /// A snapshot waits for the whole backlog, while as much is applied again. A restart can thus replay twice the backlog.
+    var replayByteCountMax: Int = .max
     /// A start after a crash applies again whatever has waited; that should take seconds, however much memory there is.
     private static let endByteCountMax = 1 << 30
     /// Two memtables. Over a shorter range, each seal would cause long pauses, also for the small writes behind the large ones.

@@ -191,7 +191,7 @@ extension RaftDriver {
         // A state that survives a crash mustn't have what the log may lose in it.
         let last = min(core.commitIndex, configuration.isStateDurable ? core.persistedIndex : .max)
         guard applying == nil, !isReadingToApply, installing == nil, readRetryAt == nil,
-            last > appliedIndex, mayApplyUnpersisted
+            last > appliedIndex, mayApplyUnpersisted, !waitsForSnapshot()
         else { return }
         if links.nextIndex == appliedIndex + 1 { return applyResolved() }
         var entries: [RaftEntry] = []
@@ -204,6 +204,17 @@ extension RaftDriver {
             RaftLogRead(
                 purpose: .apply, first: appliedIndex + 1, last: min(last, tail.firstIndex - 1),
                 byteCountMax: configuration.applyByteCountMax))
+    }
+
+    /// Whether a restart would replay too much, so that nothing is applied until the snapshot in progress is durable.
+    private func waitsForSnapshot() -> Bool {
+        guard isMakingSnapshot, replay.byteCount >= ports.replayByteCountMax / 4 else {
+            return false
+        }
+        // Such a wait could take minutes, or keep a full disk from being freed. Forgetting the entries spares the next
+        // snapshot a wait too.
+        if ports.isSnapshotDelayed { replay = ReplayWindow() }
+        return replay.byteCount >= ports.replayByteCountMax
     }
 
     /// A majority may be faster than this node's disk, and its entries are applied without waiting for
@@ -316,6 +327,7 @@ extension RaftDriver {
         let byteCount = batch.entries.reduce(0) { $0 + UInt64($1.byteCount) }
         byteCountSinceSnapshot += byteCount
         appliedByteCount += byteCount
+        replay.add(byteCount: byteCount)
         markApplied()
         core.applied(through: batch.through)
         proposals.applied(batch.entries, outcomes: outcomes, through: batch.through)
@@ -412,6 +424,8 @@ extension RaftDriver {
             return makeSnapshot()
         }
         if configuration.isStateDurable { return considerCheckpoint() }
+        // The other half is for what is applied while the snapshot is written.
+        if byteCountSinceSnapshot >= ports.replayByteCountMax / 2 { return makeSnapshot() }
         guard isSnapshotDue(at: appliedIndex) else { return }
         let isWorthIt =
             if let byteCount = ports.snapshotByteCount {
@@ -547,6 +561,7 @@ extension RaftDriver {
         else { return }
         isMakingSnapshot = true
         byteCountSinceSnapshot = 0
+        replay.beginSnapshot()
         snapshotNumbers.begun += 1
         snapshotMarks.append((index, appliedByteCount))
         ports.makeSnapshot(index: index, term: term)
@@ -613,6 +628,7 @@ extension RaftDriver {
     /// may go.
     package func snapshotMade(index: RaftIndex, byteCount: UInt64 = 0, now: RaftInstant) {
         snapshotByteCount = byteCount
+        replay.finishSnapshot()
         snapshotNumbers.made = snapshotNumbers.begun
         cover(through: index, isCheckpoint: false, now: now)
     }
@@ -689,6 +705,8 @@ extension RaftDriver {
     package func snapshotFailed(cause: (any Error)? = nil, now: RaftInstant) {
         self.now = now
         isMakingSnapshot = false
+        // Entries must not wait for attempts that keep failing.
+        replay = ReplayWindow()
         spaceRecovery.noteSnapshot(lackedSpace: RaftError.isLackOfSpace(cause))
         // What is in the way, such as a full disk, doesn't go by itself in a moment.
         snapshotRetryAt = now.advanced(by: configuration.core.electionTimeout * 4)
@@ -706,6 +724,7 @@ extension RaftDriver {
         (installing, isSkippingToSnapshot) = (nil, false)
         guard index > appliedIndex else { return core.snapshotInstallFailed(now: now) }
         links.load([])
+        replay = ReplayWindow()
         custody.forgetMisses(of: custody.missedShards)
         if applying == nil { applyWaitsSince = nil }
         noteStall()

@@ -184,6 +184,7 @@ package final class RaftDriver {
     /// Snapshots are numbered as they begin: the last that has begun, that is durable, and that somebody waits for.
     var snapshotNumbers: (begun: UInt64, made: UInt64, demanded: UInt64) = (0, 0, 0)
     var byteCountSinceSnapshot: UInt64 = 0
+    var replay: ReplayWindow = ReplayWindow()
     /// The last entry that was applied by the last `maintain(now:)`.
     var maintainedIndex: RaftIndex = 0
     var idleLog = IdleLog()

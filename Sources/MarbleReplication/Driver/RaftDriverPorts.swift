@@ -66,6 +66,10 @@ package protocol RaftDriverPorts: AnyObject {
     var snapshotByteCount: Int? { get }
     /// `RaftFileStateMachine.isWritingFiles`.
     var isWritingFiles: Bool { get }
+    /// `RaftFileStateMachine.replayByteCountMax`.
+    var replayByteCountMax: UInt64 { get }
+    /// `RaftFileStateMachine.isSnapshotDelayed`.
+    var isSnapshotDelayed: Bool { get }
     /// `RaftShardedStateMachine.skippedShards`; nil for any other state machine.
     var skippedShards: ShardSet? { get }
     /// Capture the state machine at its applied index (= `index`) and make it durable; answered by
@@ -86,6 +90,8 @@ package protocol RaftDriverPorts: AnyObject {
 extension RaftDriverPorts {
     package var snapshotByteCount: Int? { nil }
     package var isWritingFiles: Bool { false }
+    package var replayByteCountMax: UInt64 { .max }
+    package var isSnapshotDelayed: Bool { false }
     package var skippedShards: ShardSet? { nil }
 
     package func makeCheckpoint(_ checkpoint: RaftCheckpoint) {}

@@ -35,6 +35,12 @@ package protocol RaftFileStateMachine: RaftStateMachine {
     /// Whether files are being written in the background without errors. From any thread.
     var isWritingFiles: Bool { get }
 
+    /// How many payload bytes may be applied after the newest durable snapshot. Cheap, from any thread.
+    var replayByteCountMax: UInt64 { get }
+
+    /// Whether a snapshot may have to wait for work of unlimited duration, which suspends that limit. From any thread.
+    var isSnapshotDelayed: Bool { get }
+
     static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect
 
     /// The files that a snapshot names and that aren't here.
@@ -76,6 +82,10 @@ extension RaftFileStateMachine {
     package var unstoredByteCount: Int { snapshotByteCount ?? 0 }
 
     package var isWritingFiles: Bool { false }
+
+    package var replayByteCountMax: UInt64 { .max }
+
+    package var isSnapshotDelayed: Bool { false }
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect { .consumes }
 }

@@ -78,6 +78,7 @@ final class LiveSettings: Sendable {
             observer.withLockedValue { $0?(configuration) }
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
             database.storage.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
+            database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             database.drafting.setLimit(byteCount: configuration.transactionByteCountMax)
             sqlProcess.change(configuration.sql)

@@ -107,6 +107,8 @@ private struct NodeConfigurationLoader {
             try await number(.changesByteCountMax) ?? configuration.changesByteCountMax
         configuration.transactionByteCountMax =
             try await number(.transactionByteCountMax) ?? configuration.transactionByteCountMax
+        configuration.replayByteCountMax =
+            try await number(.replayByteCountMax) ?? configuration.replayByteCountMax
         configuration.archiveLogByteCountMax =
             try await number(.archiveLogByteCountMax) ?? configuration.archiveLogByteCountMax
         configuration.stalledReadTimeout =

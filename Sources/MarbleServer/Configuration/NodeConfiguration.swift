@@ -43,6 +43,8 @@ public struct NodeConfiguration: Sendable {
     public var changesByteCountMax = 64 << 20
     /// The maximum size of the rows that one statement or transaction writes, in bytes.
     public var transactionByteCountMax: Int = 64 << 30
+    /// The maximum size of the log entries that a restart applies again, in bytes.
+    public var replayByteCountMax: Int = Self.replayByteCountMaxDefault
     /// The approximate size of the log that is retained for a lagging archiver, in bytes.
     public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
     /// How long a read may wait for its client while obsolete table files are kept for readers; zero for no limit.
@@ -85,6 +87,7 @@ public struct NodeConfiguration: Sendable {
     static let scrubBytesPerSecondDefault: Int = 8 << 20
     static let scrubIntervalDefault: Duration = .seconds(6 * 3600)
     public static let snapshotDistanceDefault = 10_000
+    static let replayByteCountMaxDefault: Int = 1 << 30
     public static let messageByteCountMaxDefault = messageByteCountMaxLimit
     /// A batch of 1 GiB, and the rest of its message.
     static let messageByteCountMaxLimit = (1 << 30) + (1 << 20)

@@ -139,7 +139,7 @@ extension NodeSetting {
                 placeholder: "BYTES", standard: "a quarter of machine or container memory",
                 text: "The memory budget for writes and for the refreshes of materialized views.",
                 details:
-                    "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) when unflushed rows reach an eighth to a quarter of the budget, or about 512 MiB if that is less. See [memory](../operations/deployment.md#memory)",
+                    "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) when unflushed rows reach an eighth to a quarter of the budget, or a quarter of `max_replay_bytes` (within 128 to 512 MiB) if that is less. See [memory](../operations/deployment.md#memory)",
                 canChange: true)
         case .transactionByteCountMax:
             Declaration(
@@ -148,6 +148,14 @@ extension NodeSetting {
                 text:
                     "The maximum size of the rows that one SQL statement or transaction writes through this node.",
                 details: "At least \(1 << 20). See [large changes](../usage/large-changes.md)",
+                canChange: true)
+        case .replayByteCountMax:
+            Declaration(
+                kind: .number(1 << 20...Int.max), placeholder: "BYTES",
+                standard: "\(NodeConfiguration.replayByteCountMaxDefault)",
+                text: "The maximum size of the log entries that a restart applies again.",
+                details:
+                    "At least 1048576. A lower value shortens crash recovery, but takes more snapshots and throttles bursts of writes earlier. See [the limit and its exceptions](../internals/storage.md#the-replay-limit)",
                 canChange: true)
         case .changesByteCountMax:
             Declaration(

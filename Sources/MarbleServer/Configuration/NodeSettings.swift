@@ -24,6 +24,7 @@ public struct NodeSettings: Sendable {
     public var changesByteCountMax: Int?
     /// The maximum size of the rows that one statement or transaction writes, in bytes.
     public var transactionByteCountMax: Int?
+    public var replayByteCountMax: Int?
     public var archiveLogByteCountMax: Int?
     public var stalledReadTimeoutMilliseconds: Int?
     public var logLevel: String?
@@ -86,6 +87,7 @@ public struct NodeSettings: Sendable {
         set(.memoryByteCountMax, memoryByteCountMax.map { .int($0) })
         set(.changesByteCountMax, changesByteCountMax.map { .int($0) })
         set(.transactionByteCountMax, transactionByteCountMax.map { .int($0) })
+        set(.replayByteCountMax, replayByteCountMax.map { .int($0) })
         set(.archiveLogByteCountMax, archiveLogByteCountMax.map { .int($0) })
         set(.stalledReadTimeout, stalledReadTimeoutMilliseconds.map { .int($0) })
         set(.logLevel, logLevel.map { .string($0) })

@@ -67,6 +67,7 @@ public final class MarbleNode: Service {
         let database = Database(
             configuration: limits, fileSystem: files,
             directory: FilePaths.join(configuration.dataDirectory, "tables"))
+        database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
         let group = MultiThreadedEventLoopGroup.singleton
         let network = PeerNetwork(
             settings: configuration.network, eventLoopGroup: group, logger: logging.logger(.raft))

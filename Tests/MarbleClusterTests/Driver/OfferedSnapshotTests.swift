@@ -17,6 +17,9 @@ struct OfferedSnapshotTests {
         var compactedThrough: RaftIndex = 0
         var snapshotByteCount: Int?
         var isWritingFiles = false
+        var replayByteCountMax: UInt64 = .max
+        var isSnapshotDelayed: Bool = false
+        var finishesSnapshots: Bool = true
 
         func write(_ write: RaftLogWrite) {
             writes.append(write)
@@ -99,7 +102,7 @@ struct OfferedSnapshotTests {
                     let outcomes = Array(
                         repeating: ByteBuffer(), count: ports.applies.removeFirst())
                     driver.applied(outcomes: outcomes, now: now)
-                } else if !ports.snapshots.isEmpty {
+                } else if !ports.snapshots.isEmpty, ports.finishesSnapshots {
                     driver.snapshotMade(
                         index: ports.snapshots.removeFirst(), byteCount: 50, now: now)
                 } else if !ports.sent.isEmpty {
@@ -267,6 +270,28 @@ struct OfferedSnapshotTests {
         #expect(leader.ports.compactedThrough == 0)
         leader.write(count: 6)
         #expect(leader.ports.compactedThrough >= 115)
+    }
+
+    enum SnapshotEnd: CaseIterable { case durable, failed, delayed }
+
+    @Test(arguments: SnapshotEnd.allCases)
+    func `nothing is applied beyond the replay limit while a snapshot is written`(end: SnapshotEnd)
+    {
+        let leader = Leader { $0.snapshotDistance = 1000 }
+        let (driver, ports) = (leader.driver, leader.ports)
+        (ports.replayByteCountMax, ports.finishesSnapshots) = (2000, false)
+        let start = driver.appliedIndex
+        leader.write(count: 30)
+        #expect(ports.snapshots == [start + 10])
+        #expect(driver.appliedIndex == start + 20)
+        switch end {
+        case .durable: driver.snapshotMade(index: start + 10, now: leader.now)
+        case .failed: driver.snapshotFailed(now: leader.now)
+        case .delayed: ports.isSnapshotDelayed = true
+        }
+        leader.maintain()
+        leader.write(count: 30)
+        #expect(driver.appliedIndex == start + (end == .durable ? 30 : 60))
     }
 
     @Test func `a snapshot doesn't wait for files while the log gets much longer`() {

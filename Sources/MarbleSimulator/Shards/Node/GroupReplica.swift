@@ -124,6 +124,12 @@ final class GroupReplica: RaftDriverPorts {
 
     // MARK: State
 
+    /// One node often has to wait for its snapshots.
+    var replayByteCountMax: UInt64 {
+        let isLimited: Bool = shard == nil && world.workload != nil && process?.id == 2
+        return isLimited ? 16 << 10 : .max
+    }
+
     var skippedShards: ShardSet? { (stateMachine as? Database)?.skippedShards }
 
     func apply(_ entries: [RaftEntry], through: RaftIndex) {
