@@ -503,6 +503,27 @@ def test_nothing_waits_for_the_journal_of_a_commit_and_a_restart_writes_it(make_
     wait_until(lambda: t.sql("from totals") == t.expected(totals), 30, "the view has all changes")
 
 
+def test_a_journal_whose_old_rows_are_lost_fails_instead_of_waiting(make_cluster):
+    cluster = make_cluster(size=1, flags=SMALL_ENTRIES)
+    t = Twins(cluster, "t", ONE_KEYED, options="with (compression = 'none')", is_filled=False)
+    t.run("insert into $t select range, 0, repeat('x', 1000) from range(200)")
+    t.sql("alter table $t set (keep_changes = '1 hour')")
+    marble("store", "discard-log", "--endpoint", t.node.endpoint)
+    (path,) = (t.node.data_directory / "tables").glob("*.arrow")
+    with path.open("r+b") as file:
+        file.seek(path.stat().st_size // 2)
+        file.write(b"y")
+    # A lookup skips the checksums that the process has just compared.
+    restart(cluster)
+    start = last_index(t.node)
+    t.run("delete from $t where id < 100")
+    with pytest.raises(REFUSED, match="damaged"):
+        changes(t.node, "t", after=start)
+    Twins(cluster, "other", ONE_KEYED).check()
+    t.sql("drop table $t")
+    wait_until(lambda: not path.exists(), 60, "a snapshot has released the damaged file")
+
+
 @on(ONE_KEYED, others=KEYED)
 def test_few_keys_with_large_old_rows_are_committed_in_parts(make_twins):
     t = make_twins(options=KEEP_CHANGES, is_filled=False)
