@@ -93,7 +93,7 @@ public final class Database: RaftStateMachine {
         watches = TableWatches(catalog, progress: progress)
         changes = TableChanges(
             configuration: configuration, catalog: catalog, changeFeed: changeFeed,
-            conditions: conditions, progress: progress)
+            conditions: conditions, progress: progress, storage: storage)
         state = ReplicatedState(
             configuration: configuration, catalog: catalog, storage: storage, rows: rows,
             sequencer: sequencer, changeFeed: changeFeed, progress: progress)

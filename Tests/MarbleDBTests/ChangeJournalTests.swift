@@ -238,6 +238,7 @@ import Testing
         try expire()
         let index = try commitInParts([], deleting: firstID..<firstID + 30, log)
         try expire()
+        #expect(log.database.changes.isWritingJournal(of: "t") == (firstID == 0))
         let prompt = open(on: VirtualFileSystem())
         for entry in log.entries {
             _ = prompt.apply([entry])
@@ -247,6 +248,7 @@ import Testing
         log.database.runFileJobs()
         _ = log.database.maintain()
         #expect(prompt.stateHash() == log.database.stateHash())
+        #expect(!log.database.changes.isWritingJournal(of: "t"))
         try write([Row(id: 35, price: 2)], at: 2, log)
         #expect(try changes(log.database, after: index).map(\.previousPrice) == [1])
     }

@@ -9,6 +9,7 @@ package struct TableChanges: Sendable {
     let changeFeed: ChangeFeed
     let conditions: ConditionCache
     let progress: ApplyProgress
+    let storage: TableStorage
 
     /// About how much one read takes from all shards together, and from one.
     private static let journalByteCountMax: Int = 4 << 20
@@ -151,12 +152,14 @@ package struct TableChanges: Sendable {
         return found
     }
 
-    /// Whether this node is still writing a commit in parts to a table's journal.
+    /// Whether this node is still writing a commit in parts to a table's journal, even one that has expired.
     package func isWritingJournal(of table: String) -> Bool {
         let segments: [Table] = catalog.withLock { catalog in
             (catalog.journals[table]?.segments ?? []).compactMap { catalog.byID[$0.tableID] }
         }
-        return segments.contains { $0.store.capture().awaitsDeferredRows }
+        let queued = storage.files?.jobs.journalingTableIDs ?? []
+        // A placeholder is visible shortly before its job is queued.
+        return segments.contains { queued.contains($0.id) || $0.store.capture().awaitsDeferredRows }
     }
 
     /// Retains changes for the subscribers of another node, in place of that node's previous hold.

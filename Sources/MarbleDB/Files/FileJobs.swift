@@ -118,6 +118,9 @@ final class FileJobs: Sendable {
     /// Whether deferred rows of journals are yet to be written.
     var isJournaling: Bool { !journaler.openJobs.isEmpty }
 
+    /// The table IDs of the segments that have such rows, even if the rows have expired.
+    var journalingTableIDs: Set<UInt64> { journaler.openTableIDs }
+
     /// The damage that has stopped such jobs.
     var journalingDamage: [StoreError] { journaler.openJobs.compactMap(\.damage) }
 
@@ -306,6 +309,8 @@ private final class JobQueue: Sendable {
             item.job.noteFailure(error)
         }
     }
+
+    var openTableIDs: Set<UInt64> { jobs.withLock { Set($0.open.map(\.tableID)) } }
 
     var openJobs: [RunJob] { jobs.withLock { $0.open.map(\.job) } }
 

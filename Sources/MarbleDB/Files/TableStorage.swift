@@ -479,6 +479,16 @@ package final class TableStorage: Sendable {
     /// What keeps sealed rows from being written to files now, such as a full disk; nil if nothing does.
     package var filesFailure: StoreError? { files?.jobs.failure.current }
 
+    /// The tables whose journals wait for disk space, sorted by name. Snapshots wait with them.
+    package var tablesAwaitingJournalSpace: [String] {
+        guard filesFailure?.code == .noSpace, let queued = files?.jobs.journalingTableIDs else {
+            return []
+        }
+        return catalog.current.journals.filter { _, journal in
+            journal.segments.contains { queued.contains($0.tableID) }
+        }.map(\.key).sorted()
+    }
+
     /// Calls `body` when files can't be written any more, with the reason, and with nil once they are again.
     package func onFilesFailure(_ body: @escaping @Sendable (StoreError?) -> Void) {
         files?.jobs.failure.observe(body)

@@ -34,6 +34,18 @@ package struct Commit: Sendable {
     package var drafts: [DraftChanges] = []
     /// What `reads` were read from; nil if they can't be checked again.
     package var snapshot: DatabaseState?
+    /// The reads and writes without any draft, if all changes fit into one log entry.
+    var undrafted: (reads: ReadSet, writes: [TableWrite])?
+
+    /// The same commit in a form that needs no staging tables; nil if it has no drafts, or they are too large.
+    package var withoutDrafts: Commit? {
+        assert(staged.isEmpty, "the drafts are staged already")
+        guard let undrafted else { return nil }
+        var commit = self
+        (commit.reads, commit.writes) = undrafted
+        (commit.drafts, commit.undrafted) = ([], nil)
+        return commit
+    }
 
     /// Records that the rows of a draft are in staging tables, which then stand for its keys in the read set.
     package mutating func add(_ reference: StagedRowsReference, for draft: DraftChanges) {

@@ -51,7 +51,7 @@ package struct DatabaseTransaction: Sendable {
         /// Has all changes instead, once they are large.
         var draft: DraftChanges?
 
-        /// What counts towards the size from which changes are large.
+        /// What counts towards the size from which changes are committed in parts.
         var weight: Int { max(byteCount, previousByteCount) }
     }
 
@@ -190,9 +190,9 @@ package struct DatabaseTransaction: Sendable {
         self.changes[table.name] = changes
         state.tables.replace(prepared.table, with: capture)
         while let limit = database.drafting.thresholdByteCount,
-            self.changes.values.reduce(0, { $0 + $1.weight }) > limit,
+            self.changes.values.reduce(0, { $0 + $1.byteCount }) > limit,
             let largest = self.changes.max(by: {
-                ($0.value.weight, $0.key) < ($1.value.weight, $1.key)
+                ($0.value.byteCount, $0.key) < ($1.value.byteCount, $1.key)
             })?.key
         {
             try beginDraft(of: largest)
@@ -412,12 +412,33 @@ package struct DatabaseTransaction: Sendable {
     /// What the leader has to validate and apply.
     package func commit() async throws -> Commit {
         var complete: DatabaseTransaction = self
+        try complete.draftChangesOfLargeRows()
         for draft in drafts where remote?.hiddenRows(of: draft.name).isEmpty == false {
             try await complete.fetchShards(of: draft.name)
         }
         // Staging the rows takes long, so a conflict that is already known comes first.
-        if !drafts.isEmpty { try checkApplied(against: reads, skipsGaps: true) }
-        return try await complete.commit(reads: completedReads())
+        let isStaged = !complete.drafts.isEmpty
+        if isStaged { try checkApplied(against: reads, skipsGaps: true) }
+        let completed = try await completedReads()
+        var result = try complete.commit(reads: completed)
+        if isStaged, drafts.isEmpty {
+            let direct = try commit(reads: completed)
+            result.undrafted = (direct.reads, direct.writes)
+        }
+        return result
+    }
+
+    /// Drafts the small changes that copy many previous values into journals. Only the commit may do so, because the
+    /// statements on a draft report no conflicts or `UNIQUE` violations.
+    private mutating func draftChangesOfLargeRows() throws(DatabaseError) {
+        while let limit = database.drafting.thresholdByteCount,
+            changes.values.reduce(0, { $0 + $1.weight }) > limit,
+            let largest = changes.filter({ $0.value.weight > $0.value.byteCount }).max(by: {
+                ($0.value.weight, $0.key) < ($1.value.weight, $1.key)
+            })?.key
+        {
+            try beginDraft(of: largest)
+        }
     }
 
     /// - Parameter reads: the result of `completedReads()`.

@@ -17,7 +17,11 @@ package struct TransactionCommitter: Sendable {
         var tables: [String] = []
         do { return try await send(stager.stage(commit, tables: &tables), reservation) } catch {
             stager.discard(tables)
-            throw error
+            // A full disk still accepts deletes that are logged directly.
+            guard EngineError(answering: error).reason == .diskFull,
+                let direct = commit.withoutDrafts
+            else { throw error }
+            return try await send(direct, reservation)
         }
     }
 

@@ -328,6 +328,8 @@ extension RaftDriver {
         byteCountSinceSnapshot += byteCount
         appliedByteCount += byteCount
         replay.add(byteCount: byteCount)
+        // No snapshot can begin now, so these entries would make all others wait for the next one.
+        if !custody.missedShards.isEmpty { replay = ReplayWindow() }
         markApplied()
         core.applied(through: batch.through)
         proposals.applied(batch.entries, outcomes: outcomes, through: batch.through)

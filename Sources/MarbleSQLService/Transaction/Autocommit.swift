@@ -24,10 +24,11 @@ struct Autocommit: Sendable {
         defer { if let reservation { host.release(reservation) } }
         var failureCount = 0
         var hasLostShard = false
+        var draftsByEstimate = true
         while true {
             try await host.linearize()
             let start = ContinuousClock.now
-            let scope = StatementScope(host)
+            let scope = StatementScope(host, draftsByEstimate: draftsByEstimate)
             var reads: ReadSet?
             do {
                 let (result, commit) = try await attempt(scope)
@@ -43,6 +44,10 @@ struct Autocommit: Sendable {
             {
                 // A node may have failed while the statement read its shards, and a new snapshot uses other replicas.
                 hasLostShard = true
+                continue
+            } catch  where scope.isDraftedByEstimate && reason(of: error) == .diskFull {
+                // A full disk still accepts deletes that are logged directly.
+                draftsByEstimate = false
                 continue
             } catch {
                 failureCount += 1
@@ -72,8 +77,10 @@ struct Autocommit: Sendable {
 
     /// Whether an attempt had no effect, and failed only because of a concurrent change.
     private func isTransient(_ error: any Error) -> Bool {
-        let reason: ErrorReason? =
-            (error as? FlightError)?.reason ?? (error as? DatabaseError)?.reason
-        return reason == .conflict || reason == .tableAltered
+        [.conflict, .tableAltered].contains(reason(of: error))
+    }
+
+    private func reason(of error: any Error) -> ErrorReason? {
+        (error as? FlightError)?.reason ?? (error as? DatabaseError)?.reason
     }
 }

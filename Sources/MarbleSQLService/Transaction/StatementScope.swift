@@ -22,6 +22,9 @@ final class StatementScope: Sendable {
         var numbered: (rows: NumberedRows, stateID: UInt64)?
         /// The only write of a statement that doesn't buffer.
         var write: (rows: TableWrite, table: DatabaseState.TableOutline)?
+        /// Whether that write may become a draft because of the estimated size of its previous values.
+        var draftsByEstimate: Bool = false
+        var isDraftedByEstimate: Bool = false
     }
 
     private let host: any SQLHost
@@ -32,10 +35,10 @@ final class StatementScope: Sendable {
     private let plannedAt: UInt64
 
     /// The scope of a statement outside a transaction.
-    init(_ host: any SQLHost) {
+    init(_ host: any SQLHost, draftsByEstimate: Bool = true) {
         self.host = host
         (parent, plannedAt) = (nil, host.database.lastApplied)
-        state = NIOLockedValueBox(State(buffersWrites: false))
+        state = NIOLockedValueBox(State(buffersWrites: false, draftsByEstimate: draftsByEstimate))
     }
 
     /// The scope of a statement in a transaction.
@@ -224,6 +227,9 @@ final class StatementScope: Sendable {
         }
     }
 
+    /// Whether the statement has a draft only because of the estimated size of its previous values.
+    var isDraftedByEstimate: Bool { state.withLockedValue { $0.isDraftedByEstimate } }
+
     func isDrafted(_ table: DatabaseState.TableOutline) -> Bool {
         state.withLockedValue { $0.transaction?.isDrafted(table.name) == true }
     }
@@ -253,10 +259,16 @@ final class StatementScope: Sendable {
             let threshold = draftThreshold(
                 deletingKeys: operation == .delete && rows.rowCount <= host.statementRowCountMax),
             rows.byteCount > threshold
-                || database.drafting.previousByteCount(
-                    of: operation, rowCount: rows.rowCount, in: table.name)
-                    > database.drafting.thresholdByteCount ?? .max
         {
+            try await beginDraft(of: table)
+        } else if rows.rowCount > 1,
+            state.withLockedValue({ $0.draftsByEstimate && !$0.buffersWrites }),
+            database.drafting.previousByteCount(
+                of: operation, rowCount: rows.rowCount, in: table.name)
+                > database.drafting.thresholdByteCount ?? .max
+        {
+            // For buffered writes, such as those of a transaction, the commit decides this.
+            state.withLockedValue { $0.isDraftedByEstimate = true }
             try await beginDraft(of: table)
         }
         guard isDrafted(table) else {

@@ -538,6 +538,20 @@ def test_few_keys_with_large_old_rows_are_committed_in_parts(make_twins):
     assert_same(replayed(changes(t.node, t.name), t.is_keyed), t.expected())
 
 
+@on(ONE_KEYED)
+def test_a_transaction_with_large_old_rows_continues_after_a_duplicate(make_twins):
+    t = make_twins(more=", unique (v)", options=KEEP_CHANGES, is_filled=False)
+    t.run("insert into $t select range, range, repeat('x', 1000) from range(200)")
+    with in_parts(t.node):
+        t.begin()
+        t.run("delete from $t where id < 100")
+        with pytest.raises(REFUSED, match="(?i)unique|duplicate"):
+            t.sql("insert into $t values (200, 150, '')")
+        t.run("insert into $t values (200, 200, '')")
+        t.end()
+    t.check()
+
+
 # Limits
 
 
@@ -597,6 +611,51 @@ def test_a_delete_whose_keys_fit_in_the_statement_buffer_works_on_a_full_disk(ma
             write(node, "filler", pa.table({"bytes": [os.urandom(1 << 20)]}))
     assert sql(node, "delete from t where id > 0") == [(299_999,)]
     assert sql(node, "from t") == [(0, 0)]
+
+
+@pytest.fixture
+def journal_on_small_disk(make_cluster):
+    """A node and its disk, with 6 MB of incompressible rows in a table that keeps its changes."""
+    if not SmallDisk.is_available():
+        pytest.skip("needs a mount namespace for a small disk")
+    cluster = make_cluster(start=False, size=1, flags=["--max-message-bytes", str(4 << 20)])
+    (node,) = cluster.nodes
+    disk = SmallDisk(node, 600)
+    cluster.start()
+    sql(node, f"create table t (id bigint primary key, v blob) {KEEP_CHANGES}")
+    write(node, "t", pa.table({"id": pa.arange(0, 600), "v": [os.urandom(10_000) for _ in range(600)]}).to_batches(100))
+    return node, disk
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_delete_of_large_old_rows_works_on_a_full_disk(journal_on_small_disk, in_transaction):
+    node, disk = journal_on_small_disk
+    with pytest.raises(REFUSED, match="is full"):
+        for _ in range(600):
+            disk.fill()
+            write(node, "filler", pa.table({"bytes": [os.urandom(1 << 20)]}))
+    within = {"transaction": begin(node)} if in_transaction else {}
+    assert sql(node, "delete from t where id > 0", **within) == [(599,)]
+    if in_transaction:
+        sql(node, "commit", **within)
+    assert sql(node, "select id from t") == [(0,)]
+
+
+def test_the_health_report_has_the_remedy_for_a_journal_on_a_full_disk(journal_on_small_disk):
+    node, disk = journal_on_small_disk
+    # The staged keys fit, but the old rows do not.
+    disk.fill(free_bytes=4 << 20)
+    with in_parts(node):
+        sql(node, "delete from t where id > 0")
+    wait_until(lambda: "reset its keep_changes" in json.dumps(act(node, "health")), 30, "the remedy is reported")
+    sql(node, "alter table t reset (keep_changes, keep_changes_bytes)")
+
+    def is_cancelled():
+        with connected(node) as client:
+            jobs = client.do_get(flight.Ticket(json.dumps({"system": "compactions"})), TIMEOUT).read_all().to_pylist()
+        return all(each["state"] == "done" for each in jobs if each["table"].startswith("marble.changes."))
+
+    wait_until(is_cancelled, 30, "the journal's jobs are cancelled")
 
 
 def test_a_delete_from_a_versioned_table_can_exceed_a_log_entry(make_cluster):

@@ -294,6 +294,20 @@ struct OfferedSnapshotTests {
         #expect(driver.appliedIndex == start + (end == .durable ? 30 : 60))
     }
 
+    @Test func `the replay limit ignores what was applied while a shard prevented snapshots`() {
+        let leader = Leader { $0.snapshotDistance = 1000 }
+        let (driver, ports) = (leader.driver, leader.ports)
+        (ports.replayByteCountMax, ports.finishesSnapshots) = (2000, false)
+        let start = driver.appliedIndex
+        driver.custody.miss(0, at: start + 1)
+        leader.write(count: 30)
+        #expect(ports.snapshots.isEmpty)
+        driver.custody.forgetMisses(of: driver.custody.missedShards)
+        leader.write(count: 10)
+        #expect(ports.snapshots.count == 1)
+        #expect(driver.appliedIndex == start + 40)
+    }
+
     @Test func `a snapshot doesn't wait for files while the log gets much longer`() {
         let leader = Leader {
             $0.snapshotByteCountSmall = 1600
