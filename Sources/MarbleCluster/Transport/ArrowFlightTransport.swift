@@ -46,7 +46,7 @@ public final class ArrowFlightTransport: RaftTransport {
     /// Used where there is no Raft server; the same as the default of `RaftClusterConfig`.
     private static let electionTimeoutDefault = Duration.milliseconds(1500)
     private let service: (any FlightService)?
-    private let serverConfiguration: FlightServerConfiguration?
+    let serverConfiguration: FlightServerConfiguration?
     private let peerConfiguration: FlightClientConfiguration?
     /// Carries the calls, where that isn't this transport's sockets.
     private let carrier: MessageCarrier?
@@ -54,7 +54,8 @@ public final class ArrowFlightTransport: RaftTransport {
     var usesSockets: Bool { carrier == nil }
     var supportsRelays: Bool { usesSockets && network.allowsTCP }
     let relay = RelayService()
-    private let inbox = TransportInbox(byteCountMax: 64 << 20)
+    let inbox = TransportInbox(byteCountMax: 64 << 20)
+    let messageStreams: MessageStreams = MessageStreams()
     private let state = NIOLockedValueBox(State())
     let transferPace = NIOLockedValueBox(TransferPace())
 
@@ -181,14 +182,17 @@ public final class ArrowFlightTransport: RaftTransport {
     /// Stops listening, lets open calls finish, then closes the peer streams and all connections.
     /// Raft keeps running during the grace period, because open calls may depend on it.
     ///
-    /// - Parameter gracePeriod: The time allowed for open calls to finish.
+    /// - Parameter gracePeriod: The time allowed for queued messages to be delivered, and for open calls to finish.
     public func stop(gracefully gracePeriod: Duration = .seconds(5)) async {
-        let (server, clients, receiver) = state.withLockedValue { state in
-            state.isStopped = true
-            return (state.server.take(), state.clients.take(), state.receiver)
-        }
+        let deadline = ContinuousClock.now + gracePeriod
+        let server = state.withLockedValue { $0.server.take() }
         async let isClosed: Void? = server?.stop(gracefully: gracePeriod)
-        if let server { await waitForCalls(of: server, atMost: gracePeriod) }
+        await messageStreams.stop(by: deadline, failure: stopped)
+        let (clients, receiver) = state.withLockedValue { state in
+            state.isStopped = true
+            return (state.clients.take(), state.receiver)
+        }
+        if let server { await waitForCalls(of: server, until: deadline) }
         await receiver?.closePeerStreams()
         for stream in state.withLockedValue({ Array($0.inbound.values) }) { stream.end() }
         relay.stop()
@@ -201,8 +205,9 @@ public final class ArrowFlightTransport: RaftTransport {
     }
 
     /// Returns when no calls are open but peers' streams and tunnels.
-    private func waitForCalls(of server: FlightServer, atMost limit: Duration) async {
-        let deadline = ContinuousClock.now + limit
+    private func waitForCalls(of server: FlightServer, until deadline: ContinuousClock.Instant)
+        async
+    {
         while server.counters.callsOpen > state.withLockedValue({ $0.inbound.count })
             + relay.tunnelCount,
             ContinuousClock.now < deadline
@@ -218,28 +223,23 @@ public final class ArrowFlightTransport: RaftTransport {
     public func receive() -> RaftTransportMessage? { inbox.take() }
 
     public func send(_ message: ByteBuffer, to endpoint: String) async throws {
-        let hello = RaftHello(clusterID: "", nodeID: 0, endpoint: localEndpoint, incarnation: 0)
-        let envelope = RaftEnvelope(foreign: message, hello: hello)
-        let body = FlightData(appMetadata: envelope.encoded()).serialized()
-        do {
-            _ = try await client(endpoint).doAction(
-                FlightAction(type: RaftWire.messageAction, body: body))
-        } catch {
-            throw Self.failure(error, endpoint)
-        }
-        metrics.peer(endpoint).sent(
-            messageCount: 1, entryCount: 0, byteCount: message.readableBytes)
+        try await messageStreams.outbox(to: endpoint, of: self).send(message)
+    }
+
+    /// Creates a pipeline, which sends messages to a peer without waiting for each one. It connects with its first message.
+    ///
+    /// - Throws: `RaftError` if the endpoint is invalid or the transport has stopped.
+    public func pipeline(to endpoint: String) throws(RaftError) -> RaftMessagePipeline {
+        try RaftMessagePipeline(to: endpoint, transport: self)
     }
 
     public func connect(to endpoint: String) async throws {
-        do {
-            _ = try await client(endpoint).listActions()
-        } catch {
-            throw Self.failure(error, endpoint)
-        }
+        try await messageStreams.outbox(to: endpoint, of: self).connect()
     }
 
     public func disconnect(from endpoint: String) async {
+        messageStreams.removeOutbox(to: endpoint)?.close(
+            RaftError(FlightError(.cancelled, "this side has disconnected"), peer: endpoint))
         guard let parsed = try? Endpoint(endpoint) else { return }
         let clients = state.withLockedValue { state in
             state.calledEndpoints.remove(endpoint)
@@ -248,13 +248,7 @@ public final class ArrowFlightTransport: RaftTransport {
         await clients?.close(FlightAddress(host: parsed.host, port: parsed.port))
     }
 
-    private static func failure(_ error: any Error, _ endpoint: String) -> any Error {
-        guard let error = error as? FlightError else { return error }
-        return RaftError(
-            .transport, "peer \(endpoint): \(error.message)", cause: error)
-    }
-
-    /// The client for calls beside the Raft streams: messages one by one, and snapshots.
+    /// The client for calls beside the Raft streams: opaque messages and snapshots.
     func client(_ endpoint: String) throws(RaftError) -> FlightClient {
         let parsed = try Endpoint(endpoint)
         if let carrier {
@@ -280,7 +274,7 @@ public final class ArrowFlightTransport: RaftTransport {
         return client
     }
 
-    private var stopped: RaftError {
+    var stopped: RaftError {
         RaftError(.stopped, "the transport of \(localEndpoint) has stopped")
     }
 
@@ -384,18 +378,14 @@ public final class ArrowFlightTransport: RaftTransport {
         for stream in state.withLockedValue({ Array($0.inbound.values) }) { stream.end(reason) }
     }
 
-    /// Takes a message that isn't Raft's.
-    func takeForeign(_ bytes: ByteBuffer, from sender: String) throws(FlightError) {
-        guard inbox.put(RaftTransportMessage(sender: sender, bytes: bytes)) else {
-            throw FlightError(
-                .resourceExhausted,
-                "the inbox of \(localEndpoint) is full because the receiver reads too slowly; send again later"
-            )
-        }
+    /// Puts opaque messages into the inbox until it is full, and returns their number.
+    func deliver(_ payloads: some Sequence<ByteBuffer>, from sender: String) -> Int {
+        let (count, byteCount) = inbox.put(payloads, from: sender)
         // Senders name themselves, so only those that this side has called are counted by name.
         let isKnown = state.withLockedValue { $0.calledEndpoints.contains(sender) }
         metrics.peer(isKnown ? sender : "other").received(
-            messageCount: 1, entryCount: 0, byteCount: bytes.readableBytes)
+            messageCount: count, entryCount: 0, byteCount: byteCount)
+        return count
     }
 }
 

@@ -78,6 +78,9 @@ package struct NodePortService: FlightService {
 
     package func listActions(context: FlightCallContext) async throws -> [FlightActionType] {
         if peers.transport.isStarting { throw RaftInboundStream.starting }
+        if context.metadata.first(MessageWire.senderHeader) != nil {
+            peers.reportInbox(to: context)
+        }
         return (try await clients?.listActions(context: context) ?? []) + PeerService.actions
     }
 

@@ -17,7 +17,22 @@ struct PeerService: Sendable {
             let freeCount: Int = transport.connections.map { $0.max - $0.open } ?? 0
             return transport.relay.accept(call, freeConnectionCount: freeCount)
         }
+        if let sender = call.metadata.bytes(MessageWire.senderHeader) {
+            return messageStream(call.stream, from: String(decoding: sender, as: UTF8.self))
+        }
         return transport.inboundStream(call.stream)
+    }
+
+    private func messageStream(_ stream: FlightStream, from sender: String) -> InboundMessageStream
+    {
+        let inbound = InboundMessageStream(stream, from: sender, transport: transport)
+        if transport.messageStreams.add(inbound) {
+            let configuration = transport.serverConfiguration ?? FlightServerConfiguration()
+            inbound.start(messageByteCountMax: configuration.messageByteCountMax)
+        } else {
+            inbound.end()
+        }
+        return inbound
     }
 
     // MARK: Actions
@@ -43,7 +58,7 @@ struct PeerService: Sendable {
             return FlightResult(body: try reply.json())
         case RaftWire.messageAction:
             try context.require(.peer, for: "the action \(RaftWire.messageAction)")
-            try await takeMessage(action.body)
+            try await takeMessage(action.body, context: context)
             return FlightResult(body: ByteBuffer())
         case ForwardedProposal.action:
             guard let receiver = transport.receiver else { throw RaftInboundStream.starting }
@@ -56,7 +71,9 @@ struct PeerService: Sendable {
     }
 
     /// A `raft.message` action: the same bytes as one message of a stream, hello included.
-    private func takeMessage(_ body: ByteBuffer) async throws(FlightError) {
+    private func takeMessage(_ body: ByteBuffer, context: FlightCallContext)
+        async throws(FlightError)
+    {
         let data = try FlightData(serialized: body)
         let envelope = try data.raftEnvelope()
         guard let hello = envelope.hello else {
@@ -65,13 +82,32 @@ struct PeerService: Sendable {
             )
         }
         if let foreign = envelope.foreign {
-            return try transport.takeForeign(foreign, from: hello.endpoint)
+            return try takeOpaque(foreign, from: hello.endpoint, context: context)
         }
         guard let receiver = transport.receiver else { throw RaftInboundStream.starting }
         _ = try await receiver.greet(hello)
         receiver.received(
             try data.raftBatch(envelope), group: envelope.group,
             from: hello.nodeID, byteCount: data.byteCount)
+    }
+
+    private func takeOpaque(
+        _ message: ByteBuffer, from sender: String, context: FlightCallContext
+    ) throws(FlightError) {
+        let isAccepted = transport.deliver(CollectionOfOne(message), from: sender) == 1
+        reportInbox(to: context)
+        guard isAccepted else {
+            throw FlightError(
+                .resourceExhausted,
+                "the inbox of \(transport.localEndpoint) is full because the receiver reads too slowly; send again later"
+            )
+        }
+    }
+
+    /// Adds the response header that offers a message stream.
+    func reportInbox(to context: FlightCallContext) {
+        let inbox: MessageWire.InboxState = transport.inbox.isMostlyFull ? .busy : .ready
+        context.addResponseHeader(MessageWire.inboxHeader, inbox.rawValue)
     }
 
     // MARK: Files
