@@ -324,9 +324,9 @@ let package = Package(
         .executableTarget(
             name: "marble-bench",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleClient", "MarbleDB", "MarbleEnvironment",
-                "MarbleFlight", "MarbleReplication", argumentParser, histogram, logging, nioCore,
-                nioPosix,
+                "MarbleArrow", "MarbleArrowNIO", "MarbleClient", "MarbleCluster", "MarbleDB",
+                "MarbleEnvironment", "MarbleFlight", "MarbleReplication", argumentParser, histogram,
+                logging, nioCore, nioPosix,
             ],
             swiftSettings: settings),
         .executableTarget(

@@ -31,7 +31,15 @@ def etcd_load():
 
 def tcp_peer():
     """Messages over plain TCP, in C++."""
-    source, binary = SOURCES / "tcp" / "tcp_peer.cc", BUILD / "tcp-peer"
+    return _cpp_program(SOURCES / "tcp" / "tcp_peer.cc", BUILD / "tcp-peer")
+
+
+def mesh_peer() -> Path:
+    """A node that exchanges messages at a fixed rate over plain TCP, in C++."""
+    return _cpp_program(SOURCES / "mesh" / "mesh.cc", BUILD / "mesh")
+
+
+def _cpp_program(source: Path, binary: Path) -> Path:
     if _stale(binary, source):
         BUILD.mkdir(parents=True, exist_ok=True)
         compiler = shutil.which("g++") or "c++"

@@ -22,7 +22,7 @@ LOADS: tuple[StreamLoad | RateLoad, ...] = (
     StreamLoad("64x8", streams=64, in_flight=8),
     StreamLoad("1x512", streams=1, in_flight=512),
     RateLoad("cpu", 1024, rate=1_000, goals={"cores": 0.3}),
-    RateLoad("memory", 1024, rate=10_000, goals={"p50_ms": 0.7}, is_in_memory=True),
+    RateLoad("memory", 1024, rate=10_000, goals={"p50_ms": 1, "p99_ms": 10}, is_in_memory=True),
     RateLoad("disk", 1024, rate=10_000, goals={"p50_ms": 1, "p99_ms": 5}, accepts_floor=True),
     RateLoad("large", 1 << 20, rate=100, goals={"p50_ms": 10, "p99_ms": 50}, accepts_floor=True),
 )

@@ -5,6 +5,7 @@ import os
 import resource
 import shutil
 import subprocess
+from pathlib import Path
 
 from rig.cluster import Cluster
 from rig.etcd import EtcdCluster
@@ -114,20 +115,26 @@ class CppFlight(FlightSide):
         return [flight_peer(), command, "--endpoint", f"127.0.0.1:{self.port}", *rest]
 
 
+def self_signed_certificate(directory: Path) -> tuple[Path, Path]:
+    """Creates a certificate for 127.0.0.1, and its key."""
+    certificate, key = directory / "certificate.pem", directory / "key.pem"
+    subprocess.run(
+        [
+            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+            "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2", "-subj", "/CN=benchmark",
+            "-addext", "subjectAltName=IP:127.0.0.1",
+            "-keyout", key, "-out", certificate,
+        ],
+        check=True, capture_output=True,
+    )  # fmt: skip
+    return certificate, key
+
+
 class WithTLS(FlightSide):
     """The same with TLS, by a certificate that is made for each start."""
 
     def start(self):
-        self.certificate, self.key = self.directory / "certificate.pem", self.directory / "key.pem"
-        subprocess.run(
-            [
-                "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
-                "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2", "-subj", "/CN=benchmark",
-                "-addext", "subjectAltName=IP:127.0.0.1",
-                "-keyout", self.key, "-out", self.certificate,
-            ],
-            check=True, capture_output=True,
-        )  # fmt: skip
+        self.certificate, self.key = self_signed_certificate(self.directory)
         super().start()
 
     def server_command(self):

@@ -46,6 +46,7 @@ def changes(block: str, options: str) -> Step:
 STEPS = (
     *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql")),
     Step("cost", page.BLOCKS["cost"].parts),
+    Step("reference", page.BLOCKS["reference"].parts),
     Step("rounds", page.BLOCKS["rounds"].parts, f"--loads {' '.join(page.BLOCKS['rounds'].parts)}"),
     *(Step("shapes", (name,), f"--clusters {size}", rounds=5) for size, name in shapes.CLUSTERS.items()),
     *(Step("space", (name,), f"--parts {name}") for name in page.BLOCKS["space"].parts),

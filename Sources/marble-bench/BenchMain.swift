@@ -15,7 +15,7 @@ struct BenchMain: AsyncParsableCommand {
             FlightServerCommand.self, FlightStreamCommand.self, FlightUnaryCommand.self,
             FlightPutCommand.self, FlightGetCommand.self,
             ArrowBenchCommand.self, CommitCommand.self, LatencyCommand.self, StoreCommand.self,
-            RegistersCommand.self,
+            RegistersCommand.self, TransportCommand.self,
         ])
 
     static func main() async {

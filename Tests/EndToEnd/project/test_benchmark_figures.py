@@ -234,7 +234,19 @@ def test_only_a_latency_on_disk_reaches_its_goal_by_being_near_the_floor(bench, 
     text = page.renew(marked("rounds"), tmp_path).text
     measured = "p50 ms | 12.0 | 10.0 | 1.20×"
     assert f"10,000/s on disk: {measured} | ≤ 1 or ≤ 1.5× |" in text
-    assert f"10,000/s in memory: {measured} | ≤ 0.7, **missed** |" in text
+    assert f"10,000/s in memory: {measured} | ≤ 1, **missed** |" in text
+
+
+def test_only_the_mesh_reaches_its_latency_goal_by_being_near_the_bare_processes(bench, monkeypatch, tmp_path):
+    def measure(load, pattern, side, seconds):
+        is_bare = side == runner.reference.BARE
+        return {"messages_per_s": 30_000, "p50_ms": 2 if is_bare else 3, "p99_ms": 4, "cpu_us": 2 * load.nodes if is_bare else 11}
+
+    monkeypatch.setattr(runner.reference, "measure", measure)
+    bench("reference")
+    ring, mesh = page.renew(marked("reference"), tmp_path).text.split("| Mesh |")
+    assert "| 30,000/s; < 1 / 5 ms, **missed**; ≤ 10 µs, **missed** |" in ring
+    assert "| 50,000/s, **missed**; < 1 / 5 ms or ≤ 1.5× |" in mesh
 
 
 def test_a_failed_scenario_is_refused_and_the_others_are_shown(bench, monkeypatch, tmp_path):
