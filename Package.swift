@@ -428,7 +428,7 @@ let package = Package(
             name: "MarbleClusterTests",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleEnvironment",
-                "MarbleFlight", "MarbleProtobuf", "MarbleRaft", "MarbleReplication",
+                "MarbleFlight", "MarbleLog", "MarbleProtobuf", "MarbleRaft", "MarbleReplication",
                 "TestCertificates", "TestPorts", embedded, lifecycle, locks, logging, nioCore,
                 nioPosix,
             ],

@@ -24,13 +24,15 @@ extension ReplicatedLog {
     ///   entries up to there only the headers are looked at: what they carry is checked when they are read.
     /// - Parameter filler: told what to fill with zeros, and stopped when the log is closed.
     /// - Parameter reclaimer: gets the files of deleted segments.
+    /// - Parameter startAllocation: reserves the space of later spares in the background.
     /// - Throws: `.damaged` when durable bytes have changed, with the file, the offset and what is
     ///   known of the entry; `.locked`, `.foreignLog`, `.unsupportedVersion`, `.ioFailure`,
     ///   `.noSpace`, `.misuse`.
     package static func open(
         fileSystem: any FileSystem, configuration: LogConfiguration,
         covered: [UInt64: UInt64] = [:],
-        filler: SegmentFiller? = nil, reclaimer: SegmentReclaimer? = nil
+        filler: SegmentFiller? = nil, reclaimer: SegmentReclaimer? = nil,
+        startAllocation: Preallocation.Starter? = nil
     ) throws(LogError) -> sending ReplicatedLog {
         try configuration.check()
         let lock: any FileLock
@@ -49,7 +51,8 @@ extension ReplicatedLog {
         ).recover(numbers: names.compactMap(LogFormat.segmentNumber).sorted(), end: end)
         let log = ReplicatedLog(
             fileSystem: fileSystem, configuration: configuration, lock: lock,
-            recovery: recovered.summary, filler: filler, reclaimer: reclaimer)
+            recovery: recovered.summary, filler: filler, reclaimer: reclaimer,
+            startAllocation: startAllocation)
         log.files.end = end
         try log.resume(recovered)
         return log

@@ -10,7 +10,7 @@ extension ReplicatedLog {
         guard batchStart != nil else { return }
         try writeBatch()
         try removeDeadSegments()
-        if !files.hasSpare { try? files.makeSpare() }
+        files.maintainSpare()
         try stageCopies()
     }
 

@@ -53,7 +53,8 @@ package final class ReplicatedLog {
 
     init(
         fileSystem: any FileSystem, configuration: LogConfiguration, lock: any FileLock,
-        recovery: LogRecovery, filler: SegmentFiller?, reclaimer: SegmentReclaimer?
+        recovery: LogRecovery, filler: SegmentFiller?, reclaimer: SegmentReclaimer?,
+        startAllocation: Preallocation.Starter?
     ) {
         self.fileSystem = fileSystem
         self.configuration = configuration
@@ -61,7 +62,7 @@ package final class ReplicatedLog {
         self.recovery = recovery
         files = SegmentFiles(
             fileSystem: fileSystem, configuration: configuration, filler: filler,
-            reclaimer: reclaimer)
+            reclaimer: reclaimer, startAllocation: startAllocation)
         buffer = WriteBuffer(capacityKept: configuration.bufferByteCountKept)
     }
 

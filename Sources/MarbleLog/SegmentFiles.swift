@@ -8,8 +8,11 @@ struct SegmentFiles {
     private let segmentByteCount: Int
     private let filler: SegmentFiller?
     private let reclaimer: SegmentReclaimer?
+    private let startAllocation: Preallocation.Starter?
     private var current: (any File)?
     private var spare: (any File)?
+    /// Is set until the spare's space is known to be reserved.
+    private var spareAllocation: Preallocation?
     /// Why there is no spare.
     private(set) var spareFailure: LogError?
     private var closed: [(number: UInt64, file: any File)] = []
@@ -26,10 +29,11 @@ struct SegmentFiles {
 
     init(
         fileSystem: any FileSystem, configuration: LogConfiguration, filler: SegmentFiller?,
-        reclaimer: SegmentReclaimer?
+        reclaimer: SegmentReclaimer?, startAllocation: Preallocation.Starter?
     ) {
         self.fileSystem = fileSystem
         self.filler = filler
+        self.startAllocation = startAllocation
         self.reclaimer = reclaimer
         directory = configuration.directory
         segmentByteCount = configuration.segmentByteCount
@@ -45,12 +49,19 @@ struct SegmentFiles {
     var spareByteCount: Int { spare == nil ? 0 : segmentByteCount }
 
     /// Makes the next segment's file under a name that recovery ignores, with its space reserved.
-    mutating func makeSpare() throws(LogError) {
+    mutating func makeSpare(inBackground: Bool = false) throws(LogError) {
         guard spare == nil else { return }
         do throws(FileSystemError) {
             let file = try open(sparePath, .create)
             do throws(FileSystemError) {
                 try file.truncate(byteCount: 0)
+                if inBackground, let startAllocation,
+                    let allocation = Preallocation(
+                        of: file, growth: 0..<segmentByteCount, in: directory, of: fileSystem)
+                {
+                    (spare, spareAllocation) = (file, allocation)
+                    return startAllocation(allocation)
+                }
                 try file.preallocate(byteCount: UInt64(segmentByteCount))
             } catch {
                 file.close()
@@ -70,8 +81,26 @@ struct SegmentFiles {
         }
     }
 
+    /// Replaces a spare that has become a segment, or whose space could not be reserved.
+    mutating func maintainSpare() {
+        if spareAllocation?.hasEnded == true { finishAllocation() }
+        // The free space doesn't predict every failure, such as that of a quota.
+        if !hasSpare { try? makeSpare(inBackground: spareFailure == nil) }
+    }
+
+    private mutating func finishAllocation() {
+        guard let allocation = spareAllocation.take() else { return }
+        if allocation.finish() {
+            filler?.setSpare(sparePath, byteCount: segmentByteCount)
+        } else {
+            spare.take()?.close()
+            try? makeSpare()
+        }
+    }
+
     /// Whether there is a spare to follow a segment. Makes it again if only the spare was removed, since it must be renamed.
     mutating func checkSpare(after number: UInt64) -> Bool {
+        finishAllocation()
         if hasSpare, (try? fileSystem.exists(sparePath)) == false,
             (try? fileSystem.exists(path(number))) == true
         {
@@ -231,6 +260,7 @@ struct SegmentFiles {
     }
 
     mutating func closeAll() {
+        spareAllocation.take()?.finish()
         filler?.stop()
         _ = reclaimer?.reclaimAll()
         current?.close()

@@ -1,4 +1,5 @@
 package import MarbleEnvironment
+internal import MarbleLog
 
 /// A preallocated file that holds back the disk space which a node needs to free more.
 ///
@@ -14,6 +15,9 @@ package struct DiskReserve: Sendable {
     private let unstoredByteCount: @Sendable () -> Int
     /// The file's size; `nil` until it has been opened.
     private var byteCount: Int?
+    /// The growth in progress, which `byteCount` already includes.
+    private var allocation: Preallocation?
+    var startAllocation: Preallocation.Starter = AllocationThread.start
     private var appendedByteCount = 0
     private var isReleased = false
     /// Whether the reserve is smaller than required, so that the node must refuse writes.
@@ -48,16 +52,31 @@ package struct DiskReserve: Sendable {
             let free = (try? fileSystem.freeByteCount(at: FilePaths.parent(of: path))) ?? 0
             isReleased = free < 2 * UInt64(target)
         }
-        isShort = isReleased || byteCount ?? 0 < needed && !grow(to: target)
+        if allocation?.hasEnded == true, allocation.take()?.finish() == false { byteCount = nil }
+        guard allocation == nil else { return }
+        isShort =
+            isReleased || byteCount ?? 0 < needed && !beginGrowth(to: target) && !grow(to: target)
     }
 
     /// Gives the space to the file system, or lets the next `update` take it back.
     package mutating func setReleased(_ isReleased: Bool) {
         self.isReleased = isReleased
         guard isReleased else { return }
+        allocation.take()?.finish()
         // If this fails, the snapshot fails for lack of space, and reports that.
         try? fileSystem.open(path, .create).truncate(byteCount: 0)
         byteCount = nil
+    }
+
+    /// Grows the file in the background, unless a failure is likely or the file hasn't been examined.
+    private mutating func beginGrowth(to target: Int) -> Bool {
+        guard !isShort, let size = byteCount, let file = try? fileSystem.open(path, .create),
+            let begun = Preallocation(
+                of: file, growth: size..<target, in: FilePaths.parent(of: path), of: fileSystem)
+        else { return false }
+        (allocation, byteCount) = (begun, target)
+        startAllocation(begun)
+        return true
     }
 
     /// Returns false if the disk is too full. Other errors don't stop writes, because the log reports a failing disk itself.

@@ -28,7 +28,7 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
     ///   - identity: whose log it is; segments of another identity are refused.
     ///   - covered: for each group, the last entry that a durable snapshot covers. What the entries up to there
     ///     carry is checked when they are read.
-    ///   - fillsSegments: a thread writes zeros ahead of the log, and frees deleted segments, which makes its syncs faster.
+    ///   - fillsSegments: other threads reserve spares, write zeros ahead of the log, and free deleted segments, which makes its syncs faster.
     package init(
         fileSystem: any FileSystem, directory: String, identity: UInt64 = 0,
         segmentByteCount: Int = 64 << 20, covered: [RaftGroupID: RaftIndex] = [:],
@@ -42,7 +42,8 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
                 fileSystem: fileSystem,
                 configuration: LogConfiguration(
                     directory: directory, identity: identity, segmentByteCount: segmentByteCount),
-                covered: covered, filler: filler, reclaimer: reclaimer)
+                covered: covered, filler: filler, reclaimer: reclaimer,
+                startAllocation: fillsSegments ? AllocationThread.start : nil)
         }
         do throws(LogError) {
             log = try Self.confirmingMediaError(open)

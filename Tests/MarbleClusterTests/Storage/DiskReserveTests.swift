@@ -1,5 +1,7 @@
 import MarbleEnvironment
+import MarbleLog
 import MarbleRaft
+import NIOConcurrencyHelpers
 import Testing
 
 @testable import MarbleReplication
@@ -25,6 +27,25 @@ import Testing
         reserve.setReleased(false)
         reserve.update(afterAppending: 0)
         #expect(try size() == 32 && !reserve.isShort)
+    }
+
+    @Test(arguments: [false, true])
+    func `it grows in the background on a roomy disk`(fillsMeanwhile: Bool) throws {
+        let disk = VirtualFileSystem()
+        try disk.createDirectory("data")
+        disk.setCapacity(byteCount: 2 << 30)
+        func size() throws -> UInt64 { try disk.open("data/reserve", .readOnly).byteCount() >> 20 }
+        var reserve = DiskReserve(fileSystem: disk, dataDirectory: "data") { 0 }
+        let started = NIOLockedValueBox<[Preallocation]>([])
+        reserve.startAllocation = { allocation in started.withLockedValue { $0.append(allocation) }
+        }
+        for byteCount in [0, 5 << 20, 0] { reserve.update(afterAppending: byteCount) }
+        #expect(try size() == 16 && !reserve.isShort)
+
+        if fillsMeanwhile { disk.fill(leaving: 0) }
+        #expect(started.withLockedValue { $0.map { $0.finish() } } == [!fillsMeanwhile])
+        reserve.update(afterAppending: 0)
+        #expect(try size() == (fillsMeanwhile ? 16 : 32) && reserve.isShort == fillsMeanwhile)
     }
 
     @Test func `it is released only for a command that frees space, until a snapshot covers that`()

@@ -1,0 +1,12 @@
+internal import Foundation
+internal import MarbleLog
+
+/// Runs each preallocation on a thread of its own. They are too rare for a permanent one.
+enum AllocationThread {
+    static let start: Preallocation.Starter = { allocation in
+        Thread.detachNewThread {
+            Thread.current.name = "marble-allocate"
+            allocation.finish()
+        }
+    }
+}
