@@ -21,6 +21,10 @@ import Testing
         #expect(missing.sorted() == [])
     }
 
+    @Test func aTransactionWithDraftsDoesNotChangeATableThatItOnlyReads() {
+        #expect(WorkloadSimulation.run(seed: 247, stepCount: 20_000).violation == nil)
+    }
+
     @Test func aSeedReplaysExactly() {
         let reports = (0..<2).map { _ in WorkloadSimulation.run(seed: 1, stepCount: 20_000) }
         #expect(reports[0].traceHash == reports[1].traceHash)

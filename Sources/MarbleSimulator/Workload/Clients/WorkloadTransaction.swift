@@ -12,6 +12,8 @@ struct WorkloadTransaction {
         var validated: ModelFilter?
         var claim: ClaimTicket
         var change: CommitRequest.Change
+
+        var isWrite: Bool { if case .none = change { false } else { true } }
     }
 
     private let context: WorkloadContext
@@ -50,8 +52,7 @@ struct WorkloadTransaction {
                 statements.append(statement)
             }
         }
-        guard statements.contains(where: { if case .none = $0.change { false } else { true } })
-        else {
+        guard statements.contains(where: \.isWrite) else {
             if let reservation {
                 _ = await context.read("release", on: node) {
                     await $0.commits.release(reservation)
@@ -70,6 +71,8 @@ struct WorkloadTransaction {
             var transaction = DatabaseTransaction(engine.node.database, snapshot: snapshot)
             do {
                 for statement in statements {
+                    // A draft marks its table as changed, so the SQL service drafts no table that it only reads.
+                    let draftsEarly = statement.isWrite ? draftsEarly : nil
                     if draftsEarly == true { try transaction.beginDraft(of: statement.table.name) }
                     try await execute(statement, in: &transaction, engine)
                     if draftsEarly == false { try transaction.beginDraft(of: statement.table.name) }
