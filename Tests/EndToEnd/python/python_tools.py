@@ -132,8 +132,8 @@ def run_dbt_views(cluster, db):
 
 def run_dbt_merge(cluster, db):
     """Updates five million rows and inserts five million in one MERGE, which loses the leader while it stages them."""
-    from commits import last_index, logged
     from dbt.cli.main import dbtRunner
+    from rig.commits import last_index, logged
     from rig.processes import wait_until
 
     def dbt(node):
