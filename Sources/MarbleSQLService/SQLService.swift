@@ -249,12 +249,14 @@ package struct SQLService: Sendable {
     func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
         try resources.transactions.checkUser(of: name, context)
         let transaction = resources.transactions.end(name)
-        if !commits, let transaction, let table = transaction.committedTables.min() {
+        if !commits, let table = transaction?.committedTables.min() {
             let message =
                 "the transaction was rolled back only in part: \(Self.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes"
             host.logWarning(message)
-            // Drivers and their pools roll back routinely. The Python package does too, but its cursors never raise this error.
-            if !transaction.isOfDriver { throw FlightError(.failedPrecondition, message) }
+            // Released programs roll back routinely, or only to undo the changes after the DDL.
+            if context.metadata.first("marble-rollback") == "strict" {
+                throw FlightError(.failedPrecondition, message)
+            }
         }
         if !commits, let table = transaction?.irreversibleTables.min() {
             throw FlightError(

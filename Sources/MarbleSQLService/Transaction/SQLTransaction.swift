@@ -76,8 +76,6 @@ final class SQLTransaction: Sendable {
     /// Notes that a driver has begun it by Flight SQL's action, and so perhaps without the program's knowledge.
     func noteBeginByDriver() { state.withLockedValue { $0.isOfDriver = true } }
 
-    var isOfDriver: Bool { state.withLockedValue { $0.isOfDriver } }
-
     /// Whether DDL on a temporary object leaves it open. Until a driver's transaction has a changing statement on a permanent
     /// table, programs rely on such DDL to renew the snapshot, and to let later ingestions commit on their own.
     var outlastsTemporaryDefinition: Bool {

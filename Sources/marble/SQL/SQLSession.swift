@@ -21,9 +21,13 @@ final class SQLSession {
     func run(_ statement: String) async throws {
         let word = statement.split { !$0.isLetter }.first?.uppercased()
         let ends = ["COMMIT", "END", "ROLLBACK", "ABORT"].contains(word)
+        let rollsBack = transaction != nil && ["ROLLBACK", "ABORT"].contains(word)
         do {
             try await run(statement, begins: word == "BEGIN" || word == "START")
             if ends { transaction = nil }
+        } catch let partial as FlightError where rollsBack && partial.code == .failedPrecondition {
+            transaction = nil
+            StandardOutput.error("warning: \(partial.message)")
         } catch {
             // A transaction ends even if its commit fails, but not if the statement itself was refused.
             let refusal = error as? FlightError
@@ -35,7 +39,9 @@ final class SQLSession {
 
     private func run(_ statement: String, begins: Bool) async throws {
         let request: ReadRequest = .sql(statement, transaction: transaction)
-        var batches = try await client.get(request.ticket()).batches.makeAsyncIterator()
+        let options = FlightCallOptions(metadata: ["marble-rollback": "strict"])
+        var batches = try await client.doGet(request.ticket(), options: options).batches
+            .makeAsyncIterator()
         let schema = try await batches.schema()
         var next = try await batches.next()
         await clock?.stop()
@@ -53,19 +59,11 @@ final class SQLSession {
 
     /// Rolls back what wasn't committed, and closes the session. Returns what to say of the rollback; nil if there was none.
     func end() async -> String? {
-        var notice: String?
-        if transaction != nil {
-            notice = "rolled back, as there was no COMMIT"
-            do { try await run("ROLLBACK") } catch {
-                // After any other failure, the transaction expires.
-                if let status = error as? FlightError, status.code == .failedPrecondition {
-                    notice = "there was no COMMIT, and \(status.message)"
-                }
-            }
-        }
+        let isOpen: Bool = transaction != nil
+        if isOpen { try? await run("ROLLBACK") }
         // A session that isn't closed expires.
         _ = try? await client.closeSession(options: FlightCallOptions(timeout: .seconds(2)))
-        return notice
+        return isOpen ? "rolled back, as there was no COMMIT" : nil
     }
 
     // MARK: A person's

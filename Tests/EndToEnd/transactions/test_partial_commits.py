@@ -6,7 +6,7 @@ import pyarrow as pa
 import pytest
 from rig.commands import at, try_marble
 from rig.processes import wait_until
-from rig.sql import REFUSED, begin, sql
+from rig.sql import begin, sql
 
 pytestmark = [pytest.mark.cluster(size=1), pytest.mark.filterwarnings("error::marbledb.Warning")]
 
@@ -19,19 +19,20 @@ def node(cluster, table):
 
 
 @pytest.mark.parametrize("change", ["delete from {t} where id = 1", "truncate {t}"])
-def test_a_rollback_reports_what_ddl_has_committed(node, table, change):
+def test_a_rollback_succeeds_and_logs_what_ddl_has_committed(node, table, change):
     name = begin(node)
     for text in change, "create table {t}_new (id int)", "insert into {t} values (2, 0)":
         sql(node, text.format(t=table), transaction=name)
-    with pytest.raises(REFUSED, match=f"only in part.*{table}"):
-        sql(node, "rollback", transaction=name)
+    sql(node, "rollback", transaction=name)
+    wait_for_warning(node, table)
     assert sql(node, f"from {table}") == []
 
 
-def test_a_rollback_succeeds_if_ddl_has_committed_no_rows(node, table):
-    name = begin(node)
-    for text in "delete from {t} where id = 9", "create table {t}_new (id int)", "delete from {t}", "rollback":
-        sql(node, text.format(t=table), transaction=name)
+def test_a_rollback_does_not_warn_if_ddl_has_committed_no_rows(node, table):
+    with marbledb.connect(node.endpoint) as db:
+        for text in "delete from {t} where id = 9", "create table {t}_new (id int)", "delete from {t}":
+            db.cursor().execute(text.format(t=table))
+        db.rollback()
     assert sql(node, f"from {table}") == [(1, 0)]
 
 
@@ -69,6 +70,11 @@ def test_the_python_package_warns(node, table):
         with pytest.warns(marbledb.Warning, match="only in part"):
             db.rollback()
     wait_for_warning(node, table)
+
+
+def test_the_shell_warns_and_continues(node, table):
+    done = try_marble("sql", *at(node), input=f"begin; delete from {table}; create table {table}_new (id int); rollback; select 42;")
+    assert done.returncode == 0 and "only in part" in done.stderr and "42" in done.stdout
 
 
 def test_the_shell_reports_it_at_the_end_of_its_input(node, table):

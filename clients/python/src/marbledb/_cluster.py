@@ -61,7 +61,8 @@ class Node:
         return self.channel.client
 
     def options(self, timeout: float | None = None) -> flight.FlightCallOptions:
-        return flight.FlightCallOptions(timeout=timeout, headers=[*self._settings.headers(), self.cookies.header()])
+        headers = [*self._settings.headers(), self.cookies.header(), (b"marble-rollback", b"strict")]
+        return flight.FlightCallOptions(timeout=timeout, headers=headers)
 
     @contextmanager
     def call(self, timeout: float | None = None) -> Iterator[flight.FlightCallOptions]:
