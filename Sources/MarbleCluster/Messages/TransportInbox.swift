@@ -17,7 +17,7 @@ final class TransportInbox: Sendable {
         var isClosed = false
     }
 
-    private let byteCountMax: Int
+    let byteCountMax: Int
     private let state = NIOLockedValueBox(State())
 
     init(byteCountMax: Int) { self.byteCountMax = byteCountMax }
@@ -43,10 +43,7 @@ final class TransportInbox: Sendable {
                     handovers.append((waiter.reader, message))
                 } else {
                     let cost = MessageWire.cost(of: bytes)
-                    // A message that is larger than the inbox could otherwise never arrive.
-                    guard state.messages.isEmpty || state.byteCount + cost <= byteCountMax else {
-                        return
-                    }
+                    guard state.byteCount + cost <= byteCountMax else { return }
                     state.byteCount += cost
                     state.messages.append(message)
                 }

@@ -95,6 +95,13 @@ struct PeerService: Sendable {
         _ message: ByteBuffer, from sender: String, context: FlightCallContext
     ) throws(FlightError) {
         let isAccepted = transport.deliver(CollectionOfOne(message), from: sender) == 1
+        let limit = transport.inbox.byteCountMax
+        // This response omits the inbox's state, so that a pipeline doesn't repeat the message for ever.
+        guard isAccepted || MessageWire.cost(of: message) <= limit else {
+            throw FlightError(
+                .resourceExhausted,
+                "the message doesn't fit into the inbox of \(limit) bytes; split it")
+        }
         reportInbox(to: context)
         guard isAccepted else {
             throw FlightError(

@@ -154,9 +154,13 @@ struct MessageStreamTests {
         }
     }
 
-    @Test func `only an empty inbox accepts a message above its size`() {
-        let large = message(0, padding: 2000)
-        #expect(TransportInbox(byteCountMax: 1000).put([large, large], from: "a:1").count == 1)
+    @Test func `a message that is larger than the inbox ends a pipeline`() async throws {
+        try await with(sizeLimit: 128 << 20) { pair in
+            let pipeline = try pair.sender.pipeline(to: pair.peer)
+            try await pipeline.send(message(0, padding: 64 << 20))
+            await #expect(throws: RaftError.self) { try await pipeline.flush() }
+            #expect(pair.gate.actions == 1)
+        }
     }
 
     @Test func `a message above the limit fails alone, but ends a pipeline`() async throws {
