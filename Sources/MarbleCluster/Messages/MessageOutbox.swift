@@ -1,4 +1,5 @@
 internal import MarbleFlight
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 internal import Synchronization
 
@@ -22,6 +23,8 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
     private struct Shared {
         var queue: SendQueue<Waiter> = SendQueue()
         var isTransmissionScheduled: Bool = false
+        /// How many callers wait in `flush`.
+        var flushCount: Int = 0
         /// The reason that the outbox has ended.
         var failure: RaftError?
     }
@@ -45,9 +48,10 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
     private let metrics: RaftMetrics
     private let eventLoop: any EventLoop
     private let streamLifetime: TimeAmount
-    private let shared: Mutex<Shared> = Mutex(Shared())
+    /// A `Mutex` would spin while its holder is preempted.
+    private let shared: NIOLockedValueBox<Shared> = NIOLockedValueBox(Shared())
     /// Whether a stream is open or about to be replaced. Otherwise `send` bypasses the queue, so that actions overlap.
-    private let isStreaming: Atomic<Bool> = Atomic(false)
+    private let isStreaming: Synchronization.Atomic<Bool> = .init(false)
 
     private lazy var peerMetrics: RaftPeerMetrics = metrics.peer(endpoint)
     private var isActionInFlight: Bool = false
@@ -82,8 +86,8 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
 
     // MARK: Calls from tasks
 
-    var isEmpty: Bool { shared.withLock { $0.queue.isEmpty } }
-    var hasMessagesInFlight: Bool { shared.withLock { $0.queue.inFlightCount > 0 } }
+    var isEmpty: Bool { shared.withLockedValue { $0.queue.isEmpty } }
+    var hasMessagesInFlight: Bool { shared.withLockedValue { $0.queue.inFlightCount > 0 } }
 
     /// Returns when the peer has accepted the message.
     func send(_ message: ByteBuffer) async throws(RaftError) {
@@ -113,7 +117,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
 
     /// Returns at once, unless the queue is full.
     func enqueue(_ message: ByteBuffer) async throws(RaftError) {
-        let wasScheduled: Bool? = shared.withLock { shared in
+        let wasScheduled: Bool? = shared.withLockedValue { shared in
             guard shared.failure == nil, shared.queue.unsentCost < Self.unsentCostMax else {
                 return nil
             }
@@ -125,11 +129,15 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
     }
 
     /// Returns when the peer has accepted all queued messages.
-    func flush() async throws(RaftError) { try await append(nil, waitingUntil: .accepted) }
+    func flush() async throws(RaftError) {
+        shared.withLockedValue { $0.flushCount += 1 }
+        defer { shared.withLockedValue { $0.flushCount -= 1 } }
+        try await append(nil, waitingUntil: .accepted)
+    }
 
     /// Fails all queued and later messages.
     func close(_ failure: RaftError) {
-        let waiters = shared.withLock { shared in
+        let waiters = shared.withLockedValue { shared in
             shared.failure = shared.failure ?? failure
             return shared.queue.removeAll()
         }
@@ -144,7 +152,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
         let failure = await withTaskCancellationHandler {
             await withUnsafeContinuation { (waiter: Waiter) in
                 var wasScheduled = true
-                let failure: RaftError? = shared.withLock { shared in
+                let failure: RaftError? = shared.withLockedValue { shared in
                     if let failure = shared.failure { return failure }
                     if Task.isCancelled { return cancellation }
                     ticket.number = shared.queue.append(message, waiter: waiter, until: event)
@@ -155,7 +163,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
                 if !wasScheduled { scheduleTransmission() }
             }
         } onCancel: {
-            let waiter = shared.withLock { shared in
+            let waiter = shared.withLockedValue { shared in
                 ticket.number.flatMap { shared.queue.cancel($0) }
             }
             waiter?.resume(returning: cancellation)
@@ -177,7 +185,8 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
         eventLoop.assertInEventLoop()
         var waiters: [Waiter] = []
         var batch: [ByteBuffer] = []
-        let single: ByteBuffer? = shared.withLock { shared in
+        var requestsFlush = false
+        let single: ByteBuffer? = shared.withLockedValue { shared in
             shared.isTransmissionScheduled = false
             guard !isActionInFlight else { return nil }
             if case .open(let limit) = streamPhase {
@@ -186,11 +195,15 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
                 {
                     batch.append(message)
                 }
+                requestsFlush =
+                    mode == .pipeline && shared.queue.inFlightCount > 0
+                    && (shared.flushCount > 0 || shared.queue.unsentCost > 0)
             }
             guard shared.queue.inFlightCount == 0 else { return nil }
             return shared.queue.send(byteCountMax: .max, resuming: &waiters)
         }
         for message in batch { stream?.send(appMetadata: message) }
+        if requestsFlush { stream?.send(MessageWire.flushRequest) }
         if let single { startAction(single) }
         for waiter in waiters { waiter.resume(returning: nil) }
     }
@@ -199,7 +212,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
     @discardableResult
     private func accept(_ count: Int) -> Bool {
         var waiters: [Waiter] = []
-        let byteCount: Int? = shared.withLock { shared in
+        let byteCount: Int? = shared.withLockedValue { shared in
             guard count <= shared.queue.inFlightCount else { return nil }
             waiters.reserveCapacity(count)
             return shared.queue.complete(count, resuming: &waiters)
@@ -215,7 +228,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
         guard hasMessagesInFlight else { return }
         let failure = RaftError(error, peer: endpoint)
         if mode == .pipeline { return close(failure) }
-        let waiters = shared.withLock { shared in
+        let waiters = shared.withLockedValue { shared in
             if error.code == .unavailable { return shared.queue.removeAll() }
             var waiters: [Waiter] = []
             shared.queue.complete(shared.queue.inFlightCount, resuming: &waiters)
@@ -250,7 +263,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
         eventLoop.execute { [self] in
             guard stream == nil else { return }
             if inbox == .ready, eventLoop.now >= nextStreamAt,
-                shared.withLock({ $0.failure == nil })
+                shared.withLockedValue({ $0.failure == nil })
             {
                 openStream(with: client)
             } else {
@@ -274,7 +287,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
             eventLoop.execute { [self] in
                 isActionInFlight = false
                 if isRepeated {
-                    shared.withLock { $0.queue.rewind() }
+                    shared.withLockedValue { $0.queue.rewind() }
                 } else if let failure {
                     fail(failure)
                 } else {
@@ -289,7 +302,8 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
 
     private func openStream(with client: FlightClient) {
         streamPhase = .opening(byteCountMax: client.configuration.sentMessageByteCountMax)
-        let options = FlightCallOptions(metadata: MessageWire.streamHeaders(sender: sender))
+        let options = FlightCallOptions(
+            metadata: MessageWire.streamHeaders(sender: sender, isPipeline: mode == .pipeline))
         // The stream can fail before `openStream` returns.
         client.openStream(.doExchange, options: options, on: eventLoop) { [self] opened in
             stream = opened
@@ -329,7 +343,7 @@ final class MessageOutbox: FlightStreamDelegate, @unchecked Sendable {
         if error != nil { nextStreamAt = eventLoop.now + Self.failedStreamPause }
         guard !isActionInFlight else { return }
         // The status OK follows the acknowledgment of every accepted message.
-        if let error { fail(error) } else { shared.withLock { $0.queue.rewind() } }
+        if let error { fail(error) } else { shared.withLockedValue { $0.queue.rewind() } }
         transmit()
     }
 }

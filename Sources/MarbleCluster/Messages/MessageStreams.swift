@@ -1,3 +1,4 @@
+internal import NIOCore
 internal import Synchronization
 
 /// Keeps a transport's outboxes and inbound message streams, so that they end with it.
@@ -8,9 +9,16 @@ final class MessageStreams: Sendable {
         var pipelines: [ObjectIdentifier: MessageOutbox] = [:]
         var inbound: [ObjectIdentifier: InboundMessageStream] = [:]
         var isStopping: Bool = false
+        var acknowledgmentDelay: TimeAmount = MessageWire.acknowledgmentDelay
     }
 
     private let state: Mutex<State> = Mutex(State())
+
+    /// For the pipelines that peers open from now on. Tests change it.
+    var acknowledgmentDelay: TimeAmount {
+        get { state.withLock { $0.acknowledgmentDelay } }
+        set { state.withLock { $0.acknowledgmentDelay = newValue } }
+    }
 
     /// The outbox that all calls of `send` to a peer share.
     func outbox(

@@ -14,6 +14,14 @@ enum MessageWire {
     static let inboxHeader: String = "marble-inbox"
     /// Names the sender. It marks a `DoExchange` as a message stream.
     static let senderHeader: String = "marble-sender-bin"
+    /// Its presence tells the receiver that nobody waits for single messages.
+    static let pipelineHeader: String = "marble-pipeline"
+    /// How long a pipeline's acknowledgment waits for further messages. Sending it costs as much as sending a message.
+    static let acknowledgmentDelay: TimeAmount = .milliseconds(50)
+    /// Messages of this total cost are acknowledged at once, long before the sender would have to stop.
+    static let unacknowledgedCostMax: Int = MessageOutbox.inFlightCostMax / 8
+    /// Asks for the delayed acknowledgment.
+    static let flushRequest: FlightData = FlightData(dataBody: ByteBuffer(bytes: [1]))
     /// The most that the protobuf encoding adds to a message on a stream.
     static let framingByteCountMax: Int = 16
     /// A sender replaces its stream after this time, so that its credentials are checked again.
@@ -27,10 +35,15 @@ enum MessageWire {
             body: FlightData(appMetadata: envelope.encoded()).serialized())
     }
 
-    static func streamHeaders(sender: String) -> FlightMetadata {
+    static func streamHeaders(sender: String, isPipeline: Bool = false) -> FlightMetadata {
         var headers = FlightMetadata(clusterHeader: "messages")
         headers.add(senderHeader, bytes: Array(sender.utf8))
+        if isPipeline { headers.add(pipelineHeader, "1") }
         return headers
+    }
+
+    static func isFlushRequest(_ data: FlightData) -> Bool {
+        data.byteCount == 1 && data.dataBody == flushRequest.dataBody
     }
 
     /// A stream's first response is the receiver's size limit. Each later one counts newly accepted messages.

@@ -4,7 +4,7 @@ public import MarbleFlight
 internal import MarbleRaft
 internal import NIOConcurrencyHelpers
 public import NIOCore
-public import NIOPosix
+internal import NIOPosix
 
 /// The Arrow Flight transport: clients for the node's peers, and a server on the node's endpoint,
 /// which can be shared with the node's own clients.
@@ -70,7 +70,9 @@ public final class ArrowFlightTransport: RaftTransport {
     ///     receives the transport and Raft metrics.
     ///   - peerConfiguration: The TLS settings and the `authorization` for calls to peers; host and
     ///     port come from their endpoints.
-    ///   - eventLoopGroup: The event loops that run the connections and Raft.
+    ///   - eventLoopGroup: The event loops that run the connections and Raft. The default is SwiftNIO's
+    ///     shared group, or without a `service` one loop of it, because waking a second thread costs
+    ///     more than several messages.
     ///   - logger: The logger for the server and its calls.
     ///   - clientLogger: The logger for connections to peers; nil to use `logger`.
     public convenience init(
@@ -78,9 +80,11 @@ public final class ArrowFlightTransport: RaftTransport {
         service: (any FlightService)? = nil,
         serverConfiguration: FlightServerConfiguration? = nil,
         peerConfiguration: FlightClientConfiguration? = nil,
-        eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
+        eventLoopGroup: (any EventLoopGroup)? = nil,
         logger: Logger = Logger(label: "marble.transport"), clientLogger: Logger? = nil
     ) {
+        let shared: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
+        let eventLoopGroup = eventLoopGroup ?? (service == nil ? shared.next() : shared)
         self.init(
             localEndpoint: localEndpoint, advertisedEndpoint: advertisedEndpoint, service: service,
             serverConfiguration: serverConfiguration, peerConfiguration: peerConfiguration,

@@ -18,14 +18,16 @@ struct PeerService: Sendable {
             return transport.relay.accept(call, freeConnectionCount: freeCount)
         }
         if let sender = call.metadata.bytes(MessageWire.senderHeader) {
-            return messageStream(call.stream, from: String(decoding: sender, as: UTF8.self))
+            return messageStream(call, from: String(decoding: sender, as: UTF8.self))
         }
         return transport.inboundStream(call.stream)
     }
 
-    private func messageStream(_ stream: FlightStream, from sender: String) -> InboundMessageStream
-    {
-        let inbound = InboundMessageStream(stream, from: sender, transport: transport)
+    private func messageStream(_ call: FlightCall, from sender: String) -> InboundMessageStream {
+        let isPipeline = call.metadata.first(MessageWire.pipelineHeader) != nil
+        let inbound = InboundMessageStream(
+            call.stream, from: sender, transport: transport,
+            acknowledgmentDelay: isPipeline ? transport.messageStreams.acknowledgmentDelay : nil)
         if transport.messageStreams.add(inbound) {
             let configuration = transport.serverConfiguration ?? FlightServerConfiguration()
             inbound.start(messageByteCountMax: configuration.messageByteCountMax)

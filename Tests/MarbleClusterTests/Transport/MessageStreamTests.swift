@@ -147,6 +147,50 @@ struct MessageStreamTests {
         }
     }
 
+    @Test func `a pipeline is acknowledged at a flush, before its window fills, and at its end`()
+        async throws
+    {
+        try await with { pair in
+            pair.receiver.messageStreams.acknowledgmentDelay = .hours(1)
+            let pipeline = try await pair.openPipeline()
+            for number in 0..<200 { try await pipeline.send(message(number, padding: 100_000)) }
+            try await pipeline.flush()
+            #expect(pair.received() == Array(0..<200))
+            #expect(pair.gate.streamCount == 1)
+
+            try await pipeline.send(message(200))
+            _ = try await eventually("the message") { pair.receiver.receive() }
+            await pair.receiver.stop(gracefully: .seconds(3600))
+            try await pipeline.flush()
+        }
+    }
+
+    @Test func `a pipeline's messages are counted without a flush`() async throws {
+        try await with { pair in
+            let pipeline = try await pair.openPipeline()
+            try await pipeline.send(message(0))
+            _ = try await eventually("the acknowledgment") {
+                pair.sender.metrics.counter("bytes_sent")?.value == 8 ? true : nil
+            }
+            try await pipeline.flush()
+            #expect(pair.gate.streamCount == 1)
+        }
+    }
+
+    @Test func `a task on the transport's loop stays there while it sends`() async throws {
+        try await with { pair in
+            let loop = pair.sender.eventLoopGroup.next()
+            #expect(loop === pair.sender.eventLoopGroup.next())
+            let stays = try await Task.detached(executorPreference: EventLoopTaskExecutor(loop)) {
+                try await pair.openStream()
+                try await pair.sender.send(message(7), to: pair.peer)
+                return loop.inEventLoop
+            }.value
+            #expect(stays)
+            #expect(pair.received() == [7])
+        }
+    }
+
     @Test func `connecting opens a stream`() async throws {
         try await with { pair in
             try await pair.sender.connect(to: pair.peer)
