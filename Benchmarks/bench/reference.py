@@ -39,7 +39,17 @@ LOADS = {
     "1 KiB, 10 nodes": Load(10, 1024, 10_000, 1, 5),
 }
 PATTERNS = ("ring", "mesh")
-SEND, TLS, PIPELINE, BARE = SIDES = ("`send`", "`send` with TLS", "Pipeline", "Bare TCP")
+TASKS, BARE = "Empty tasks", "Bare TCP"
+#: The flags of `marble-bench transport`, and whether it uses TLS.
+FORMS: dict[str, tuple[list[str], bool]] = {
+    "`send`": ([], False),
+    "`send`, TLS": ([], True),
+    "`send` on the loop": (["--event-loop"], False),
+    "Pipeline on the loop": (["--event-loop", "--pipeline"], False),
+    "Pipeline on the loop, TLS": (["--event-loop", "--pipeline"], True),
+    TASKS: (["--tasks-only"], False),
+}
+SIDES = (*FORMS, BARE)
 #: The share of the scheduled messages that must arrive within the measured time.
 RATE_SHARE_MIN = 0.98
 MESH_RATIO_GOAL = Goal("≤", 1.5, "×")
@@ -57,13 +67,21 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(rounds=3)
 
 
+def _sides(load: Load, pattern: str) -> list[str]:
+    """The cost of tasks matters only with small messages, and most on the largest cluster."""
+    omitted = set() if load.nodes == 10 and pattern == "ring" else {TASKS, "`send` on the loop"}
+    if load.payload_bytes > 1024:
+        omitted |= {side for side, (flags, _) in FORMS.items() if flags}
+    return [side for side in SIDES if side not in omitted]
+
+
 def _commands(load: Load, pattern: str, side: str, seconds: int, folder: Path) -> Iterator[list[object]]:
     options: list[object] = ["--payload", load.payload_bytes, "--rate", load.rate, "--seconds", seconds]
-    if side == TLS:
+    flags, uses_tls = FORMS.get(side, ([], False))
+    options += flags
+    if uses_tls:
         certificate, key = self_signed_certificate(folder)
         options += ["--tls-cert", certificate, "--tls-key", key]
-    elif side == PIPELINE:
-        options.append("--pipeline")
     ports = free_ports(load.nodes)
     for number, port in enumerate(ports):
         others = ports[number + 1 :] + ports[:number]
@@ -99,6 +117,8 @@ def measure(load: Load, pattern: str, side: str, seconds: int) -> dict[str, floa
             print(start + tick * number // load.nodes, file=node.stdin, flush=True)
         _expect(nodes, "sent")
         reports = [json.loads(node.communicate()[0]) for node in nodes]
+    if side == TASKS:
+        return {"cpu_us": sum(column(reports, "cpu_seconds")) / (load.nodes * load.rate * seconds) * 1e6}
     received = sum(column(reports, "received"))
     return {
         "messages_per_s": received / seconds,
@@ -112,11 +132,11 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     """Returns one part for each pattern. The sides take turns at going first."""
     parts: Parts = {}
     for pattern in options.patterns:
-        runs: dict[str, Runs] = {name: {side: [] for side in SIDES} for name in LOADS}
+        runs: dict[str, Runs] = {name: {side: [] for side in _sides(load, pattern)} for name, load in LOADS.items()}
         for number in range(options.rounds):
             for name, load in LOADS.items():
                 print(f"  round {number + 1}: {pattern}: {name}", file=sys.stderr)
-                for side in SIDES[::-1] if number % 2 else SIDES:
+                for side in _sides(load, pattern)[:: -1 if number % 2 else 1]:
                     runs[name][side].append(measure(load, pattern, side, options.seconds))
         parts[pattern] = {"rounds": options.rounds, "runs": runs}
     return {"parts": parts}
@@ -138,16 +158,20 @@ def _goals(load: Load, pattern: str, side: str, runs: Runs) -> Iterator[str]:
 def table(parts: Parts) -> str:
     """One table per pattern. Its rows are the reference's two message sizes, and then its larger clusters."""
     metrics = {"messages_per_s": "Messages/s", "p50_ms": "p50, ms", "p99_ms": "p99, ms", "cpu_us": "CPU per message, µs"}
+
+    def cell(runs: list[dict[str, float]], metric: str) -> str:
+        return spread(column(runs, metric)) if metric in runs[0] else ""
+
     tables = []
     for pattern, part in parts.items():
         rows = [
             [
                 f"{name}: {side}",
-                *(spread(column(part["runs"][name][side], metric)) for metric in metrics),
-                "" if side == BARE else "; ".join(_goals(load, pattern, side, part["runs"][name])),
+                *(cell(part["runs"][name][side], metric) for metric in metrics),
+                "" if side in (TASKS, BARE) else "; ".join(_goals(load, pattern, side, part["runs"][name])),
             ]
             for name, load in LOADS.items()
-            for side in SIDES
+            for side in _sides(load, pattern)
         ]
         tables.append(markdown([pattern.capitalize(), *metrics.values(), "Goal"], rows))
     return "\n\n".join(tables)

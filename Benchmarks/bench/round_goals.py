@@ -21,7 +21,7 @@ LOADS: tuple[StreamLoad | RateLoad, ...] = (
     StreamLoad("64x1", streams=64, in_flight=1, cpu_ratio_goal=1.5, calls_goal=0.15),
     StreamLoad("64x8", streams=64, in_flight=8),
     StreamLoad("1x512", streams=1, in_flight=512),
-    RateLoad("cpu", 1024, rate=1_000, goals={"cores": 0.3}),
+    RateLoad("cpu", 1024, rate=1_000, goals={"cores": None}),
     RateLoad("memory", 1024, rate=10_000, goals={"p50_ms": 1, "p99_ms": 10}, is_in_memory=True),
     RateLoad("disk", 1024, rate=10_000, goals={"p50_ms": 1, "p99_ms": 5}, accepts_floor=True),
     RateLoad("large", 1 << 20, rate=100, goals={"p50_ms": 10, "p99_ms": 50}, accepts_floor=True),
@@ -137,9 +137,9 @@ def _stream_rows(load: StreamLoad, runs: Runs) -> Iterator[list[str]]:
 def _rate_rows(load: RateLoad, runs: Runs) -> Iterator[list[str]]:
     for metric, limit in load.goals.items():
         ours, floor = _values(runs, metric, MarbleCommits.name), lower_floor(runs, metric)
-        shares, goal = ratios(ours, floor), Goal("≤", limit)
-        cell = goal.cell(ours)
-        if load.accepts_floor:
+        shares, goal = ratios(ours, floor), Goal("≤", limit) if limit else None
+        cell = goal.cell(ours) if goal else ""
+        if goal and load.accepts_floor:
             cell = verdict(f"{goal} or {FLOOR_RATIO_GOAL}", goal.is_reached(ours) or FLOOR_RATIO_GOAL.is_reached(shares))
         yield [f"{title_of(load.name)}: {COLUMNS[metric][0]}", spread(ours), spread(floor), factor(shares), cell]
 

@@ -23,8 +23,8 @@ class RateLoad:
     name: str
     value_bytes: int
     rate: int
-    #: Upper limits, by metric.
-    goals: dict[str, float]
+    #: Upper limits, by metric. A metric with `None` is only reported.
+    goals: dict[str, float | None]
     #: The disk can make a goal unreachable, so loads that depend on it may come close to the floor instead.
     accepts_floor: bool = False
     is_in_memory: bool = False
