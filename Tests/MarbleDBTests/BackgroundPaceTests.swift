@@ -26,6 +26,24 @@ import Testing
         #expect(abs(usedCores(jobs: 1, quota: 0.5, backlog: 1) - 0.5) < 0.01)
     }
 
+    @Test func `jobs take the idle part of the quota, and return it to the writes`() {
+        var pace = BackgroundPace()
+        var (now, processTime) = (ContinuousClock.now, Duration.zero)
+        let step = Duration.milliseconds(20)
+        func share(whileWritesWant demand: Double) -> Double {
+            var elapsed = step
+            for _ in 0..<400 {
+                let end = pace.nextStep(afterUsing: step, quota: 1, backlog: 0, now: now) + step
+                pace.observe(processTime: processTime, now: now)
+                (elapsed, now) = (end - now, end)
+                processTime += step + min(elapsed * demand, elapsed - step)
+            }
+            return step / elapsed
+        }
+        #expect(abs(share(whileWritesWant: 0.2) - 0.7) < 0.01)
+        #expect(abs(share(whileWritesWant: 1) - 0.25) < 0.01)
+    }
+
     @Test func `the lowest quota of the process's groups counts`() {
         func cores(_ files: [String: String]) -> Double? { CPUQuota.cores { files[$0] } }
         #expect(

@@ -5,8 +5,15 @@
 struct BackgroundPace {
     /// When the CPU time that was used so far is paid for.
     private var busyUntil: ContinuousClock.Instant?
+    /// The start of the current measurement, and the process's CPU time by then plus that of the jobs since.
+    private var sample: (began: ContinuousClock.Instant, excludedTime: Duration)?
+    /// The cores that everything but the jobs has used in the last measurement.
+    private var foregroundCores: Double = .infinity
 
-    /// The share of the quota while there is no backlog.
+    /// Jobs may use the idle part of the quota up to this total. The rest lets a growing load reclaim its share.
+    private static let utilizationMax: Double = 0.9
+    private static let sampleTime: Duration = .seconds(1)
+    /// The share of the quota while there is no backlog, and the writes need the rest.
     static let shareMin: Double = 0.25
     /// How long after the last write the limit ends.
     static let writeMemory: Duration = .seconds(5)
@@ -18,13 +25,29 @@ struct BackgroundPace {
         afterUsing cpuTime: Duration, quota cores: Double, backlog: Double,
         now: ContinuousClock.Instant
     ) -> ContinuousClock.Instant {
-        let share: Double = Self.shareMin + (1 - Self.shareMin) * min(max(backlog, 0), 1)
+        sample?.excludedTime += cpuTime
+        let share: Double = max(
+            Self.shareMin + (1 - Self.shareMin) * min(max(backlog, 0), 1),
+            Self.utilizationMax - foregroundCores / cores)
         // The step took at least as long as its CPU time at the full quota.
         let began: ContinuousClock.Instant = now - cpuTime / min(cores, 1)
         let end: ContinuousClock.Instant =
             max(busyUntil ?? began, began) + cpuTime / (cores * share)
         busyUntil = end
         return end
+    }
+
+    /// Takes the process's total CPU time, after a step has been accounted for.
+    mutating func observe(processTime: Duration, now: ContinuousClock.Instant) {
+        if let sample {
+            let elapsed = now - sample.began
+            guard elapsed >= Self.sampleTime else { return }
+            // An average over a long time without jobs says little about the current load.
+            foregroundCores =
+                elapsed > Self.sampleTime * 30
+                ? .infinity : max(processTime - sample.excludedTime, .zero) / elapsed
+        }
+        sample = (now, processTime)
     }
 
     /// Forgets the time that was used, because the jobs have run without the limit.

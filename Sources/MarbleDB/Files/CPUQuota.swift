@@ -7,9 +7,14 @@ enum CPUQuota {
     static var cores: Double? { cores(reading: ProcessMemory.text) }
 
     /// The CPU time that the calling thread has used.
-    static var threadTime: Duration {
+    static var threadTime: Duration { time(of: CLOCK_THREAD_CPUTIME_ID) }
+
+    /// The CPU time that all threads have used.
+    static var processTime: Duration { time(of: CLOCK_PROCESS_CPUTIME_ID) }
+
+    private static func time(of clock: clockid_t) -> Duration {
         var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        clock_gettime(clock, &time)
         return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
     }
 

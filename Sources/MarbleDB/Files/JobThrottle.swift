@@ -39,6 +39,7 @@ final class JobThrottle: Sendable {
                 state.quota = (CPUQuota.cores, .now)
             }
             guard let cores = state.quota?.cores else { return nil }
+            defer { state.pace.observe(processTime: CPUQuota.processTime, now: .now) }
             return state.pace.nextStep(afterUsing: used, quota: cores, backlog: backlog, now: .now)
         }
         while let end, .now < end, isLimiting() {
