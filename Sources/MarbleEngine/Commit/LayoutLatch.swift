@@ -14,6 +14,22 @@ final class LayoutLatch: Sendable {
         var isChanging: Bool = false
     }
 
+    /// Watches the writes in flight. A saturated cluster could miss a fixed deadline at every attempt, and would then never
+    /// split its shards.
+    struct Drain {
+        let patience: Duration
+        var progress: (writeCount: Int, time: Instant)?
+
+        /// Whether no write has ended for too long.
+        mutating func isStuck(at writeCount: Int, now: Instant) -> Bool {
+            if let progress, progress.writeCount <= writeCount {
+                return now >= progress.time + patience
+            }
+            progress = (writeCount, now)
+            return false
+        }
+    }
+
     let inDoubt: InDoubtEntries
     private let node: NodeContext
     private let state = Mutex(State())
@@ -53,16 +69,16 @@ final class LayoutLatch: Sendable {
 
     func leave(_ count: Int) { state.withLock { $0.writeCount -= count } }
 
-    /// Runs `change` while no write is in flight. Throws `superseded` if those in flight take too long.
+    /// Runs `change` while no write is in flight. Throws `superseded` if those in flight make no progress.
     func changing(_ change: @escaping @Sendable (RaftTerm) async throws -> Void) async throws {
         let term: RaftTerm = try await establishedTerm()
         try await inDoubt.resolve(in: term, isDrained: isDrained) { false }
         let busy = RaftError(.superseded, "the shards are being changed; try again")
         guard !state.withLock({ exchange(&$0.isChanging, with: true) }) else { throw busy }
         defer { state.withLock { $0.isChanging = false } }
-        let deadline: Instant = node.runtime.now + max(node.electionTimeout * 4, .seconds(4))
-        while state.withLock({ $0.writeCount > 0 }) {
-            guard node.runtime.now < deadline else { throw busy }
+        var drain = Drain(patience: max(node.electionTimeout * 4, .seconds(4)))
+        while case let count = state.withLock({ $0.writeCount }), count > 0 {
+            guard !drain.isStuck(at: count, now: node.runtime.now) else { throw busy }
             try await node.runtime.sleep(for: Self.pollInterval)
         }
         // In a task of its own: if the caller is cancelled, the latch must stay closed until the outcome is known.
