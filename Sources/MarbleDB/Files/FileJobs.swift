@@ -205,6 +205,18 @@ private final class JobQueue: Sendable {
         var writtenByteCount = 0
         var writtenTime = Duration.zero
         var isClosed = false
+
+        /// The position of the job to run. The jobs of one store keep their order.
+        ///
+        /// A table's shards are sealed together, but a move waits for only one of them, which therefore goes first.
+        func next(skipping damaged: [RunJob]) -> Int? {
+            func isRunnable(_ item: Item) -> Bool {
+                !damaged.contains { item.job === $0 || item.job.waits(for: $0) }
+            }
+            // A snapshot waits for one job after the other, and needs the later ones too.
+            let urgent = open.last { $0.job.isUrgent && isRunnable($0) }?.job
+            return open.firstIndex { isRunnable($0) && urgent?.sharesStore(with: $0.job) != false }
+        }
     }
 
     private static let doneCountMax = 50
@@ -251,7 +263,9 @@ private final class JobQueue: Sendable {
         guard let threadName else { return }
         worker.withLock { worker in
             if worker == nil {
-                worker = SerialWorker(name: threadName, retryInterval: .seconds(1)) {
+                worker = SerialWorker(
+                    name: threadName, priority: .background, retryInterval: .seconds(1)
+                ) {
                     [weak self] _ in
                     guard let self else { return false }
                     _ = runAll()
@@ -268,10 +282,7 @@ private final class JobQueue: Sendable {
         var damaged: [RunJob] = []
         while true {
             let job = jobs.withLock { jobs -> RunJob? in
-                let next = jobs.open.firstIndex { item in
-                    !damaged.contains { item.job === $0 || item.job.waits(for: $0) }
-                }
-                guard let next else { return nil }
+                guard let next = jobs.next(skipping: damaged) else { return nil }
                 jobs.open[next].began = .now
                 return jobs.open[next].job
             }

@@ -6,6 +6,7 @@ enum AllocationThread {
     static let start: Preallocation.Starter = { allocation in
         Thread.detachNewThread {
             Thread.current.name = "marble-allocate"
+            ThreadPriority.background.adopt()
             allocation.finish()
         }
     }

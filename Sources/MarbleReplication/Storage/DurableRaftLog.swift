@@ -104,7 +104,7 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         let filler = SegmentFiller(fileSystem: fileSystem, wake: wake)
         let reclaimer = SegmentReclaimer(wake: wake)
         let zeros = SerialWorker<Void>(
-            name: "marble-zeros", retryInterval: Self.fillInterval
+            name: "marble-zeros", priority: .background, retryInterval: Self.fillInterval
         ) { _ in
             let hasReclaimed: Bool = reclaimer.reclaimStep()
             return filler.fillSlice() || hasReclaimed

@@ -31,7 +31,7 @@ package final class SerialWorker<Job: Sendable>: Sendable {
     ///   - process: carries out jobs in order, never twice at a time; true asks for another call
     ///     after the interval.
     package init(
-        name: String, retryInterval: Duration = .seconds(1),
+        name: String, priority: ThreadPriority = .normal, retryInterval: Duration = .seconds(1),
         process: @escaping @Sendable (inout [Job]) -> Bool
     ) {
         self.process = process
@@ -39,6 +39,7 @@ package final class SerialWorker<Job: Sendable>: Sendable {
         let retryMilliseconds = Int(retryInterval / .milliseconds(1))
         let thread = Thread {
             Thread.current.name = name
+            priority.adopt()
             var taken: [Job] = []
             var turn = Self.take(&taken, from: queue)
             while turn != .end {

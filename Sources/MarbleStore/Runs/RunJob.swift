@@ -60,6 +60,7 @@ package final class RunJob: Sendable {
     private let state = Mutex(State.waiting)
     private let compression = Mutex(Compression())
     private let indexes = Mutex<[[Int]]>([])
+    private let waiterCount: Atomic<Int> = Atomic(0)
     private let ended = DispatchSemaphore(value: 0)
     /// What keeps its files from being written now.
     private let failure = Mutex<StoreError?>(nil)
@@ -118,6 +119,16 @@ package final class RunJob: Sendable {
         if isFinished { return nil }
         if let own = failure.withLock({ $0 }), own.code == .damaged { return own }
         return (inputs.compactMap(\.job) + capture.flushes).compactMap(\.damage).first
+    }
+
+    /// Whether it is a flush that a thread is waiting for.
+    package var isUrgent: Bool {
+        !isMerge && !isDeferred && waiterCount.load(ordering: .relaxed) > 0
+    }
+
+    /// Whether both write to the same table and shard.
+    package func sharesStore(with other: RunJob) -> Bool {
+        target.namePrefix == other.target.namePrefix
     }
 
     /// Whether a table waits for its files.
@@ -265,6 +276,8 @@ package final class RunJob: Sendable {
 
     /// Waits for the files. Throws once the job was given up, and as the patience says.
     func wait(_ patience: FilePatience) throws(StoreError) -> RunOutput {
+        waiterCount.add(1, ordering: .relaxed)
+        defer { waiterCount.subtract(1, ordering: .relaxed) }
         while ended.wait(timeout: .now() + Self.lookInterval) == .timedOut {
             guard let failure = damage ?? failure.withLock({ $0 }) else { continue }
             if patience == .untilFailure || failure.code == .damaged { throw failure }
