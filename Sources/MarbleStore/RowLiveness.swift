@@ -62,7 +62,7 @@ struct RowLiveness: Sendable {
 
     /// One bit a row, from each byte's lowest on.
     var bytes: [UInt8] {
-        words.flatMap { word in withUnsafeBytes(of: word.littleEndian) { [UInt8]($0) } }
+        words.map(\.littleEndian).withUnsafeBytes { [UInt8]($0) }
     }
 
     /// Nil if the bytes are not as many as `rowCount` rows have.

@@ -1,11 +1,13 @@
+import Foundation
 import MarbleArrow
 import MarbleEnvironment
 import MarbleReplication
-import MarbleStore
 import NIOCore
+import Synchronization
 import Testing
 
 @testable import MarbleDB
+@testable import MarbleStore
 
 /// Nodes that each have some shards must together behave like one ordinary table.
 @Suite struct DistributedTableTests {
@@ -316,7 +318,7 @@ import Testing
             case 7, 8:
                 guard cluster.nodes.count(where: { $0.held[shard] }) > 2 else { break }
                 node.database.localShards.drop(ShardSet(shard: shard), of: cluster.any.shardLayout!)
-            default: break
+            default: node.database.localShards.prepareSplit(of: cluster.any.shardLayout!)
             }
             if step % 10 == 9 { try cluster.check() }
         }
@@ -503,6 +505,47 @@ import Testing
         #expect(try cluster.checkAndApply(record.command, pieces: record.pieces) == nil)
         let found = try (0..<6).flatMap { try cluster.holder(of: $0).rows(of: $0) }
         #expect(found.sorted { $0.id < $1.id } == rows)
+    }
+
+    @Test func `a prepared split gives the same files, also if rows change after the preparation`()
+        throws
+    {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<1000))
+        let prepared = cluster.nodes[1]
+        prepared.finishJobs()
+        prepared.database.localShards.prepareSplit(of: cluster.any.shardLayout!)
+        let files = prepared.database.catalog.current.sortedByID[0].store.capture().neededFiles
+        #expect(!files.isEmpty && files.allSatisfy { $0.division.withLock { $0 != nil } })
+        // Two results share their memory only if neither was computed again.
+        let doubled = Partitioning(keyMask: 1, shardCount: 6, splitCount: 1)
+        let bitmaps = try (0..<2).map { _ in
+            try FileDivision(of: files[0], by: doubled).rows(of: 0)[0]
+        }
+        #expect(
+            Set(bitmaps.map { $0.withUnsafeBytes(\.baseAddress) }).count == 1 && !bitmaps[0].isEmpty
+        )
+        try cluster.write(Self.rows(100..<300), "delete")
+        try cluster.write(Self.rows(500..<550, price: 2))
+        try cluster.split()
+        #expect(files.allSatisfy { $0.division.withLock { $0 == nil } })
+        for node in cluster.nodes { node.finishJobs() }
+        try cluster.check()
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `the flush that a move waits for overtakes those of other shards`() throws {
+        let cluster = try Cluster()
+        for round in 0..<2 { try cluster.write(Self.rows(0..<300 - 100 * round)) }
+        let shards = try #require(cluster.any.catalog.current.sortedByID[0].store.capture().shards)
+        let awaited = try #require(shards.captures[2].runs.last?.job)
+        Thread.detachNewThread { _ = try? awaited.wait(.unlimited) }
+        while !awaited.isUrgent { sched_yield() }
+        cluster.any.runFileJobs(merges: false)
+        let flushed = cluster.any.storage.compactions.filter(\.mergedRunIDs.isEmpty).map(\.runID)
+        let (first, second) = (1 as UInt64, awaited.runID)
+        #expect(flushed == [first, second, first, first, second, second])
     }
 
     @Test func `shards split while some replicas are still merging their files`() throws {

@@ -56,6 +56,25 @@ package struct LocalShards: Sendable {
     /// To be called once that snapshot is durable. Doesn't block.
     package func endSecuring() { distribution.update { $0.securing = [] } }
 
+    /// Whether a snapshot has yet to make the distribution or a gained shard durable. Doesn't block.
+    package var awaitsSnapshot: Bool {
+        let state = distribution.current
+        return !state.unsecured.isEmpty || !state.securing.isEmpty
+    }
+
+    /// Whether a split would have to wait for sealed rows to reach their files. Doesn't block.
+    package var isFlushing: Bool { database.files?.jobs.sealedByteCount ?? 0 > 0 }
+
+    /// Reads the keys that a split of the layout needs, while entries are applied. It ends early once the layout has changed.
+    package func prepareSplit(of layout: ShardLayout) {
+        for table in tables {
+            guard let partitioning = table.partitioning,
+                partitioning.shardCount == layout.shardCount
+            else { continue }
+            table.store.capture().prepareSplit(of: partitioning) { distribution.layout == layout }
+        }
+    }
+
     /// Gives up this node's copies. Their files go with the next snapshot, unless a pin or a read has them.
     ///
     /// - Parameter layout: the one that the numbers refer to. After a split, nothing is dropped.

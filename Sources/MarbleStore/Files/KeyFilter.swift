@@ -1,3 +1,4 @@
+internal import CMarbleArrowData
 package import MarbleArrow
 
 /// Tells for most keys that a file doesn't have them: a split block Bloom filter, as the Parquet format
@@ -25,19 +26,47 @@ package struct KeyFilter: Sendable {
 
     @inline(__always)
     package func mayContain(_ hash: UInt64) -> Bool {
-        guard blockCount > 0 else { return true }
+        blockCount == 0 || bytes.withUnsafeBytes { mayContain(hash, in: $0) }
+    }
+
+    @inline(__always)
+    private func mayContain(_ hash: UInt64, in blocks: UnsafeRawBufferPointer) -> Bool {
         let offset = Self.position(hash, blockCount: blockCount) * Self.blockByteCount
-        return bytes.withUnsafeBytes { bytes in
-            // In which word a key that isn't there misses its bit can't be guessed, but nearly always it is one of the first four.
-            var missing: UInt32 = 0
-            for word in 0..<8 {
-                let bits = bytes.loadUnaligned(
-                    fromByteOffset: offset + word * 4, as: UInt32.self)
-                missing |= ~UInt32(littleEndian: bits) & Self.bit(hash, word)
-                if word == 3, missing != 0 { return false }
-            }
-            return missing == 0
+        // In which word a key that isn't there misses its bit can't be guessed, but nearly always it is one of the first four.
+        var missing: UInt32 = 0
+        for word in 0..<8 {
+            let bits = blocks.loadUnaligned(fromByteOffset: offset &+ word &* 4, as: UInt32.self)
+            missing |= ~UInt32(littleEndian: bits) & Self.bit(hash, word)
+            if word == 3, missing != 0 { return false }
         }
+        return missing == 0
+    }
+
+    /// Removes the positions whose hashes don't pass.
+    ///
+    /// The filters of a large table exceed the processor's cache, so blocks are requested long before they are tested.
+    func removeAbsent(from positions: inout [Int], hashes: [UInt64]) {
+        guard blockCount > 0 else { return }
+        let distance = 16
+        var passedCount = 0
+        bytes.withUnsafeBytes { bytes in
+            guard let blocks = bytes.baseAddress else { return }
+            positions.withUnsafeMutableBufferPointer { positions in
+                for ahead in 0..<positions.count + distance {
+                    if ahead < positions.count {
+                        let block = Self.position(hashes[positions[ahead]], blockCount: blockCount)
+                        marble_fetch_early(blocks + block &* Self.blockByteCount)
+                        // The file doesn't align blocks with cache lines.
+                        marble_fetch_early(blocks + (block &+ 1) &* Self.blockByteCount - 1)
+                    }
+                    guard ahead >= distance else { continue }
+                    let position = positions[ahead &- distance]
+                    positions[passedCount] = position
+                    passedCount &+= mayContain(hashes[position], in: bytes) ? 1 : 0
+                }
+            }
+        }
+        positions.removeLast(positions.count - passedCount)
     }
 
     @inline(__always)

@@ -21,6 +21,8 @@ package final class TableFile: Sendable {
     let indexes = HashIndexes()
     /// Held while one of them is opened or built.
     let indexing = Mutex(())
+    /// The shards of its rows after a split that is about to happen.
+    let division: Mutex<FileDivision?> = Mutex(nil)
     private let keyTypes: [ArrowType]
     private let shared: FileBatch.File
     private let copy: Mutex<Copy>
@@ -188,17 +190,18 @@ package final class TableFile: Sendable {
             sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }), let keys
         else { return [] }
         if indexRound.load(ordering: .relaxed) != shared.round.current { try checkIndex() }
-        return [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
+        var passed = [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
+            let (first, width) = (prefixes.lowerBound, prefixes.upperBound - prefixes.lowerBound)
+            var inRangeCount = 0
             for position in sought.open {
                 // Whether a key passes can't be guessed: it is noted in any case, and overwritten by the next one.
-                passed.initializeElement(at: count, to: position)
-                // The filter is memory that isn't in the processor's cache: it is asked for few keys.
-                let passes =
-                    keys.prefixes.contains(sought.prefixes[position])
-                    && keys.filter.mayContain(sought.hashes[position])
-                count += passes ? 1 : 0
+                passed.initializeElement(at: inRangeCount, to: position)
+                inRangeCount &+= sought.prefixes[position] &- first <= width ? 1 : 0
             }
+            count = inRangeCount
         }
+        keys.filter.removeAbsent(from: &passed, hashes: sought.hashes)
+        return passed
     }
 
     /// Filter and samples are read where they lie, so the disk can damage them like rows.

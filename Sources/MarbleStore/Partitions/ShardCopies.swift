@@ -1,4 +1,5 @@
 import MarbleArrow
+import Synchronization
 
 /// What one node has of all shards of a partitioned table. Only the table's writer uses it.
 package struct ShardCopies {
@@ -128,6 +129,9 @@ package struct ShardCopies {
                 try division.divide(source, among: [shard: low, shard + count: high])
             }
             (halves[shard], halves[shard + count]) = (ShardCopy(low), ShardCopy(high))
+        }
+        for file in stores.flatMap({ $0.capture().neededFiles }) {
+            file.division.withLock { $0 = nil }
         }
         (partitioning, copies) = (doubled, halves)
     }

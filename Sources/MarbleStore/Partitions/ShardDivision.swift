@@ -10,7 +10,7 @@ struct ShardDivision {
 
     private static let scanLimit = ScanBatchLimit(rowCount: 65536, byteCount: 4 << 20)
 
-    /// Reads the keys of all rows. Waits for sealed rows to be in their files.
+    /// Reads the keys of all rows, apart from those of prepared files. Waits for sealed rows to be in their files.
     ///
     /// - Parameter targets: empty stores, by shard. Rows of other shards are left out.
     func divide(_ source: any TableStore, among targets: [Int: any ShardStore]) throws(StoreError) {
@@ -41,7 +41,12 @@ struct ShardDivision {
                 ? [ShardRows(shard: partitioning.shardCount - 1, rows: batch)]
                 : try partitioning.split(batch, keyColumns: keyColumns)
             for piece in pieces {
-                targets[piece.shard]?.upsert(piece.rows, version: capture.version)
+                guard !keyColumns.isEmpty else {
+                    targets[piece.shard]?.upsert(piece.rows, version: capture.version)
+                    continue
+                }
+                // No live row of a file has one of these keys, so an upsert would search the files in vain.
+                try targets[piece.shard]?.restore(piece.rows, version: capture.version)
             }
         }
         // Compaction gives each shard files of its own.
@@ -53,21 +58,18 @@ struct ShardDivision {
     {
         var divided = Dictionary(uniqueKeysWithValues: shards.map { ($0, run) })
         for (position, part) in run.parts.enumerated() {
-            for (number, chunk) in try part.chunks(part.liveness).enumerated() {
-                // The file may be from before a change of columns.
-                let keyColumns: [Int] = chunk.rows.keyColumns
-                let keys: ArrowRecordBatch = try chunk.rows.read(columns: keyColumns)
-                let wordCount = (chunk.rowCount + 63) / 64
-                var words = [UInt64](repeating: 0, count: partitioning.shardCount * wordCount)
-                let owners = partitioning.shards(of: keys, keyColumns: keyColumns)
-                for (row, shard) in owners.enumerated() {
-                    words[Int(shard) * wordCount + row / 64] |= 1 << UInt64(row % 64)
-                }
+            let chunks = try part.chunks(part.liveness)
+            var first = 0
+            for file in part.files {
+                let division = try FileDivision(of: file, by: partitioning)
                 for shard in shards {
-                    var kept = chunk
-                    kept.keep(Array(words[shard * wordCount..<(shard + 1) * wordCount]))
-                    divided[shard]?.parts[position].liveness[number] = kept.livenessBytes
+                    for (number, rows) in zip(first..., division.rows(of: shard)) {
+                        var kept = chunks[number]
+                        kept.keep(rows)
+                        divided[shard]?.parts[position].liveness[number] = kept.livenessBytes
+                    }
                 }
+                first += file.chunks.count
             }
         }
         return divided
