@@ -13,14 +13,15 @@ import pytest
 from data import EVENTS, events
 from load import Client, Writing, check_rows, start_writers, wait_for_calls, wait_for_progress
 from pyarrow import flight
-from rig.client import TIMEOUT, act, connected, create_table, keyed, read, status_of, write
+from rig.client import TIMEOUT, act, connected, create_table, keyed, read, read_system, status_of, write
 from rig.commands import at, marble
-from rig.placement import wait_settled
+from rig.placement import join, wait_settled
 from rig.processes import binary, wait_until
 from rig.reasons import action, get, put, reason_of
 from rig.releases import COMMITS_BEFORE_0_2, COMMITS_BEFORE_0_3, COMMITS_SINCE_0_3, EARLIER, name
 from rig.shards import partitioned, shards_of, wait_balanced
 from rig.sql import begin, sql
+from rig.table_files import compact, wait_written
 
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
 
@@ -464,6 +465,63 @@ def test_both_versions_maintain_each_other_s_views_and_counters(make_cluster, ea
     restart_with(old, None)
     restart_with(last, None)
     write_and_compare()
+
+
+@release_0_4
+@pytest.mark.parametrize("leader", [0, 2], ids=["old", "new"])
+def test_both_versions_write_the_same_files_after_a_split(make_cluster, earlier, leader):
+    cluster = make_cluster(flags=["--election-timeout-ms", "3000"], start=False)
+    cluster.nodes[0].program = cluster.nodes[1].program = earlier
+    node = cluster.start().nodes[leader]
+    make_leader(cluster, node)
+    sql(node, "create table rows (id bigint primary key, n bigint) partitioned by (id)")
+    sql(node, "insert into rows select range, 0 from range(50000)")
+    compact(cluster, "rows", 50_000)
+    join(cluster, 3)
+    # The split divides both files with dead rows and memtables.
+    sql(node, "update rows set n = 1 where id % 5 = 0")
+    join(cluster)
+    assert wait_settled(cluster, 240)["shard_count"] == 24
+    wait_written(cluster)
+
+    def have_three_copies():
+        # A file's name ends with the checksum of its rows.
+        names = [name for each in cluster.nodes for name in read_system(each, "sstables")["file"].to_pylist()]
+        return {names.count(name) for name in names} == {3}
+
+    wait_until(have_three_copies, 60, "all replicas have the same files")
+    for each in cluster.nodes:
+        assert sql(each, "select count(*), sum(n) from rows") == [(50_000, 10_000)]
+
+
+@release_0_4
+def test_both_versions_journal_large_changes_and_expire_rows(make_cluster, earlier):
+    cluster = make_cluster(flags=["--election-timeout-ms", "3000"], start=False)
+    old, _, new = cluster.nodes
+    old.program = earlier
+    cluster.start()
+    sql(new, "create table rows (id bigint primary key, n bigint, body varchar) with (keep_changes = '1 hour')")
+    sql(new, "insert into rows select range, 0, repeat('x', 10000) from range(2000)")
+    sql(new, "create materialized view total as select sum(n) as n from rows")
+    sql(new, "create table readings (taken timestamp) with (retention = '1 day', retention_column = 'taken')")
+
+    def change(leader, number):
+        make_leader(cluster, leader)
+        sql(leader, f"update rows set n = {number}, body = repeat('{number}', 10000)")
+        sql(leader, "insert into readings values ('2000-01-01'), ('2200-01-01')")
+        sql(leader, "refresh materialized view total")
+        for node in cluster.nodes:
+            assert sql(node, "select n from total") == [(2000 * number,)]
+            wait_until(lambda node=node: read(node, "readings").num_rows == number, 30, "the old reading has expired")
+
+    change(old, 1)
+    change(new, 2)
+    restart_with(old, None)
+    change(new, 3)
+    discard_log(new)
+    restart_with(old, earlier)
+    change(new, 4)
+    change(old, 5)
 
 
 @release_0_4

@@ -12,8 +12,12 @@ struct MemberChange: Sendable {
 
     /// Adds a learner, or returns the one that was added for this endpoint and has never come.
     ///
-    /// - Parameter isWitness: whether it keeps no state; one that was added as a witness is one in any case.
-    func add(_ endpoint: String, isWitness: Bool) async throws -> (RaftMembers, RaftNodeID) {
+    /// - Parameters:
+    ///   - isWitness: whether it keeps no state; one that was added as a witness is one in any case.
+    ///   - onlyChecks: returns or throws as the addition would, and changes nothing.
+    func add(_ endpoint: String, isWitness: Bool, onlyChecks: Bool = false) async throws -> (
+        RaftMembers, RaftNodeID
+    ) {
         guard !isWitness || peers.memberFeatures.contains(.witnesses) else {
             throw RaftError(
                 .unavailable,
@@ -29,7 +33,7 @@ struct MemberChange: Sendable {
         let aliases = await EndpointAddresses.aliases(
             of: endpoint, among: known, resolves: peers.transport.usesSockets)
         let assumedIndex = try await lastAssumedIndex()
-        let members = try await change { driver throws(RaftError) in
+        let members = try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
             guard assumedIndex == 0 || driver.core.firstIndex > assumedIndex else {
                 throw RaftError(
                     .unavailable,

@@ -57,8 +57,14 @@ struct PeerRequests {
                 "this is cluster \"\(clusterID)\", not \"\(request.clusterID)\"")
         }
         do {
-            let (members, nodeID) = try await MemberChange(group: group, peers: peers)
-                .add(request.endpoint, isWitness: request.isWitness == true)
+            let change = MemberChange(group: group, peers: peers)
+            let (endpoint, isWitness) = (request.endpoint, request.isWitness == true)
+            if let prepare = peers.shards?.prepareJoin {
+                await prepare(try change.add(endpoint, isWitness: isWitness, onlyChecks: true).0)
+                // A node that has stopped waiting must not become a member.
+                try Task.checkCancellation()
+            }
+            let (members, nodeID) = try await change.add(endpoint, isWitness: isWitness)
             return RaftJoin.Reply(
                 nodeID: nodeID, members: members, peers: peers.introductions)
         } catch let error as RaftError where error.code == .notLeader {

@@ -72,7 +72,7 @@ struct RaftJoin: Sendable {
     func join(at endpoint: String) async throws(RaftError) -> NodeIdentity {
         let request = Request(
             clusterID: settings.clusterID, endpoint: settings.endpoint, isWitness: isWitness)
-        let deadline = ContinuousClock.now + Self.patience
+        var deadline = ContinuousClock.now + Self.patience
         var asked = endpoint
         var hasWarned = false
         while true {
@@ -94,6 +94,8 @@ struct RaftJoin: Sendable {
                 let reason = (error as? FlightError)?.reasonForNode ?? "\(error)"
                 if isTransient, !hasWarned {
                     hasWarned = true
+                    // The leader may have held the request while it prepared for this node.
+                    deadline = .now + Self.patience
                     logger.warning(
                         "can't join yet; retrying for 30 seconds",
                         metadata: ["through": "\(asked)", "reason": "\(reason)"])

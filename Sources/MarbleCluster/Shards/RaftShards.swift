@@ -17,6 +17,7 @@ package final class RaftShards: @unchecked Sendable {
         /// The root's latest.
         var members: RaftMembers?
         var routes = ShardRoutes()
+        var prepareJoin: (@Sendable (RaftMembers) async -> Void)?
     }
 
     private let root: RaftGroup
@@ -152,6 +153,7 @@ package final class RaftShards: @unchecked Sendable {
     /// On the loop.
     func stop() {
         ticker?.cancel()
+        prepareJoin = nil
         for group in groupsOnLoop { group.stop() }
         running.withLockedValue { $0.workers }?.stop()
     }
@@ -226,6 +228,12 @@ package final class RaftShards: @unchecked Sendable {
     }
 
     // MARK: Requests, from any thread
+
+    /// Runs on the root's leader before a joining node is added, with the members that there will be.
+    package var prepareJoin: (@Sendable (RaftMembers) async -> Void)? {
+        get { running.withLockedValue { $0.prepareJoin } }
+        set { running.withLockedValue { $0.prepareJoin = newValue } }
+    }
 
     /// Appends payloads to shards that this node leads. The owner hears of each by its position, once it is committed.
     package func propose(

@@ -9,12 +9,13 @@ internal import Synchronization
 final class CopyReconciler: Sendable {
     private let node: NodeContext
     private let fetches: FetchScheduler
+    private let splits: SplitPreparer
     private let isSecuring = Atomic<Bool>(false)
 
     private var local: LocalShards { node.database.localShards }
 
-    init(_ node: NodeContext, fetches: FetchScheduler) {
-        (self.node, self.fetches) = (node, fetches)
+    init(_ node: NodeContext, fetches: FetchScheduler, splits: SplitPreparer) {
+        (self.node, self.fetches, self.splits) = (node, fetches, splits)
     }
 
     /// Begins what is due.
@@ -30,6 +31,7 @@ final class CopyReconciler: Sendable {
                 ? [] : lacking.converted(from: layout.shardCount, to: layout.shardCount / 2)
             secure(inventory.held.intersection(inventory.unsecured).subtracting(incomplete))
         }
+        if pool.count > layout.shardCount { splits.begin(for: layout) }
         guard pool.count == layout.shardCount else { return }
         local.keepFiles(of: lacking)
         fetches.cancel(except: own)
@@ -41,7 +43,7 @@ final class CopyReconciler: Sendable {
         let following: [Int] = try await host.duties { duties in
             lacking.shards.filter { duties.isFollowing($0, commitIndex: view.commitIndex(of: $0)) }
         }
-        for shard in following { fetches.begin(shard, holders: view.sources(of: shard)) }
+        for shard in following { fetches.begin(shard, holders: view.sources(of: shard), in: pool) }
     }
 
     private func drop(

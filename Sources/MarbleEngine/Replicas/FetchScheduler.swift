@@ -44,12 +44,11 @@ final class FetchScheduler: Sendable {
     }
 
     /// Does nothing if the shard is being fetched, or has to wait.
-    func begin(_ shard: Int, holders: [RaftNodeID]) {
-        // A leader has more to do than a follower.
+    func begin(_ shard: Int, holders: [RaftNodeID], in pool: ShardPool) {
         let leader: RaftNodeID? = node.raft.shards?.leaders.dropFirst(shard).first ?? nil
         let others: [RaftNodeID] = node.runtime.shuffled(holders.filter { $0 != node.id })
         let sources: [RaftNodeID] = node.directory.nearestFirst(
-            others.sorted { $0 != leader && $1 == leader })
+            pool.leastBusyFirst(others, holding: shard, leader: leader))
         state.withLockedValue { state in
             let (count, retryTime): (Int, Instant) = state.failures[shard] ?? (0, node.runtime.now)
             guard !sources.isEmpty, state.running[shard] == nil, retryTime <= node.runtime.now,

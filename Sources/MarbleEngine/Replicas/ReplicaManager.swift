@@ -21,8 +21,12 @@ struct ReplicaManager: Sendable {
 
     private var isMoving: Bool { pool?.placements?.contains { !$0.isSettled } == true }
 
+    /// Down to a third during moves, but not in a large cluster, where the reports would displace the leader's writes.
     private var interval: Duration {
-        ReportCollector.interval(electionTimeout: node.electionTimeout) / (isMoving ? 3 : 1)
+        let usual = ReportCollector.interval(electionTimeout: node.electionTimeout)
+        guard isMoving else { return usual }
+        let nodeCount = node.directory.view?.nodes.count ?? 0
+        return min(usual * max(nodeCount - 2, 3) / 9, usual)
     }
 
     /// Longer in a large, healthy cluster, because the leader's work grows with the square of its size.
@@ -35,8 +39,9 @@ struct ReplicaManager: Sendable {
     init(_ pipeline: CommitPipeline) {
         node = pipeline.node
         (reporter, sender, fetches) = (NodeReporter(node), ShardSender(node), FetchScheduler(node))
-        copies = CopyReconciler(node, fetches: fetches)
-        balancer = ShardBalancer(pipeline: pipeline)
+        let splits = SplitPreparer(node)
+        copies = CopyReconciler(node, fetches: fetches, splits: splits)
+        balancer = ShardBalancer(pipeline: pipeline, splits: splits)
     }
 
     func start(in jobs: PeriodicJobs) {
@@ -62,7 +67,11 @@ struct ReplicaManager: Sendable {
             guard pool != nil else { return try await balancer.resetScale() }
             if managesShards { try await balancer.step(node.replicas.host) }
         }
-        start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
+        start("upkeep of shard logs") { host, round in
+            // Freeing logs can need a snapshot, which should serve many moves at once.
+            let period = isMoving && !host.isSpaceLow ? 600 : 20
+            try await resetLogs(host, empties: round.isMultiple(of: period))
+        }
         jobs.start("backfilling the log", every: interval, with: 0) { failureCount in
             guard node.database.isDistributed else { return }
             try await LogBackfill(node: node).step(failureCount: &failureCount)

@@ -7,6 +7,7 @@ internal import MarbleStore
 /// Carries out the planner's decisions, on the root's leader.
 struct ShardBalancer: Sendable {
     let pipeline: CommitPipeline
+    let splits: SplitPreparer
 
     private var node: NodeContext { pipeline.node }
     private var database: Database { node.database }
@@ -20,13 +21,11 @@ struct ShardBalancer: Sendable {
         try await pipeline.establishedTerm()
         guard let members = node.raft.shards?.members, let pool = members.shardPool else { return }
         guard let layout = database.shardLayout else {
-            let replicaCount = view.liveReports.map(\.replicaCount).max() ?? .max
-            guard node.shouldDistribute(over: members, replicaCount) else { return }
-            try await pipeline.setLayout(ShardLayout(shardCount: pool.count))
-            return logger.notice("shards are placed on some of the nodes from now on")
+            return try await ShardSetup(pipeline).distributeIfDue(over: members, given: view)
         }
         // The groups of a split come first, so that they exist when the first pieces for them do.
         guard pool.count == layout.shardCount else {
+            try await splits.wait(for: layout)
             try await pipeline.setLayout(
                 ShardLayout(shardCount: pool.count, splitCount: layout.splitCount + 1))
             return logger.notice("split the shards", metadata: ["count": "\(pool.count)"])

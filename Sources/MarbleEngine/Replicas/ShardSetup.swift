@@ -1,11 +1,15 @@
+internal import Logging
 internal import MarbleDB
-internal import MarbleReplication
+package import MarbleReplication
 
-/// Gives a cluster its shards once it has a partitioned table. It runs on the leader.
+/// Gives a cluster its shards once it has a partitioned table, and distributes them once it has enough nodes. It runs on the leader.
 package struct ShardSetup: Sendable {
     private let pipeline: CommitPipeline
     /// The setting `shard_replicas`, as the node was started with it. The planner follows later changes.
     private let replicaCount: Int
+
+    /// How long a joining node waits for the first snapshot of the distributed database.
+    private static let joinDelayMax: Duration = .seconds(25)
 
     private var node: NodeContext { pipeline.node }
 
@@ -39,6 +43,40 @@ package struct ShardSetup: Sendable {
         if !node.database.catalog.shardSizes.isEmpty { try? await ensureShards() }
     }
 
+    /// Logs the first layout if there are more data nodes than replicas. The planner then places the shards.
+    func distributeIfDue(over members: RaftMembers, given view: ClusterView) async throws {
+        guard let pool = members.shardPool, node.shouldDistribute(over: members, view.replicaCount)
+        else { return }
+        try await pipeline.setLayout(ShardLayout(shardCount: pool.count))
+        node.logger.notice("shards are placed on some of the nodes from now on")
+    }
+
+    /// Distributes the database before the node joins that makes this necessary. Otherwise that node would first receive the rows
+    /// and logs of all shards, and then delete most of them.
+    ///
+    /// - Parameter next: the members after the join.
+    package func prepareJoin(to next: RaftMembers) async throws {
+        guard next.shardPool != nil, !node.raft.isWitness, let view = node.directory.view,
+            try await members().dataNodeCount <= view.replicaCount
+        else { return }
+        var isPending: Bool {
+            guard node.database.isDistributed else {
+                return node.shouldDistribute(over: next, view.replicaCount)
+            }
+            return node.directory.pool?.placements == nil
+                || node.database.localShards.awaitsSnapshot
+        }
+        let deadline = node.runtime.now + Self.joinDelayMax
+        while isPending, node.raft.isLeader, node.runtime.now < deadline {
+            do {
+                try await distributeIfDue(over: next, given: view)
+            } catch let error as RaftError where error.code == .superseded {
+                // Another join is logging the same layout.
+            }
+            try await node.runtime.sleep(for: .milliseconds(100))
+        }
+    }
+
     private func members() async throws -> RaftMembers {
         try await node.replicas.host.withDrivers { root, _, _ in root.members }
     }
@@ -55,6 +93,15 @@ extension NodeContext {
     /// Whether every data node has all rows, although fewer replicas are required.
     func shouldDistribute(over members: RaftMembers, _ replicaCount: Int) -> Bool {
         !database.isDistributed && database.membersHave(.placement)
-            && members.members.count { !$0.isWitness } > replicaCount
+            && members.dataNodeCount > replicaCount
     }
+}
+
+extension RaftMembers {
+    fileprivate var dataNodeCount: Int { members.count { !$0.isWitness } }
+}
+
+extension ClusterView {
+    /// The highest `shard_replicas` of a live node.
+    fileprivate var replicaCount: Int { liveReports.map(\.replicaCount).max() ?? .max }
 }

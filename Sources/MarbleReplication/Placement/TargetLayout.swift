@@ -40,7 +40,13 @@ struct TargetLayout {
                     replicas: replicas[shard], roster: roster)
             }
         }
-        return moves.sorted { $0.reason.rank < $1.reason.rank }
+        // Every batch has rows for all shards, so writes become faster only when the fullest node is relieved.
+        let shards = Self.shardsByNode(replicas)
+        func priority(_ move: PlannedMove) -> (Int, Int) {
+            let source = move.reason == .balance ? move.from : nil
+            return (move.reason.rank, -(source.flatMap { shards[$0]?.count } ?? 0))
+        }
+        return moves.sorted { priority($0) < priority($1) }
     }
 
     /// Pairs the nodes that leave a shard with those that join it.

@@ -85,6 +85,20 @@ package struct ShardPool: Sendable, Equatable, Codable {
         return ShardSet(shards: placements.indices.lazy.filter { placements[$0].includes(node) })
     }
 
+    /// Orders the possible sources of a copy. Equally suitable nodes keep their order.
+    ///
+    /// The nodes with the most shards limit the cluster's writes, and a leader has more to do than a follower. Nodes that have
+    /// left the shard come last, because they are about to delete their copies.
+    package func leastBusyFirst(_ nodes: [RaftNodeID], holding shard: Int, leader: RaftNodeID?)
+        -> [RaftNodeID]
+    {
+        func rank(_ node: RaftNodeID) -> (Int, Int) {
+            let own = shards(of: node)
+            return (own[shard] ? own.count : .max, node == leader ? 1 : 0)
+        }
+        return nodes.sorted { rank($0) < rank($1) }
+    }
+
     /// The membership of a shard before its first entry.
     package func founders(ofShard shard: Int) -> RaftMembership {
         guard let voters = placements?[shard].founders else { return founders }

@@ -1,4 +1,5 @@
 internal import Logging
+internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -95,6 +96,10 @@ final class NodeServices: Sendable {
     /// Starts the background work, once Raft is running.
     func start() {
         engine.start()
+        // After a failure, the balancer distributes the database once the node has joined.
+        (try? router.raft())?.shards?.prepareJoin = { [setup = engine.shardSetup] in
+            try? await setup.prepareJoin(to: $0)
+        }
         engine.views.start(viewEvaluator, in: engine.jobs)
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)

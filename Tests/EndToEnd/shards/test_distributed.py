@@ -1,7 +1,10 @@
 """Shards on subsets of the nodes: clusters that grow, shrink, restart and lose nodes keep every row."""
 
 import json
+import os
+import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import ledgers
@@ -110,6 +113,32 @@ def test_a_cluster_grows_and_shrinks_under_load_and_kills(make_cluster, size):
         shrunk = wait_settled(cluster)
     assert replicas(shrunk) == [[1, 2, 3]] * grown["shard_count"]
     assert_all_rows(cluster, ledger)
+
+
+def test_the_first_new_nodes_receive_only_their_own_shards(make_cluster):
+    cluster = start_with_bulk_rows(make_cluster)
+    leader = cluster.leader()
+    wait_until(lambda: all(each["rows"] for each in balance_of(leader)["nodes"]), 30, "the nodes have reported")
+    act(leader, "pause_balance")
+    joined = [cluster.add(through=leader, wait=False) for _ in range(2)]
+    for node in joined:
+        node.wait_ready()
+        wait_until(node.is_serving, 60, "the new node serves clients")
+        assert read(node, "bulk").columns == bulk_rows().columns
+        assert not list((node.data_directory / "tables").rglob("*.arrow"))
+    log = leader.process.output()
+    assert log.index("shards are placed") < log.index("learner")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a nice value per thread")
+def test_flushes_yield_to_requests(make_cluster):
+    pid = start_with_bulk_rows(make_cluster).nodes[0].process.pid
+    nice = {}
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):
+            nice[(thread / "comm").read_text().strip()] = os.getpriority(os.PRIO_PROCESS, int(thread.name))
+    usual = os.getpriority(os.PRIO_PROCESS, pid)
+    assert (nice["marble-apply"], nice["marble-seal"]) == (usual, min(usual + 5, 19))
 
 
 @pytest.mark.parametrize("size", [4, pytest.param(5, marks=pytest.mark.slow)])

@@ -8,6 +8,26 @@ import Testing
 
     // MARK: Properties
 
+    @Test(arguments: seeds)
+    func `a growing cluster relieves its fullest node first`(seed: UInt64) {
+        var model = PlacementModel(nodeCount: 3, shardCount: 24, seed: seed)
+        model.shardByteCount = 1 << 30
+        model.join()
+        for _ in 0..<500 where !model.planner.isBalanced {
+            model.step()
+            let counts = (1...3).map { id in model.placements.count { $0.replicas.contains(id) } }
+            #expect(counts.max()! - counts.min()! <= 1)
+        }
+        #expect(model.copyCount == 18)
+    }
+
+    @Test func `a copy comes from the replica with the fewest shards`() {
+        let pool = ShardPool(
+            [[1, 2, 4], [1, 2, 3]].map { ShardPlacement(replicas: $0, leader: 1) },
+            root: RaftMembership(voters: [1, 2, 3]))
+        #expect(pool.leastBusyFirst([3, 1, 2, 4], holding: 0, leader: 1) == [4, 2, 1, 3])
+    }
+
     @Test func `leaders move to the leader zone once, and spread evenly over its nodes`() {
         var model = PlacementModel(zones: ["a", "b", "c", "a", "b", "c", "a"], shardCount: 18)
         #expect(model.planner.isBalanced)
