@@ -503,7 +503,7 @@ def test_both_versions_journal_large_changes_and_expire_rows(make_cluster, earli
     sql(new, "create table rows (id bigint primary key, n bigint, body varchar) with (keep_changes = '1 hour')")
     sql(new, "insert into rows select range, 0, repeat('x', 10000) from range(2000)")
     sql(new, "create materialized view total as select sum(n) as n from rows")
-    sql(new, "create table readings (taken timestamp) with (retention = '1 day', retention_column = 'taken')")
+    sql(new, "create table readings (taken timestamp) with (retention = '1 minute', retention_column = 'taken')")
 
     def change(leader, number):
         make_leader(cluster, leader)
