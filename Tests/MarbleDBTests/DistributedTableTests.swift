@@ -537,11 +537,11 @@ import Testing
     @Test(.timeLimit(.minutes(1)))
     func `the flush that a move waits for overtakes those of other shards`() throws {
         let cluster = try Cluster()
-        for round in 0..<2 { try cluster.write(Self.rows(0..<300 - 100 * round)) }
+        for ids in [0..<300, 300..<600] { try cluster.write(Self.rows(ids)) }
         let shards = try #require(cluster.any.catalog.current.sortedByID[0].store.capture().shards)
         let awaited = try #require(shards.captures[2].runs.last?.job)
         Thread.detachNewThread { _ = try? awaited.wait(.unlimited) }
-        while !awaited.isUrgent { sched_yield() }
+        while !awaited.isUrgent, !Task.isCancelled { sched_yield() }
         cluster.any.runFileJobs(merges: false)
         let flushed = cluster.any.storage.compactions.filter(\.mergedRunIDs.isEmpty).map(\.runID)
         let (first, second) = (1 as UInt64, awaited.runID)
