@@ -63,7 +63,7 @@ struct LivenessCheck {
             && world.processes.map(\.id) == members.members.map(\.nodeID)
             && world.processes.allSatisfy {
                 $0.root.driver.members == members && $0.stalls.stall == nil
-                    && $0.coordinator?.haveRootVoters != false
+                    && $0.frozenUntil <= world.now && $0.coordinator?.haveRootVoters != false
             }
             && leader.view?.nodes.values.allSatisfy(\.isWorking) != false
     }
