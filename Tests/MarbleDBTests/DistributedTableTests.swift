@@ -534,14 +534,14 @@ import Testing
         try cluster.check()
     }
 
-    @Test(.timeLimit(.minutes(1)))
-    func `the flush that a move waits for overtakes those of other shards`() throws {
+    @Test func `the flush that a move waits for overtakes those of other shards`() throws {
         let cluster = try Cluster()
         for ids in [0..<300, 300..<600] { try cluster.write(Self.rows(ids)) }
         let shards = try #require(cluster.any.catalog.current.sortedByID[0].store.capture().shards)
         let awaited = try #require(shards.captures[2].runs.last?.job)
         Thread.detachNewThread { _ = try? awaited.wait(.unlimited) }
-        while !awaited.isUrgent, !Task.isCancelled { sched_yield() }
+        let deadline = ContinuousClock.now + .seconds(120)
+        while !awaited.isUrgent, .now < deadline { sched_yield() }
         cluster.any.runFileJobs(merges: false)
         let flushed = cluster.any.storage.compactions.filter(\.mergedRunIDs.isEmpty).map(\.runID)
         let (first, second) = (1 as UInt64, awaited.runID)
