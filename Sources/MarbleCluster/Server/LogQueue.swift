@@ -12,8 +12,6 @@ final class LogQueue: @unchecked Sendable {
     /// The writes that are performed at the end of the loop's turn, at most one per group.
     private var promptJobs: [LogJob] = []
     private var promptGroups: [RaftGroupID] = []
-    /// Runs once those writes have been acknowledged, or handed to the log's thread.
-    private var followUp: (@Sendable () -> Void)?
     /// How to fail each task that waits in `read`.
     private let readers = NIOLockedValueBox<
         (count: Int, waiting: [Int: @Sendable (RaftError) -> Void])
@@ -41,15 +39,6 @@ final class LogQueue: @unchecked Sendable {
     func submit(_ job: LogJob) {
         for waiting in takePromptJobs() { writer.submit(waiting) }
         writer.submit(job)
-    }
-
-    /// Whether a group has a write that is performed at the end of the loop's turn.
-    func hasPromptWrite(of group: RaftGroupID) -> Bool { promptGroups.contains(group) }
-
-    /// Runs `body` after the prompt writes, and after the messages that acknowledge them. It replaces an earlier one.
-    func afterPromptWrites(_ body: @escaping @Sendable () -> Void) {
-        precondition(!promptJobs.isEmpty, "no write would trigger the follow-up")
-        followUp = body
     }
 
     /// Reads on the log's thread. From any thread.
@@ -81,8 +70,6 @@ final class LogQueue: @unchecked Sendable {
 
     private func writePromptly() {
         if !promptJobs.isEmpty { writer.runPromptly(takePromptJobs()) }
-        // The groups hear of their writes in tasks that are already scheduled, and those schedule the tasks that send.
-        if let body = followUp.take() { eventLoop.execute { self.eventLoop.execute(body) } }
     }
 
     private func takePromptJobs() -> [LogJob] {

@@ -19,41 +19,18 @@ extension RaftGroup: RaftDriverPorts {
     }
 
     func apply(_ entries: [RaftEntry], through: RaftIndex) {
-        // The next round has begun. Its messages go first, so that the peers work while this node applies the previous one.
-        if !isShard, entries.count > 1, log.hasPromptWrite(of: groupID) {
-            deferredEntries = entries
-            let resume: @Sendable () -> Void = { self.applyDeferred() }
-            return driver.core.role == .leader
-                ? eventLoop.execute(resume) : log.afterPromptWrites(resume)
-        }
-        guard let outcomes = applyOrSubmit(entries) else { return }
+        guard applyJobCount == 0, isShard || entries.count <= Self.promptEntryCountMax,
+            entries.isEmpty || promptStateMachine?.isPrompt(entries) == true
+        else { return submit(.apply(entries, self)) }
+        let outcomes = stateMachine.apply(entries)
+        guard !hasFailed() else { return }
+        if !isShard { metrics.entriesApplied.increment(by: entries.count) }
         // The driver isn't called back from within its call.
         if isInTurn {
             promptOutcomes = outcomes
         } else {
             eventLoop.execute { self.didApply(outcomes) }
         }
-    }
-
-    private func applyDeferred() {
-        guard let entries = deferredEntries.take(), !isStopped,
-            let outcomes = applyOrSubmit(entries)
-        else { return }
-        didApply(outcomes)
-    }
-
-    /// Returns the outcomes if the entries were applied on the event loop, and the state machine hasn't failed.
-    private func applyOrSubmit(_ entries: [RaftEntry]) -> [ByteBuffer]? {
-        guard applyJobCount == 0, isShard || entries.count <= Self.promptEntryCountMax,
-            entries.isEmpty || promptStateMachine?.isPrompt(entries) == true
-        else {
-            submit(.apply(entries, self))
-            return nil
-        }
-        let outcomes = stateMachine.apply(entries)
-        guard !hasFailed() else { return nil }
-        if !isShard { metrics.entriesApplied.increment(by: entries.count) }
-        return outcomes
     }
 
     var snapshotByteCount: Int? { fileStateMachine?.snapshotByteCount }
@@ -80,7 +57,6 @@ extension RaftGroup: RaftDriverPorts {
 
     /// Hands a job to the apply thread. Until it is done, nothing is applied on the event loop.
     private func submit(_ job: ApplyJob) {
-        if let entries = deferredEntries.take() { submit(.apply(entries, self)) }
         applyJobCount += 1
         workers.apply.submit(job)
     }

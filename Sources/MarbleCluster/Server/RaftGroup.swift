@@ -72,8 +72,6 @@ final class RaftGroup: @unchecked Sendable {
     static let promptEntryCountMax: Int = 128
     /// The outcomes of entries that were applied on the loop, until the driver has returned and can take them.
     var promptOutcomes: [ByteBuffer]?
-    /// Committed entries that are applied later in this turn of the loop.
-    var deferredEntries: [RaftEntry]?
     /// Whether the current flush is a task of its own, so that no caller is in the middle of something.
     private(set) var isInTurn = false
     let proposals = ProposalQueue()
