@@ -1,13 +1,8 @@
-internal import Foundation
 internal import MarbleLog
 
 /// Runs each preallocation on a thread of its own. They are too rare for a permanent one.
 enum AllocationThread {
     static let start: Preallocation.Starter = { allocation in
-        Thread.detachNewThread {
-            Thread.current.name = "marble-allocate"
-            ThreadPriority.background.adopt()
-            allocation.finish()
-        }
+        NamedThread.start("marble-allocate", priority: .background) { allocation.finish() }
     }
 }

@@ -1,5 +1,4 @@
 internal import Dispatch
-internal import Foundation
 internal import NIOConcurrencyHelpers
 
 /// A thread of its own for work that blocks. It takes all jobs that have gathered while it was
@@ -37,9 +36,7 @@ package final class SerialWorker<Job: Sendable>: Sendable {
         self.process = process
         let (queue, wakeUp, ended) = (queue, wakeUp, ended)
         let retryMilliseconds = Int(retryInterval / .milliseconds(1))
-        let thread = Thread {
-            Thread.current.name = name
-            priority.adopt()
+        NamedThread.start(name, priority: priority) {
             var taken: [Job] = []
             var turn = Self.take(&taken, from: queue)
             while turn != .end {
@@ -57,8 +54,6 @@ package final class SerialWorker<Job: Sendable>: Sendable {
             }
             ended.signal()
         }
-        thread.stackSize = 1 << 20
-        thread.start()
     }
 
     /// Takes all jobs that have gathered.

@@ -8,6 +8,20 @@ import Testing
 
 @Suite("SerialWorker")
 struct SerialWorkerTests {
+    @Test func `a thread has its name however soon it runs`() {
+        let names = NIOLockedValueBox<Set<String?>>([])
+        for _ in 0..<500 {
+            let worker = SerialWorker<Int>(name: "named") { _ in
+                names.withLockedValue { _ = $0.insert(Thread.current.name) }
+                return false
+            }
+            worker.submit(0)
+            worker.stop()
+            worker.join()
+        }
+        #expect(names.withLockedValue { $0 } == ["named"])
+    }
+
     @Test func `jobs are done in order and none is left when the thread ends`() {
         let done = NIOLockedValueBox<[Int]>([])
         let worker = SerialWorker<Int>(name: "test") { jobs in
