@@ -14,7 +14,7 @@ enum MessageWire {
     static let inboxHeader: String = "marble-inbox"
     /// Names the sender. It marks a `DoExchange` as a message stream.
     static let senderHeader: String = "marble-sender-bin"
-    /// Its presence tells the receiver that nobody waits for single messages.
+    /// The value 1 tells the receiver that nobody waits for single messages.
     static let pipelineHeader: String = "marble-pipeline"
     /// How long a pipeline's acknowledgment waits for further messages. Sending it costs as much as sending a message.
     static let acknowledgmentDelay: TimeAmount = .milliseconds(50)

@@ -24,7 +24,7 @@ struct PeerService: Sendable {
     }
 
     private func messageStream(_ call: FlightCall, from sender: String) -> InboundMessageStream {
-        let isPipeline = call.metadata.first(MessageWire.pipelineHeader) != nil
+        let isPipeline = call.metadata.first(MessageWire.pipelineHeader) == "1"
         let inbound = InboundMessageStream(
             call.stream, from: sender, transport: transport,
             acknowledgmentDelay: isPipeline ? transport.messageStreams.acknowledgmentDelay : nil)

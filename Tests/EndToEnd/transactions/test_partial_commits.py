@@ -1,9 +1,12 @@
 """DDL commits a transaction's earlier changes, which a rollback or a retry must not conceal."""
 
+import json
+
 import adbc_driver_flightsql.dbapi as adbc
 import marbledb
 import pyarrow as pa
 import pytest
+from pyarrow import flight
 from rig.commands import at, try_marble
 from rig.processes import wait_until
 from rig.sql import begin, sql
@@ -34,6 +37,15 @@ def test_a_rollback_does_not_warn_if_ddl_has_committed_no_rows(node, table):
             db.cursor().execute(text.format(t=table))
         db.rollback()
     assert sql(node, f"from {table}") == [(1, 0)]
+
+
+def test_an_unknown_rollback_mode_is_refused(node):
+    ticket = flight.Ticket(json.dumps({"sql": "rollback", "transaction": begin(node)}))
+    options = flight.FlightCallOptions(timeout=30, headers=[(b"marble-rollback", b"strikt")])
+    with flight.connect(node.location) as client:
+        with pytest.raises(pa.ArrowInvalid, match="marble-rollback"):
+            client.do_get(ticket, options).read_all()
+        client.do_get(ticket).read_all()
 
 
 def wait_for_warning(node, table):
