@@ -4,8 +4,11 @@ import Testing
 
 @Suite struct BackgroundPaceTests {
     /// The cores that jobs get if each of them computes for 20 ms at the full quota, and then waits as told.
-    private func usedCores(jobs: Int, quota: Double, backlog: Double) -> Double {
+    private func usedCores(jobs: Int, quota: Double, backlog: Double, isUrgent: Bool = false)
+        -> Double
+    {
         var pace = BackgroundPace()
+        pace.isUrgent = isUrgent
         let start = ContinuousClock.now
         var ready = Array(repeating: start, count: jobs)
         let step = Duration.milliseconds(20)
@@ -20,6 +23,10 @@ import Testing
     @Test(arguments: [1, 2], [0.1, 0.5, 2])
     func `jobs share a quarter of the quota`(jobs: Int, quota: Double) {
         #expect(abs(usedCores(jobs: jobs, quota: quota, backlog: 0) / quota - 0.25) < 0.01)
+    }
+
+    @Test func `files that a move waits for get half of the quota`() {
+        #expect(abs(usedCores(jobs: 1, quota: 1, backlog: 0, isUrgent: true) - 0.5) < 0.01)
     }
 
     @Test func `a backlog raises the share to the whole quota`() {

@@ -3,6 +3,8 @@
 /// The kernel stops all threads of a process that has used its quota, whatever their priority. Without this limit, a flush and
 /// a compaction together would take most of the quota from the writes.
 struct BackgroundPace {
+    /// Whether a join or a move waits for the files. Those add capacity, so delaying them does not help the writes.
+    var isUrgent: Bool = false
     /// When the CPU time that was used so far is paid for.
     private var busyUntil: ContinuousClock.Instant?
     /// The start of the current measurement, and the process's CPU time by then plus that of the jobs since.
@@ -15,6 +17,7 @@ struct BackgroundPace {
     private static let sampleTime: Duration = .seconds(1)
     /// The share of the quota while there is no backlog, and the writes need the rest.
     static let shareMin: Double = 0.25
+    private static let urgentShareMin: Double = 0.5
     /// How long after the last write the limit ends.
     static let writeMemory: Duration = .seconds(5)
 
@@ -28,7 +31,7 @@ struct BackgroundPace {
         sample?.excludedTime += cpuTime
         let share: Double = max(
             Self.shareMin + (1 - Self.shareMin) * min(max(backlog, 0), 1),
-            Self.utilizationMax - foregroundCores / cores)
+            Self.utilizationMax - foregroundCores / cores, isUrgent ? Self.urgentShareMin : 0)
         // The step took at least as long as its CPU time at the full quota.
         let began: ContinuousClock.Instant = now - cpuTime / min(cores, 1)
         let end: ContinuousClock.Instant =

@@ -22,6 +22,9 @@ final class JobThrottle: Sendable {
     /// Notes that clients are writing.
     func noteWrite() { state.withLock { $0.lastWrite = .now } }
 
+    /// Sets `BackgroundPace.isUrgent`.
+    func setUrgent(_ isUrgent: Bool) { state.withLock { $0.pace.isUrgent = isUrgent } }
+
     /// Runs `body`, which waits for files, while the jobs run at full speed.
     func suspended<Failure>(_ body: () throws(Failure) -> Void) throws(Failure) {
         state.withLock { $0.waiterCount += 1 }

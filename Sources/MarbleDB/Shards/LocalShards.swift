@@ -51,19 +51,20 @@ package struct LocalShards: Sendable {
     /// To be called before a snapshot begins, which will have the shards that were gained so far. Doesn't block.
     package func beginSecuring() {
         distribution.update { ($0.securing, $0.unsecured) = ($0.securing.union($0.unsecured), []) }
+        database.files?.throttle.setUrgent(awaitsSnapshot)
     }
 
     /// To be called once that snapshot is durable. Doesn't block.
-    package func endSecuring() { distribution.update { $0.securing = [] } }
+    package func endSecuring() {
+        distribution.update { $0.securing = [] }
+        database.files?.throttle.setUrgent(false)
+    }
 
     /// Whether a snapshot has yet to make the distribution or a gained shard durable. Doesn't block.
     package var awaitsSnapshot: Bool {
         let state = distribution.current
         return !state.unsecured.isEmpty || !state.securing.isEmpty
     }
-
-    /// Whether a split would have to wait for sealed rows to reach their files. Doesn't block.
-    package var isFlushing: Bool { database.files?.jobs.sealedByteCount ?? 0 > 0 }
 
     /// Reads the keys that a split of the layout needs, while entries are applied. It ends early once the layout has changed.
     package func prepareSplit(of layout: ShardLayout) {

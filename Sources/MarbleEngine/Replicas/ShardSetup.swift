@@ -55,7 +55,15 @@ package struct ShardSetup: Sendable {
     /// and logs of all shards, and then delete most of them.
     ///
     /// - Parameter next: the members after the join.
-    package func prepareJoin(to next: RaftMembers) async throws {
+    package func prepareJoin(to next: RaftMembers) async {
+        do { try await distribute(before: next) } catch {
+            node.logger.warning(
+                "cannot distribute the shards before a join; it is retried afterwards",
+                metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func distribute(before next: RaftMembers) async throws {
         guard next.shardPool != nil, !node.raft.isWitness, let view = node.directory.view,
             try await members().dataNodeCount <= view.replicaCount
         else { return }

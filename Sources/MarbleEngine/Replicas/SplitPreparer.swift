@@ -5,22 +5,18 @@ internal import Synchronization
 /// Divides this node's files before a split is logged, because writes wait while that entry is applied.
 final class SplitPreparer: Sendable {
     private static let pollInterval: Duration = .milliseconds(100)
-    /// Writes would wait for a flush in progress, but under a heavy load there may always be one.
-    private static let flushDelayMax: Duration = .seconds(15)
 
     private let node: NodeContext
-    private let worker: any BlockingWorker
     private let isRunning: Atomic<Bool> = Atomic(false)
     private let prepared: Mutex<ShardLayout?> = Mutex(nil)
 
-    init(_ node: NodeContext) {
-        (self.node, worker) = (node, node.runtime.makeWorker(name: "marble-split"))
-    }
+    init(_ node: NodeContext) { self.node = node }
 
     /// Begins with the files that are new since the last call, unless that call's work is still running.
     func begin(for layout: ShardLayout) {
         guard !isRunning.exchange(true, ordering: .acquiring) else { return }
         node.runtime.spawn { [self] in
+            let worker = node.runtime.makeWorker(name: "marble-split")
             try? await worker.run { [node] in node.database.localShards.prepareSplit(of: layout) }
             prepared.withLock { $0 = layout }
             isRunning.store(false, ordering: .releasing)
@@ -37,10 +33,7 @@ final class SplitPreparer: Sendable {
             try await node.runtime.sleep(for: Self.pollInterval)
         }
         let end = node.runtime.now + (node.runtime.now - began) / 2
-        var awaitsFlush: Bool {
-            node.database.localShards.isFlushing && node.runtime.now < end + Self.flushDelayMax
-        }
-        while node.runtime.now < end || awaitsFlush, hasAllReplicas(layout) {
+        while node.runtime.now < end, hasAllReplicas(layout) {
             try await node.runtime.sleep(for: Self.pollInterval)
         }
     }

@@ -96,9 +96,8 @@ final class NodeServices: Sendable {
     /// Starts the background work, once Raft is running.
     func start() {
         engine.start()
-        // After a failure, the balancer distributes the database once the node has joined.
         (try? router.raft())?.shards?.prepareJoin = { [setup = engine.shardSetup] in
-            try? await setup.prepareJoin(to: $0)
+            await setup.prepareJoin(to: $0)
         }
         engine.views.start(viewEvaluator, in: engine.jobs)
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
