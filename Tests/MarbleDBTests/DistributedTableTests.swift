@@ -548,6 +548,20 @@ import Testing
         #expect(flushed == [first, second, first, first, second, second])
     }
 
+    @Test func `after a split, the merges that a snapshot waits for run first`() throws {
+        let cluster = try Cluster()
+        try cluster.apply(cluster.any.commands.setLayoutCommand(ShardLayout(shardCount: 3)))
+        for round in 0..<10 {
+            try cluster.write(Self.rows((0..<130).map { $0 * 10 + round }))
+            for node in cluster.nodes { while node.database.runFileJobs(merges: false) {} }
+        }
+        try cluster.split(finishingJobs: false)
+        cluster.any.runFileJobs(merges: true)
+        let merges = cluster.any.storage.compactions.filter { !$0.mergedRunIDs.isEmpty }
+        let inputs = Set(merges.flatMap(\.mergedRunIDs))
+        #expect(merges.prefix(6).count { inputs.contains($0.runID) } == 6)
+    }
+
     @Test func `shards split while some replicas are still merging their files`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

@@ -206,12 +206,18 @@ private final class JobQueue: Sendable {
         var writtenTime = Duration.zero
         var isClosed = false
 
-        /// The position of the job to run. The jobs of one store keep their order.
+        /// The position of the job to run. The flushes of one store keep their order, and a merge follows its inputs.
         ///
         /// A table's shards are sealed together, but a move waits for only one of them, which therefore goes first.
         func next(skipping damaged: [RunJob]) -> Int? {
             func isRunnable(_ item: Item) -> Bool {
                 !damaged.contains { item.job === $0 || item.job.waits(for: $0) }
+            }
+            // A split chains a merge to each pending one. Snapshots and moves wait only for the first of each pair.
+            if let chained = open.first(where: { $0.job.isChained && isRunnable($0) }),
+                let input = open.firstIndex(where: { chained.job.waits(for: $0.job) })
+            {
+                return input
             }
             // A snapshot waits for one job after the other, and needs the later ones too.
             let urgent = open.last { $0.job.isUrgent && isRunnable($0) }?.job

@@ -157,6 +157,9 @@ package final class RunJob: Sendable {
         }
     }
 
+    /// Whether it merges the output of an unfinished merge. A snapshot then has to wait for that one.
+    package var isChained: Bool { inputs.contains { $0.job?.isFinished == false } }
+
     /// What it is about, for those who look at the storage.
     package var description: (runID: UInt64, mergedRunIDs: [UInt64], byteCount: Int) {
         (runID, inputs.map(\.id), byteCount)
