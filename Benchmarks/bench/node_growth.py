@@ -29,7 +29,7 @@ WARM_UP_ROWS = 1_500_000
 BEFORE_SAMPLES = 20
 THROUGHPUT_GOAL_PERCENT = Goal("≥", 70)
 #: The load stops after this time, even if the cluster isn't balanced.
-GROWTH_S_MAX = 150
+GROWTH_S_MAX = 240
 
 
 class Load:
