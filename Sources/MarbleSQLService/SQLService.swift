@@ -245,20 +245,27 @@ package struct SQLService: Sendable {
 
     // MARK: Transactions
 
-    /// Ends a transaction, and returns how many rows it has written. It has ended also if it can't be committed.
-    func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
-        try resources.transactions.checkUser(of: name, context)
+    /// Whether the caller wants an error from a rollback that DDL has made partial.
+    @discardableResult
+    static func isRollbackStrict(_ context: FlightCallContext) throws(FlightError) -> Bool {
         let mode = context.metadata.first("marble-rollback")
         guard mode == nil || mode == "strict" else {
             throw FlightError(.invalidArgument, "the header marble-rollback must be \"strict\"")
         }
+        return mode != nil
+    }
+
+    /// Ends a transaction, and returns how many rows it has written. It has ended also if it can't be committed.
+    func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
+        try resources.transactions.checkUser(of: name, context)
+        let isStrict = try Self.isRollbackStrict(context)
         let transaction = resources.transactions.end(name)
         if !commits, let table = transaction?.committedTables.min() {
             let message =
                 "the transaction was rolled back only in part: \(Self.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes"
             host.logWarning(message)
             // Released programs roll back routinely, or only to undo the changes after the DDL.
-            if mode != nil {
+            if isStrict {
                 throw FlightError(.failedPrecondition, message)
             }
         }

@@ -27,7 +27,9 @@ package struct FlightSQLService: Sendable {
     /// Runs a call of a session, and updates the session's cookie and mark in the response.
     private func inSession<Result>(
         _ context: FlightCallContext, _ body: (Caller) async throws -> Result
-    ) async rethrows -> Result {
+    ) async throws -> Result {
+        // A later refusal would leave a transaction open that its session has already forgotten.
+        try SQLService.isRollbackStrict(context)
         let caller = Caller(context)
         sessions.endAbandoned(by: caller, context)
         var hasSucceeded = false

@@ -48,6 +48,13 @@ def test_an_unknown_rollback_mode_is_refused(node):
         client.do_get(ticket).read_all()
 
 
+def test_a_driver_with_an_unknown_rollback_mode_begins_no_transaction(node):
+    headers = {"adbc.flight.sql.rpc.call_header.marble-rollback": "strikt"}
+    with adbc.connect(node.location, db_kwargs=headers, autocommit=True) as connection, connection.cursor() as cursor:
+        with pytest.raises(adbc.Error, match="marble-rollback"):
+            cursor.execute("begin")
+
+
 def wait_for_warning(node, table):
     def is_logged():
         return any("only in part" in line and table in line for line in node.process.output().splitlines())
