@@ -11,6 +11,7 @@ package protocol SQLHost: Sendable {
     /// Evaluates the checks and defaults of writes.
     var expressions: any ExpressionEngine { get }
     var sequences: any SequenceSource { get }
+    var systemTables: any SystemTableSource { get }
     /// The release, as drivers show it.
     var version: String { get }
     /// How many bytes of rows one statement may change.

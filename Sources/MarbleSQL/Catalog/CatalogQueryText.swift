@@ -41,7 +41,7 @@ struct CatalogQueryText {
                 let (parts, end) = Self.name(in: tokens, at: position + 1)
                 if parts.count == 1, end == tokens.tokens.count || tokens.isSymbol(end, ")"),
                     !tokens.isWord(position + 1, "TABLES", "DATABASES", "SCHEMAS", "ALL"),
-                    catalog.relation(named: parts) == nil
+                    catalog.relation(named: parts) == nil, catalog.systemTable(named: parts) == nil
                 {
                     mayShowSetting = true
                 }
@@ -80,6 +80,10 @@ struct CatalogQueryText {
             ("system", [main, "information_schema", "pg_catalog"]),
         ]
         let keys: [[UInt8]] = parts.map(\.sqlKey)
+        if SystemTableName.isSchema(parts) {
+            let names = catalog.systemTables.map(\.name.name.sqlText).joined(separator: ", ")
+            return "SELECT unnest([\(names)]) AS name ORDER BY name"
+        }
         let conditions: [String] = catalogs.compactMap { name, schemas in
             let condition: String = "database_name = \(name.sqlText)"
             if keys == [name.sqlKey] { return condition }

@@ -53,6 +53,7 @@ extension SQLCatalog: CatalogMessage, Codable {
             case 5: searchPath.append(try reader.string(type))
             case 6: sequences.append(try Object(message: reader.bytes(type)))
             case 7: allowsForeignKeys = try reader.unsigned(type) != 0
+            case 8: systemTables.append(try Table(message: reader.bytes(type)))
             default: try reader.skip(type)
             }
         }
@@ -66,6 +67,7 @@ extension SQLCatalog: CatalogMessage, Codable {
         writer.strings(5, searchPath)
         writer.messages(6, sequences)
         writer.flag(7, allowsForeignKeys)
+        writer.messages(8, systemTables)
     }
 }
 

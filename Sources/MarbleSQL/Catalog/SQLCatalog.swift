@@ -184,6 +184,8 @@ package struct SQLCatalog: Sendable {
     package var views: [View] = []
     package var types: [Object] = []
     package var sequences: [Object] = []
+    /// Only `SHOW TABLES FROM marble` lists these, because tools copy or drop all that the other listings have.
+    package var systemTables: [Table] = []
     /// Whether all members can store foreign keys.
     package var allowsForeignKeys: Bool = false
     /// The schemas that the caller's session searches before `main`.
@@ -212,6 +214,14 @@ extension SQLCatalog {
         case .table(let position): tables[position].name
         case .view(let position): views[position].name
         }
+    }
+
+    /// The system table with a qualified or stored name.
+    func systemTable(named parts: [String]) -> Table? {
+        let name =
+            SystemTableName.name(ofStored: parts.joined(separator: "."))
+            ?? (SystemTableName.isSchema(parts.dropLast()) ? parts.last : nil)
+        return systemTables.first { $0.name.name.sqlKey == name?.sqlKey }
     }
 
     /// The table or view that a name such as `t`, `s.t` or `memory.s.t` stands for.

@@ -34,10 +34,7 @@ final class TablePragma: SQLTableLookup {
 
     func source(for name: String) throws(FlightError) -> any SQLTableSource {
         do throws(FlightError) {
-            guard let relation = details.catalog.relation(named: Self.parts(of: name)) else {
-                return try builtIn(name)
-            }
-            let rows: [Row] = try rows(of: relation)
+            guard let rows = try rows(named: Self.parts(of: name)) else { return try builtIn(name) }
             return CatalogSource(columns, estimatedRowCount: rows.count) { rows }
         } catch {
             lastFailure.withLockedValue { $0 = error }
@@ -65,7 +62,14 @@ final class TablePragma: SQLTableLookup {
         return isQuoted ? [] : parts.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    private func rows(of relation: SQLCatalog.Relation) throws(FlightError) -> [Row] {
+    private func rows(named parts: [String]) throws(FlightError) -> [Row]? {
+        if let table = details.catalog.systemTable(named: parts) {
+            return try details.database.dialect.columns(of: [table.schema()], in: details.database)[
+                0
+            ]
+            .enumerated().map { Row(position: $0, column: $1, isKey: false, isUnique: false) }
+        }
+        guard let relation = details.catalog.relation(named: parts) else { return nil }
         var (keys, unique): ([[UInt8]], [[UInt8]]) = ([], [])
         if case .table(let position) = relation {
             let table: SQLCatalog.Table = details.catalog.tables[position]

@@ -270,7 +270,8 @@ private struct ResultWriter {
         guard let schema = batches?.schema else { return }
         let summary = try ByteBuffer(
             json: SQLSummary(
-                index: state.index, rows: rowCount, tables: state.tables.map(\.name)))
+                index: state.index, rows: rowCount,
+                tables: state.tables.map { SystemTableName.shown($0.name) }))
         try await batches?.write(.empty(schema), appMetadata: summary)
     }
 }

@@ -39,6 +39,8 @@ package struct SQLSearchPath: Sendable {
         case schema(String)
         /// One of DuckDB's own.
         case builtIn
+        /// `marble`, which has the system tables.
+        case system
     }
 
     private let catalog: (any SQLNameCatalog)?
@@ -82,6 +84,8 @@ package struct SQLSearchPath: Sendable {
         let found: Relation
         switch try qualifier(of: parts) {
         case .builtIn: return nil
+        case .system:
+            return Relation(stored: SystemTableName.stored(name), schema: SystemTableName.schema)
         case .none:
             found =
                 temporary(name)
@@ -107,6 +111,9 @@ package struct SQLSearchPath: Sendable {
     /// The stored name of a table or view that a statement changes.
     package func existing(_ parts: [String]) throws(FlightError) -> String {
         guard let relation = try relation(parts, isChanged: true) else { throw Self.builtIn(parts) }
+        if let name = SystemTableName.name(ofStored: relation.stored) {
+            throw Self.builtIn([SystemTableName.schema, name])
+        }
         return relation.stored
     }
 
@@ -191,6 +198,7 @@ package struct SQLSearchPath: Sendable {
         case [Self.main]: return .anyMain
         case [SQLCatalog.temporaryName], [SQLCatalog.temporaryName, Self.main]: return .temporary
         case [SQLCatalog.name]: return .schema(Self.main)
+        case [SystemTableName.schema], [SQLCatalog.name, SystemTableName.schema]: return .system
         default:
             guard keys.count == 1 || keys.count == 2 && keys[0] == SQLCatalog.name,
                 !schema.utf8.contains(UInt8(ascii: "."))
@@ -212,7 +220,7 @@ package struct SQLSearchPath: Sendable {
         guard !name.isEmpty else { throw .syntax("a name can't be empty") }
         let schema: String
         switch (try qualifier(of: parts), isTemporary) {
-        case (.builtIn, _): throw Self.builtIn(parts)
+        case (.builtIn, _), (.system, _): throw Self.builtIn(parts)
         case (.none, true), (.anyMain, true), (.temporary, true): return temporaryPrefix + name
         case (.schema, true):
             throw FlightError(
@@ -276,7 +284,10 @@ package struct SQLSearchPath: Sendable {
     /// The refusal of a schema that doesn't exist.
     package static func noSchema(_ name: String) -> FlightError {
         FlightError(
-            .notFound, "there is no schema \"\(name)\"; create it with CREATE SCHEMA",
+            .notFound,
+            name.sqlKey == SystemTableName.schema.sqlKey
+                ? "the system schema can't be in the search path; qualify its tables, as in marble.tables"
+                : "there is no schema \"\(name)\"; create it with CREATE SCHEMA",
             reason: .objectNotFound)
     }
 

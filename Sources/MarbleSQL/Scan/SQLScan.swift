@@ -12,7 +12,7 @@ final class SQLScanBinding: Sendable {
 
     init(_ source: any SQLTableSource, _ database: SQLDatabase) {
         (self.source, self.database) = (source, database)
-        name = ArrowBuffer(Array(source.name.utf8) + [0])
+        name = ArrowBuffer(Array(SystemTableName.shown(source.name).utf8) + [0])
     }
 
     deinit { partials.withLock { $0 }?.cancel() }

@@ -56,6 +56,7 @@ struct StatementAccess: Sendable {
     ///   - tables: the tables that the statement is known to read.
     ///   - withheld: the names that the SQL process hasn't got, which may be those of common table expressions.
     func denial(ofReading tables: [String], withheld: [String]) -> FlightError? {
+        let tables = tables.filter { SystemTableName.name(ofStored: $0) == nil }
         let denied: [String] = tables.filter { !allows(.reader, table: $0) }
         guard
             !denied.isEmpty || tables.allSatisfy({ (try? database.catalog.outline(of: $0)) != nil })

@@ -30,6 +30,9 @@ package struct TableAccess: Sendable {
         return TableAccess(nobody, database)
     }
 
+    /// The caller's access for a ticket, which has no session.
+    package var outsideSQL: TableAccess { TableAccess(identity, database) }
+
     /// Whether the caller's role applies to the whole cluster.
     package var isUnrestricted: Bool { identity?.grants == nil }
 

@@ -21,6 +21,7 @@ struct CatalogBuilder: Sendable {
         var catalog = SQLCatalog()
         catalog.searchPath = access.session?.schemas ?? []
         catalog.schemas = objects.all(.schema).map(\.name).filter(access.shows(schema:))
+        catalog.systemTables = sql.host.systemTables.definitions(for: access)
         if countsRemoteRows { await state.remote?.fetchRowCounts(of: nil) }
         let rows = SnapshotRows(state, of: sql.host.database)
         let tables: [DatabaseState.TableOutline] = access.readableTables(of: state)

@@ -11,7 +11,7 @@ package final class SQLTables: FlightService {
     /// The tables of one statement.
     private enum Opened {
         /// The scope records the scans; it is nil for a query outside a transaction.
-        case snapshot(DatabaseState, StatementScope?, SQLService?)
+        case snapshot(DatabaseState, StatementScope?, SQLService?, system: [String: SystemTable])
         case endpoint(ScanRequest, any SQLHost)
     }
 
@@ -151,7 +151,8 @@ package final class SQLTables: FlightService {
                 rowCount: $0.rowCount, isCountedByScan: false, hasRemoteRows: false)
         }
         return SQLState(
-            id: try add(.snapshot(rows, nil, nil), for: token), index: 0, tables: tables)
+            id: try add(.snapshot(rows, nil, nil, system: [:]), for: token), index: 0,
+            tables: tables)
     }
 
     private func open(_ request: SQLStateRequest) async throws -> SQLState {
@@ -163,6 +164,8 @@ package final class SQLTables: FlightService {
         else { throw Self.ended }
         let host: any SQLHost = sql.host
         var request: SQLStateRequest = request
+        let system = try await systemTables(for: request, from: source, of: sql)
+        request.tables?.removeAll { system[$0] != nil }
         request.tables = readable(request, of: token, host)
         // The catalog and the rows are of one moment.
         let names: [String]? = request.wantsCatalog ? nil : request.tables
@@ -234,10 +237,29 @@ package final class SQLTables: FlightService {
             return opened
         }
         var reply = SQLState(
-            id: try add(.snapshot(snapshot, scope, sql), for: token), index: snapshot.index,
-            tables: tables)
+            id: try add(.snapshot(snapshot, scope, sql, system: system), for: token),
+            index: snapshot.index, tables: tables + system.values.map(\.description))
         reply.catalog = catalog
         return reply
+    }
+
+    /// Opens the system tables that a statement names, by their stored names.
+    private func systemTables(
+        for request: SQLStateRequest, from source: StatementSource, of sql: SQLService
+    ) async throws -> [String: SystemTable] {
+        // A refresh doesn't run with the permissions of the view's readers.
+        if case .refresh = source { return [:] }
+        let readsRows = if case .definitions = source { false } else { true }
+        var tables: [String: SystemTable] = [:]
+        for stored in request.tables ?? sql.names.tables where tables[stored] == nil {
+            guard let name = SystemTableName.name(ofStored: stored) else { continue }
+            var table = try await sql.host.systemTables.open(
+                name, for: sql.host.access, readsRows: readsRows)
+            table.description.name = stored
+            if !request.wantsDefinitions { table.description.definition = nil }
+            tables[stored] = table
+        }
+        return tables
     }
 
     /// Keeps tables open, unless the statement has ended while they were captured: nothing would close them then.
@@ -259,7 +281,11 @@ package final class SQLTables: FlightService {
         let request = try ticket.bytes.decoded(SQLScanRequest.self)
         do {
             switch try opened(request) {
-            case .snapshot: try await scan(request)?.write(to: writer)
+            case .snapshot(_, _, _, let system):
+                if let table = system[request.table] {
+                    return try await table.scan(request, writer)
+                }
+                try await scan(request)?.write(to: writer)
             case .endpoint(let endpoint, let host):
                 let (scan, schema) = try request.narrowing(endpoint, database.schema(of:))
                 try await writer.write(FlightData(schema: schema))
@@ -273,9 +299,9 @@ package final class SQLTables: FlightService {
     }
 
     private func scan(_ request: SQLScanRequest) throws(FlightError) -> SQLTableScan? {
-        guard case .snapshot(let snapshot, let scope, let sql) = try opened(request) else {
-            return nil
-        }
+        guard case .snapshot(let snapshot, let scope, let sql, let system) = try opened(request),
+            system[request.table] == nil
+        else { return nil }
         return SQLTableScan(
             request: request, snapshot: snapshot, database: database, scope: scope, sql: sql)
     }

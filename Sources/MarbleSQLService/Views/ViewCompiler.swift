@@ -42,6 +42,12 @@ struct ViewCompiler {
                 .invalidArgument,
                 "a materialized view can't read a temporary table or view; use a permanent one")
         }
+        if let table = names.tables.compactMap(SystemTableName.name).first {
+            throw FlightError(
+                .invalidArgument,
+                "a materialized view can't read the system table \"marble.\(table)\", whose changes aren't logged; use an ordinary view"
+            )
+        }
         let all: String = "SELECT * FROM \(statement.view.name.sqlName)"
         let schema: ArrowSchema = try await sql.bound(to: names).engine.storedSchema(
             of: "\(all) LIMIT 0")

@@ -50,24 +50,11 @@ struct CallAccess: Sendable {
     }
 
     private func check(_ flight: SystemFlight) async throws {
-        guard shows(flight) else {
+        guard flight.isReadable(with: tables) else {
             return try tables.requireClusterWide(
                 .reader, for: "the system flight \(flight.rawValue)")
         }
         if flight.needsCatalog { try await requireCatalog() }
-    }
-
-    /// Whether the caller may read a system flight.
-    func shows(_ flight: SystemFlight) -> Bool {
-        switch flight {
-        // These name no table.
-        case .members, .pins, .shards: true
-        // `SystemFlightRows` filters their rows.
-        case .compactions, .materializedViews, .metrics, .sources, .sstables, .statements, .tables:
-            true
-        case .transactions: true
-        case .log: tables.isUnrestricted
-        }
     }
 
     // MARK: Actions

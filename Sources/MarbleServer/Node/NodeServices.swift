@@ -85,7 +85,8 @@ final class NodeServices: Sendable {
         pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
             access: .denyingAll(database), engine: engine, router: router, settings: settings,
-            sqlProcess: sqlProcess, callLog: callLog)
+            sqlProcess: sqlProcess, callLog: callLog,
+            systemTables: SystemTables(observations: observations))
         flightSQL = FlightSQLService(sql: SQLService(host: host, resources: sql))
         viewEvaluator = SQLViewEvaluator(host: host, resources: sql)
         reads = ReadService(

@@ -155,7 +155,7 @@ final class ReadService: Sendable {
             try planner.info(table, at: locations, isCounted: uncounted.isEmpty)
         }
         if prefix.isEmpty {
-            infos += try SystemFlight.allCases.filter(access.shows).map {
+            infos += try SystemFlight.allCases.filter { $0.isReadable(with: access.tables) }.map {
                 try info(SystemRequest($0), $0.descriptor, context)
             }
         }

@@ -16,6 +16,7 @@ struct NodeSQLHost: SQLHost {
     let settings: LiveSettings
     let sqlProcess: SQLProcess
     let callLog: CallLog
+    let systemTables: any SystemTableSource
 
     var database: Database { engine.node.database }
     private var pins: FlightPins { FlightPins(engine: engine) }

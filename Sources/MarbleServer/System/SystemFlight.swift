@@ -1,9 +1,10 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import NIOCore
 
-/// The flights that show the cluster itself: `PATH ["system", name]` and `{"system": name}`.
+/// The flights that show the cluster itself: `PATH ["system", name]`, `{"system": name}`, and `marble.name` in SQL.
 enum SystemFlight: String, CaseIterable {
     case compactions
     case log
@@ -31,6 +32,19 @@ enum SystemFlight: String, CaseIterable {
 
     /// Whether its rows come from the replicated catalog, which a witness lacks.
     var needsCatalog: Bool { self == .tables || self == .materializedViews || self == .sources }
+
+    /// Whether a caller may read it.
+    func isReadable(with access: TableAccess) -> Bool {
+        switch self {
+        // These name no table.
+        case .members, .pins, .shards: true
+        // `SystemFlightRows` filters their rows.
+        case .compactions, .materializedViews, .metrics, .sources, .sstables, .statements, .tables:
+            true
+        case .transactions: true
+        case .log: access.isUnrestricted
+        }
+    }
 
     var schema: ArrowSchema {
         switch self {
@@ -161,6 +175,8 @@ struct SystemRequest {
     var columns: [String]?
     var limit: UInt64?
     var from: UInt64?
+    /// The last index of the log that SQL needs. Tickets have no such key.
+    var through: UInt64 = .max
 
     init(_ flight: SystemFlight) {
         self.flight = flight

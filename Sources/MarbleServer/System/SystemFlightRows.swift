@@ -63,7 +63,8 @@ struct SystemFlightRows {
             var names = LogTableNames(database: sources.database)
             // Looking back reads the whole log, which an archiver would pay for with every request.
             var hasLookedBack = start == status.firstIndex || schema.index(of: "table") == nil
-            var log = InlinedLog(from: start, through: status.lastIndex, on: sources.router.node)
+            let end = min(request.through, status.lastIndex)
+            var log = InlinedLog(from: start, through: end, on: sources.router.node)
             while remaining > 0, let entries = try await log.next(countMax: remaining) {
                 let rows = names.rows(of: entries)
                 if !hasLookedBack, rows.contains(where: names.isUnknown) {

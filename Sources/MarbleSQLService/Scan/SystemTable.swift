@@ -1,0 +1,17 @@
+package import MarbleFlight
+package import MarbleSQL
+
+/// Provides the read-only tables of the schema `marble`, and applies a caller's permissions to them.
+package protocol SystemTableSource: Sendable {
+    /// The tables that a caller may read.
+    func definitions(for access: TableAccess) -> [SQLCatalog.Table]
+
+    /// Opens a table for one statement. Throws if it doesn't exist, or if the caller may not read it.
+    func open(_ name: String, for access: TableAccess, readsRows: Bool) async throws -> SystemTable
+}
+
+/// A system table as one statement sees it. It is part of no snapshot, and its reads aren't recorded.
+package typealias SystemTable = (
+    description: SQLState.Table,
+    scan: @Sendable (SQLScanRequest, FlightWriter<FlightData>) async throws -> Void
+)
