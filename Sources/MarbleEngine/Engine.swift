@@ -13,6 +13,7 @@ package final class Engine: Sendable {
     package let streams: WriteStreams
     package let reads: ReadView
     package let transactions: TransactionCommitter
+    package let statements: StatementRetrier
     package let scans: ScanService
     package let history: HistoryService
     package let views: ViewService
@@ -34,6 +35,7 @@ package final class Engine: Sendable {
             pipeline: pipeline, catalog: catalog, shards: ShardRouter(shardWrites))
         transactions = TransactionCommitter(
             router: commits, stager: RowStager(node, catalog: catalog, streams: streams))
+        statements = StatementRetrier(router: commits)
 
         reads = ReadView(node)
         scans = ScanService(reads)

@@ -12,7 +12,7 @@ package struct CommitRouter: Sendable {
     private var node: NodeContext { pipeline.node }
 
     /// A node that fails while it holds a reservation delays overlapping writes for at most this long.
-    private static let reservationMillisecondsMax: UInt64 = 300_000
+    static let reservationMillisecondsMax: UInt64 = 300_000
 
     // MARK: The calling node
 
@@ -38,7 +38,7 @@ package struct CommitRouter: Sendable {
     }
 
     /// Nil if the leader runs a release without reservations.
-    package func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate
+    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate
         .ReservationID?
     {
         try await call(.reserve, UInt64(duration / .milliseconds(1)), Commit(reads: reads))

@@ -10,7 +10,8 @@ import Testing
         var missing = Set(WorkloadSimulation.commandCounters + reads.map { "compared \($0)" })
         missing.formUnion([
             "commits", "grouped batches", "parts of batches", "requests with unknown outcomes",
-            "upserts that keep identities", "counters advanced",
+            "upserts that keep identities", "counters advanced", "retried updates",
+            "commits with reserved reads", "commits with reserved tables",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)

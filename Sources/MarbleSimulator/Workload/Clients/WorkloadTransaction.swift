@@ -6,7 +6,7 @@ internal import MarbleRaft
 
 /// A transaction that uses the engine as the SQL service does. Its snapshot can stay open across steps.
 struct WorkloadTransaction {
-    private struct Statement {
+    fileprivate struct Statement {
         var table: KnownTable
         /// What the commit validates besides the written rows.
         var validated: ModelFilter?
@@ -16,33 +16,54 @@ struct WorkloadTransaction {
         var isWrite: Bool { if case .none = change { false } else { true } }
     }
 
+    /// What a transaction does with the rows that it has read.
+    struct Work {
+        fileprivate var statements: [Statement]
+        fileprivate var positions: [PositionChange]
+        /// A draft begins before its table's changes, or takes them over. Nil if there is none.
+        fileprivate var draftsEarly: Bool?
+        fileprivate var hasSmallEntries: Bool
+        fileprivate var start: WorkloadHistory.Start
+
+        var updatesRows: Bool {
+            statements.contains {
+                if case .replace(_, let new) = $0.change { !new.isEmpty } else { false }
+            }
+        }
+    }
+
     private let context: WorkloadContext
     private let node: SimulatedCluster.Node
     private let table: String
     private let snapshot: DatabaseState
-    private let reservation: WriteGate.ReservationID?
 
-    init?(
-        on table: KnownTable, reserves: Bool = false, node: SimulatedCluster.Node,
+    init(
+        on table: String, snapshot: DatabaseState, node: SimulatedCluster.Node,
         _ context: WorkloadContext
-    ) async {
-        let begun: (WriteGate.ReservationID?, DatabaseState)? = await context.read(
-            "begin", on: node
-        ) { engine in
-            var reads = ReadSet(index: table.index)
-            reads.add(scanOf: table.outline, condition: nil)
-            let reservation =
-                reserves ? try await engine.commits.reserve(reads, for: .milliseconds(300)) : nil
+    ) {
+        (self.context, self.node, self.table, self.snapshot) = (context, node, table, snapshot)
+    }
+
+    init?(on table: KnownTable, node: SimulatedCluster.Node, _ context: WorkloadContext) async {
+        let snapshot = await context.read("begin", on: node) { engine in
             try await engine.node.barrier.linearize()
-            return (reservation, try await engine.reads.state(of: nil))
+            return try await engine.reads.state(of: nil)
         }
-        guard let begun else { return nil }
-        (self.context, self.node, self.table) = (context, node, table.name)
-        (reservation, snapshot) = begun
+        guard let snapshot else { return nil }
+        self.init(on: table.name, snapshot: snapshot, node: node, context)
     }
 
     /// Runs a statement on one or both tables, and commits.
     func finish(_ draws: inout WorkloadDraws) async {
+        guard let work = await drawWork(&draws) else { return }
+        let answer = await node.perform(timeout: WorkloadContext.timeout) { engine in
+            _ = try await engine.transactions.commit(execute(work, on: engine), reservation: nil)
+        }
+        record(work, answer)
+    }
+
+    /// Reads the snapshot. Returns nil if there is nothing to write.
+    func drawWork(_ draws: inout WorkloadDraws) async -> Work? {
         let isSerializable: Bool = draws.oneIn(2)
         var statements: [Statement] = []
         for outline in snapshot.modelOutlines where outline.name == table || draws.oneIn(3) {
@@ -52,56 +73,49 @@ struct WorkloadTransaction {
                 statements.append(statement)
             }
         }
-        guard statements.contains(where: \.isWrite) else {
-            if let reservation {
-                _ = await context.read("release", on: node) {
-                    await $0.commits.release(reservation)
-                }
-            }
-            return
-        }
+        guard statements.contains(where: \.isWrite) else { return nil }
         let positions: [PositionChange] = await context.positionChanges(on: node, &draws)
-        // A draft begins before its table's changes, or takes them over.
-        let draftsEarly: Bool? = draws.uses(.commitsInParts) ? draws.oneIn(2) : nil
         var start: WorkloadHistory.Start = context.start(on: node)
         start.seenIndex = snapshot.index
-        let answer: WorkloadContext.Answer<RaftIndex?> = await node.perform(
-            timeout: WorkloadContext.timeout
-        ) { [statements] engine in
-            var transaction = DatabaseTransaction(engine.node.database, snapshot: snapshot)
-            do {
-                for statement in statements {
-                    // A draft marks its table as changed, so the SQL service drafts no table that it only reads.
-                    let draftsEarly = statement.isWrite ? draftsEarly : nil
-                    if draftsEarly == true { try transaction.beginDraft(of: statement.table.name) }
-                    try await execute(statement, in: &transaction, engine)
-                    if draftsEarly == false { try transaction.beginDraft(of: statement.table.name) }
-                }
-            } catch {
-                // The SQL service reports any failure of a statement as a conflict if its table's columns have changed.
-                var definitions = ReadSet(index: snapshot.index)
-                for statement in statements {
-                    definitions.add(definitionOf: statement.table.outline)
-                }
-                try engine.node.database.checkApplied(against: definitions)
-                throw error
+        return Work(
+            statements: statements, positions: positions,
+            draftsEarly: draws.uses(.commitsInParts) ? draws.oneIn(2) : nil,
+            hasSmallEntries: draws.features.contains(.smallEntries), start: start)
+    }
+
+    func execute(_ work: Work, on engine: Engine) async throws -> Commit {
+        var transaction = DatabaseTransaction(engine.node.database, snapshot: snapshot)
+        do {
+            for statement in work.statements {
+                // A draft marks its table as changed, so the SQL service drafts no table that it only reads.
+                let draftsEarly = statement.isWrite ? work.draftsEarly : nil
+                if draftsEarly == true { try transaction.beginDraft(of: statement.table.name) }
+                try await execute(statement, in: &transaction, engine)
+                if draftsEarly == false { try transaction.beginDraft(of: statement.table.name) }
             }
-            if !positions.isEmpty { try transaction.set(positions) }
-            _ = try await engine.transactions.commit(transaction.commit(), reservation: reservation)
-            return nil
+        } catch {
+            // The SQL service reports any failure of a statement as a conflict if its table's columns have changed.
+            var definitions = ReadSet(index: snapshot.index)
+            for statement in work.statements {
+                definitions.add(definitionOf: statement.table.outline)
+            }
+            try engine.node.database.checkApplied(against: definitions)
+            throw error
         }
+        if !work.positions.isEmpty { try transaction.set(work.positions) }
+        return try await transaction.commit()
+    }
+
+    func record(_ work: Work, _ answer: WorkloadContext.Answer<Void>) {
         // Several writes must fit into one entry.
         if case .failure(let error) = answer, error.reason == ErrorReason(.resourceExhausted),
-            draws.features.contains(.smallEntries)
+            work.hasSmallEntries
         {
             return
         }
-        if context.record(
-            CommitRequest(
-                statements: statements.map { ($0.claim, $0.change) }, positions: positions),
-            since: start,
-            answer)
-        {
+        let request = CommitRequest(
+            statements: work.statements.map { ($0.claim, $0.change) }, positions: work.positions)
+        if context.record(request, since: work.start, answer?.map { _ in nil }) {
             context.history.count("commits")
         }
     }

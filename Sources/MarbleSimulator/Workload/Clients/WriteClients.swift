@@ -43,10 +43,17 @@ final class WriteClients: @unchecked Sendable {
                 stream.close()
             }
         case .writeTables: await writeTables(beginningWith: table, node: node, &draws)
-        case .statement, .reservedStatement:
-            await WorkloadTransaction(
-                on: table, reserves: kind == .reservedStatement, node: node, context)?.finish(
-                    &draws)
+        case .statement: await WorkloadTransaction(on: table, node: node, context)?.finish(&draws)
+        case .contendedStatements:
+            let others = (0..<draws.pick([1, 2, 3])).map { _ in
+                draws.pickIfAny(context.cluster.nodes) ?? node
+            }
+            await withDiscardingTaskGroup { [draws] group in
+                for node in [node] + others {
+                    let statement = WorkloadStatement(on: table.name, node: node, context, draws)
+                    group.addTask { await statement.run() }
+                }
+            }
         case .begin:
             guard let transaction = await WorkloadTransaction(on: table, node: node, context) else {
                 return

@@ -26,7 +26,7 @@ struct WorkloadPlan {
 
     enum WriteKind: CaseIterable {
         case put, openStream, continueStreams, retriedPut, conditionalPut, writeTables, statement,
-            reservedStatement, begin, commit
+            contendedStatements, begin, commit
     }
 
     enum AlterKind: CaseIterable {
@@ -132,7 +132,7 @@ struct WorkloadPlan {
                 .write(.continueStreams), .write(.continueStreams),
             ],
             [.write(.begin), .write(.begin), .write(.commit), .write(.commit)],
-            [.write(.statement), .write(.statement), .write(.reservedStatement)],
+            [.write(.statement), .write(.statement), .write(.contendedStatements)],
             [.write(.conditionalPut), .write(.writeTables)],
             [.write(.retriedPut)],
             [.catalog(.upkeep)],
