@@ -67,7 +67,12 @@ final class LayoutLatch: Sendable {
         throw RaftError.notLeading
     }
 
-    func leave(_ count: Int) { state.withLock { $0.writeCount -= count } }
+    func leave(_ count: Int) {
+        state.withLock { state in
+            precondition(count <= state.writeCount, "only admitted writes leave, and only once")
+            state.writeCount -= count
+        }
+    }
 
     /// Runs `change` while no write is in flight. Throws `superseded` if those in flight make no progress.
     func changing(_ change: @escaping @Sendable (RaftTerm) async throws -> Void) async throws {
@@ -89,6 +94,8 @@ final class LayoutLatch: Sendable {
                 }
             }
         }
+        precondition(
+            state.withLock { $0.writeCount == 0 }, "no write is admitted while the layout changes")
     }
 
     private func isDrained() -> Bool { state.withLock { $0.writeCount == 0 && !$0.isChanging } }

@@ -36,7 +36,11 @@ final class ProposalResults: RaftProposalOwner {
         let all = state.withLockedValue { state -> Results? in
             store(&state.results)
             state.openCount -= count
-            return state.openCount == 0 ? state.results.compactMap { $0 } : nil
+            precondition(state.openCount >= 0, "no proposal has two results")
+            guard state.openCount == 0 else { return nil }
+            let all = state.results.compactMap { $0 }
+            precondition(all.count == state.results.count, "every proposal has a result")
+            return all
         }
         if let all { completion(all) }
     }

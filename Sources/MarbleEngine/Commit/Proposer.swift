@@ -248,12 +248,16 @@ final class Proposer: RaftProposalOwner {
     // MARK: Order
 
     private func suspend(until token: UInt64?) {
-        state.withLock { ($0.queued, $0.awaitedToken) = ($0.queued ?? [], token) }
+        state.withLock { state in
+            precondition(state.awaitedToken == nil, "only one proposal waits in a stage")
+            (state.queued, state.awaitedToken) = (state.queued ?? [], token)
+        }
     }
 
     private func resume() {
         func next() -> Proposal? {
             state.withLock { state in
+                precondition(state.awaitedToken == nil, "no proposal overtakes one that waits")
                 if state.queued?.isEmpty == true { state.queued = nil }
                 return state.queued?.removeFirst()
             }
@@ -302,6 +306,7 @@ final class Proposer: RaftProposalOwner {
 
     private func answered(_ count: Int, through token: UInt64?) -> (any RaftProposalOwner)? {
         let (owner, resumes): ((any RaftProposalOwner)?, Bool) = state.withLock { state in
+            precondition(count <= state.unansweredCount, "each token is answered once")
             state.unansweredCount -= count
             let isAwaited: Bool = state.awaitedToken == token && state.awaitedToken.take() != nil
             if isAwaited, state.queued?.isEmpty == true { state.queued = nil }

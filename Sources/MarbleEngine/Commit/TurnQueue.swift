@@ -28,6 +28,7 @@ final class TurnQueue: Sendable {
     /// Ends a turn, which begins the next one.
     func end() {
         let next = state.withLockedValue { state in
+            precondition(state.isTaken, "only the holder of a turn ends it")
             let next = state.waiting.popFirst()
             state.isTaken = next != nil
             return next

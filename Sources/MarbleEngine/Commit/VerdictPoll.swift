@@ -44,6 +44,7 @@ struct VerdictPoll: Sendable {
                 }
             }
         }
+        precondition(total.unavailable.isSubset(of: shards), "only polled shards are unavailable")
         return total
     }
 
@@ -51,6 +52,7 @@ struct VerdictPoll: Sendable {
     private func outcome(for shards: ShardSet, from holder: RaftNodeID, after asked: [RaftNodeID])
         async -> Outcome
     {
+        precondition(!asked.contains(holder), "a shard moves on to another holder")
         let result: Outcome? =
             holder == localNode
             ? await answer(of: holder, for: shards).map { ($0, []) }

@@ -105,6 +105,9 @@ final class VerdictRounds: Sendable {
     }
 
     private func runWithoutWaiting(_ requests: [Request]) async {
+        precondition(
+            requests.allSatisfy { $0.keyHashes != nil },
+            "the gate's positions must be those of the requests")
         var requests: [Request] = requests
         let reservation: WriteGate.ReservationID = node.runtime.newReservationID()
         while !requests.isEmpty, node.raft.isLeader,
@@ -132,6 +135,7 @@ final class VerdictRounds: Sendable {
         var next: Request? = request
         while let request = next {
             let (ready, blocked) = await round([request], reservation: request.proposal.reservation)
+            precondition(ready.count + blocked.count <= 1, "a round never divides a request")
             if !blocked.isEmpty { try? await node.runtime.sleep(for: Self.retryPause) }
             next = ready.first ?? blocked.first
         }
@@ -150,6 +154,7 @@ final class VerdictRounds: Sendable {
         var left: [Request] = []
         while true {
             let waiting = lanes.withLockedValue { lanes in
+                precondition(lanes[lane] != nil, "a lane exists while its only task runs")
                 let waiting = left + (lanes[lane] ?? [])
                 lanes[lane] = waiting.isEmpty ? nil : []
                 return waiting
@@ -217,6 +222,7 @@ final class VerdictRounds: Sendable {
             }
         }
         let items = items(of: current)
+        precondition(items.isEmpty == current.isEmpty, "a round drops no request unanswered")
         guard !items.isEmpty else { return ([], []) }
         let (verdicts, unavailable) = await collector.collect(
             items.map(\.question), from: items.reduce([]) { $0.union($1.scope.shards) }, at: index)
@@ -249,6 +255,7 @@ final class VerdictRounds: Sendable {
         _ requests: [Request], _ items: [Item], _ verdicts: [Verdict?], unavailable: ShardSet,
         at index: UInt64, _ reservation: WriteGate.ReservationID, hasOnlyKeys: Bool
     ) -> (ready: [Request], blocked: [Request]) {
+        precondition(verdicts.count == items.count, "the poll reports on every payload")
         var requests: [Request] = requests
         var decided = [[ByteBuffer]](repeating: [], count: requests.count)
         var (stopped, blocked, failed): (Set<Int>, Set<Int>, Set<Int>) = ([], [], [])
@@ -280,6 +287,8 @@ final class VerdictRounds: Sendable {
             stopped.insert(item.request)
             if !missing.isEmpty { blocked.insert(item.request) }
         }
+        precondition(
+            failed.allSatisfy { decided[$0].isEmpty }, "a refused request is never proposed")
         let proposals = zip(requests, decided).filter { !$1.isEmpty }.map { request, payloads in
             var proposal: Proposal = request.proposal
             proposal.payloads = payloads

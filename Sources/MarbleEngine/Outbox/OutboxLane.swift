@@ -37,6 +37,7 @@ struct OutboxLane<Item: Sendable>: Sendable {
 
     /// Begins a round with all waiting items.
     mutating func take(round: UInt64) -> [Item] {
+        precondition(isDue && !waiting.isEmpty, "each due round is taken once, and has items")
         (byteCount, openRound, isDue, hasWaitedATick) = (0, round, false, false)
         return exchange(&waiting, with: [])
     }

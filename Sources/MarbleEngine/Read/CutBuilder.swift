@@ -47,6 +47,7 @@ struct CutBuilder: Sendable {
             try Task.checkCancellation()
             avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
             guard let state else { continue }
+            precondition(state.index == index, "this node's part is at the cut's index")
             let cut: ShardCut = opened.cut(of: state, described: described, holders: fixed)
             // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
             let lost = try shards(missingFrom: state, cut)

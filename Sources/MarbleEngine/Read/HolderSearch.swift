@@ -38,6 +38,7 @@ struct HolderSearch {
                 nodes[node, default: []][shard] = true
             }
         }
+        precondition(asked.isDisjoint(with: nodes.keys), "each node is asked once")
         asked.formUnion(nodes.keys)
         pending.merge(nodes) { $1 }
         return nodes.keys.sorted()

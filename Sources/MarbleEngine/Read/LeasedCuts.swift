@@ -78,6 +78,7 @@ final class LeasedCuts: Sendable {
         let now = runtime.now
         // The cuts are freed outside of the lock.
         let (_, areLeft) = state.withLock { state in
+            precondition(state.isSweeping, "only one sweep is scheduled")
             let expired = state.cuts.filter { $0.value.end <= now }
             for id in expired.keys { state.cuts[id] = nil }
             state.isSweeping = !state.cuts.isEmpty

@@ -156,8 +156,9 @@ struct ShardCut: Sendable {
         }
         let parts: [Part] = parts(of: table)
         return (0..<shardCount(of: table)).map { shard in
-            guard wanted[shard], let part = parts.first(where: { $0.shards[shard] }) else {
-                return nil
+            guard wanted[shard] else { return nil }
+            guard let part = parts.first(where: { $0.shards[shard] }) else {
+                preconditionFailure("an available shard has a node that serves it")
             }
             return ShardedScanPlan.Place(
                 node: part.node, rowCount: part.sizes.map { $0[shard]?.rowCount ?? 0 })

@@ -68,7 +68,8 @@ final class CopyReconciler: Sendable {
             if (try? await node.replicas.secureCopies(regained: regained)) != nil {
                 local.endSecuring()
             }
-            isSecuring.store(false, ordering: .releasing)
+            let wasSecuring = isSecuring.exchange(false, ordering: .releasing)
+            precondition(wasSecuring, "one task at a time secures copies")
         }
     }
 }

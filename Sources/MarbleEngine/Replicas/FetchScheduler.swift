@@ -80,6 +80,9 @@ final class FetchScheduler: Sendable {
         // The pause after a success lets the next inventory show it.
         let retryTime: Instant = node.runtime.now + .milliseconds(500 << min(failureCount, 5))
         state.withLockedValue {
+            precondition(
+                $0.running[fetch.shard]?.fetch.source == fetch.source,
+                "a shard has one fetch at a time")
             ($0.running[fetch.shard], $0.failures[fetch.shard]) = (nil, (failureCount, retryTime))
         }
         node.logger.log(

@@ -96,6 +96,7 @@ struct RowStager: Sendable {
             part.rowCount += rowCount
             part.byteCount += message.body.readableBytes
             unanswered.append(message)
+            precondition(unanswered.count <= Self.windowCount, "retries never grow the window")
             return message
         }
         guard try await readNext() != nil else { return nil }

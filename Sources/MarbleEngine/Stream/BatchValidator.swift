@@ -64,6 +64,7 @@ final class BatchValidator: @unchecked Sendable {
         isLarge: Bool = false, encode: @escaping @Sendable ([TableWriter.Checked]) -> Encoded,
         accept: @escaping @Sendable (Encoded) -> Void
     ) {
+        precondition(canStep, "steps don't overlap, and none follows a failure")
         let buffer: StreamBuffer = stream.buffer
         var (messages, byteCount): ([StreamMessage], Int) = ([], 0)
         let countMax: Int = isLarge ? 1 : min(stepCountMax, buffer.waitingCount)

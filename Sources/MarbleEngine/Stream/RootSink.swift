@@ -129,6 +129,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
     }
 
     private func propose(_ commands: [ByteBuffer], endBatches: Bool) {
+        precondition(failure == nil, "nothing is proposed after a failure")
         var proposal = Proposal(commands, firstToken: firstToken + UInt64(proposed.count))
         proposal.preparedAt = validator.preparedAt
         for command in commands {
@@ -154,6 +155,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
         turn = .awaited
         stream.pipeline.multipartTurns.take { [self] in
             stream.enqueue { [self] in
+                precondition(turn == .awaited, "a stream requests one turn at a time")
                 turn = .held
                 if validated.isEmpty, !validator.canStep { endTurn() }
             }
@@ -163,6 +165,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
 
     private func endTurn() {
         guard turn == .held else { return }
+        precondition(parts == nil, "the turn lasts until a batch's last part")
         turn = .none
         stream.pipeline.multipartTurns.end()
     }
@@ -171,6 +174,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
         guard !isCutting, let parts, inFlight.byteCount < stream.window.partsByteCountMax else {
             return
         }
+        precondition(turn == .held, "the parts of two batches never interleave")
         isCutting = true
         stream.node.runtime.offload { [self] in
             var rest: BatchParts = parts
@@ -246,6 +250,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
     }
 
     private func continueAfterResults() {
+        precondition(inFlight.count >= 0, "each proposal has one result")
         guard isDraining, inFlight.count == 0 else { return cut() }
         isDraining = false
         endTurn()

@@ -113,6 +113,7 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     }
 
     private func send() {
+        precondition(groups.count == writes.count, "every queued write has its row counts")
         guard let shards = node.raft.shards,
             shards.count >= node.database.shardLayout?.shardCount ?? 1, let term = shards.rootTerm
         else { return retry(since: &parkingFailsSince, "this node knows no leader") }
@@ -173,6 +174,7 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     }
 
     private func committed(_ results: ProposalResults.Results) {
+        precondition(writes.isCommitting, "results belong to the outstanding commit request")
         var appliedCount: Int = 0
         var refusal: RaftError?
         do {

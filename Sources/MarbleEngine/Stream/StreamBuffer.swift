@@ -48,6 +48,7 @@ final class StreamBuffer {
 
     /// Marks the first waiting message as taken.
     func take(_ message: StreamMessage) {
+        precondition(waitingCount > 0, "a message is taken once")
         waitingByteCount -= message.memoryByteCount
         takenCount += 1
     }
@@ -73,6 +74,7 @@ final class StreamBuffer {
     }
 
     private func releaseFirst() {
+        precondition(takenCount > 0, "a waiting message is never released")
         let message: StreamMessage = messages.removeFirst()
         takenCount -= 1
         byteCount -= message.memoryByteCount

@@ -51,6 +51,7 @@ struct StreamWindow {
     /// Sets the stream's part of the budget.
     mutating func charge(_ byteCount: Int) {
         guard byteCount != chargedByteCount else { return }
+        precondition(byteCount >= 0, "a stream returns no more than it has charged")
         budget.byteCount.wrappingAdd(byteCount - chargedByteCount, ordering: .relaxed)
         chargedByteCount = byteCount
     }

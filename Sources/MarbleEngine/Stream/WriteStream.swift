@@ -204,6 +204,7 @@ package final class WriteStream: @unchecked Sendable {
     }
 
     private func begin(_ route: StreamRouter.Route) throws {
+        precondition(sink == nil && !hasEnded, "only an open stream without a sink gets one")
         hasFreshLeader = request.tableID == nil || buffer.isAnswered
         buffer.rewind()
         switch route {

@@ -155,6 +155,7 @@ struct ViewRefresher: Sendable {
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
+        precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         running.withLockedValue { $0.refresh = refresh }
         defer { running.withLockedValue { $0 = (nil, refresh.examinedRowCount) } }
         try await evaluator.evaluate(refresh)

@@ -224,6 +224,7 @@ package final class ViewService: Sendable {
                 state.schedules[id]?.noteFailure(
                     at: node.runtime.now, isTransient: failure.passesByItself)
             }
+            precondition(state.runs[id] != nil, "a node runs one refresh of a view at a time")
             return state.runs.removeValue(forKey: id)
         }
         for waiter in run?.waiters ?? [] { waiter.yield(failure) }
