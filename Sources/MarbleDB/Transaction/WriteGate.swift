@@ -203,6 +203,10 @@ package final class WriteGate: Sendable {
 
     private func submitHeld(_ state: inout State) {
         for entry in exchange(&state.held, with: []) { submit(entry, &state) }
+        precondition(
+            state.held.isEmpty || !state.redefinitions.isEmpty
+                || state.reservations.contains(where: \.isActive),
+            "a held write waits for a redefinition or a reservation")
     }
 
     private func mustWait(_ entry: Entry, reservation own: ReservationID?, _ state: State) -> Bool {
@@ -256,10 +260,16 @@ package final class WriteGate: Sendable {
                 if isOwn, lastToken >= tokens.upperBound { break }
             }
             for kept in earlier.reversed() { state.unsettled.prepend(kept) }
+            precondition(
+                state.redefinitions.count <= state.unsettled.count,
+                "a settled redefinition holds nothing back")
             if state.redefinitions.count < redefinitionCount {
                 submitHeld(&state)
                 activateReservations(&state)
             }
+            precondition(
+                !state.unsettled.isEmpty || state.reservations.allSatisfy(\.awaited.isEmpty),
+                "a reservation waits only for unsettled proposals")
             return state.reservations.isEmpty ? [] : state.takeGrants()
         }
         for grant in grants { grant() }
