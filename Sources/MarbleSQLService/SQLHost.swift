@@ -47,18 +47,16 @@ package protocol SQLHost: Sendable {
     /// Runs `body` with a client of the SQL process.
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
 
-    /// Has the leader validate and apply a commit, and returns how many rows it changed. It ends the reservation.
+    /// Has the leader validate and apply a commit, and returns how many rows it changed.
     ///
     /// - Throws: an error with the reason `conflict` if the commit's reads are no longer current; nothing was written then.
-    func commit(
-        _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
-    ) async throws -> Int64
+    func commit(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64
 
-    /// Has the leader hold back writes that overlap a read set, for at most `duration`. Nil if the leader can't.
-    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
-
-    /// Ends a reservation without a commit. Doesn't wait.
-    func release(_ reservation: WriteGate.ReservationID)
+    /// Runs attempts of a statement until one commits, and returns its result and how many rows it changed.
+    func autocommit<Attempt: StatementAttempt, Result>(
+        _ context: FlightCallContext, begin: (_ draftsByEstimate: Bool) -> Attempt,
+        execute: (Attempt) async throws -> (result: Result, commit: Commit?)
+    ) async throws -> (result: Result, rowCount: Int64)
 
     /// Applies a change of the catalog, and returns how many rows a truncation removed, or a retention period will.
     @discardableResult

@@ -348,9 +348,7 @@ package struct SQLService: Sendable {
     private func apply(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64 {
         try StatementAccess(host).check(commit)
         return try await showingOwnNames {
-            try await BlockingExecutor.run(if: commit.isLengthy(in: host.database)) {
-                try await host.commit(commit, reservation: nil, context)
-            }
+            try await host.commit(commit, context)
         }
     }
 }

@@ -1,17 +1,18 @@
 internal import Dispatch
-internal import MarbleDB
+package import MarbleDB
 
 /// Runs a task on a thread of its own. A large change computes and writes files for seconds, which on one of Swift's few cooperative
 /// threads would delay other requests.
-final class BlockingExecutor: TaskExecutor {
+package final class BlockingExecutor: TaskExecutor {
     private let queue: DispatchQueue = DispatchQueue(label: "marble-change")
 
-    func enqueue(_ job: consuming ExecutorJob) {
+    package func enqueue(_ job: consuming ExecutorJob) {
         let job: UnownedJob = UnownedJob(job)
         queue.async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
 
-    static func run<Value>(if isNeeded: Bool = true, _ body: () async throws -> Value) async throws
+    package static func run<Value>(if isNeeded: Bool = true, _ body: () async throws -> Value)
+        async throws
         -> Value
     {
         guard isNeeded else { return try await body() }
@@ -22,7 +23,7 @@ final class BlockingExecutor: TaskExecutor {
 }
 
 extension Commit {
-    func isLengthy(in database: Database) -> Bool {
+    package func isLengthy(in database: Database) -> Bool {
         !drafts.isEmpty || ReadRefresh(self, in: database) != nil
     }
 }

@@ -72,7 +72,22 @@ struct NodeSQLHost: SQLHost {
         try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
     }
 
-    func commit(
+    func commit(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64 {
+        try await self.commit(commit, reservation: nil, context)
+    }
+
+    func autocommit<Attempt: StatementAttempt, Result>(
+        _ context: FlightCallContext, begin: (_ draftsByEstimate: Bool) -> Attempt,
+        execute: (Attempt) async throws -> (result: Result, commit: Commit?)
+    ) async throws -> (result: Result, rowCount: Int64) {
+        do {
+            return try await engine.statements.run(begin: begin, execute: execute) {
+                try await commit($0, reservation: $1, context)
+            }
+        } catch let error as EngineError { throw FlightError(error) }
+    }
+
+    private func commit(
         _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
     ) async throws -> Int64 {
         guard let publication = commit.publication else {
@@ -95,26 +110,12 @@ struct NodeSQLHost: SQLHost {
         async throws(FlightError) -> Int64
     {
         try await answering {
-            if let rowCount = try await engine.transactions.commit(commit, reservation: reservation)
-            {
-                return rowCount
+            let rowCount = try await BlockingExecutor.run(if: commit.isLengthy(in: database)) {
+                try await engine.transactions.commit(commit, reservation: reservation)
             }
+            if let rowCount { return rowCount }
             return try await EarlierLeader(router: router, catalog: engine.catalog).commit(commit)
         }
-    }
-
-    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
-    {
-        do { return try await engine.commits.reserve(reads, for: duration) } catch {
-            let error = FlightError(answering: error)
-            // The statement has had no effect, and its next attempt finds out whether there is a leader.
-            guard error.code == .unavailable else { throw error }
-            return nil
-        }
-    }
-
-    func release(_ reservation: WriteGate.ReservationID) {
-        Task { await engine.commits.release(reservation) }
     }
 
     @discardableResult
