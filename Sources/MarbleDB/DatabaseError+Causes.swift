@@ -3,6 +3,12 @@ import MarbleJSON
 import MarbleStore
 
 extension DatabaseError {
+    /// The refusal of a proposal that must be prepared again.
+    package static let outdatedDefinition = DatabaseError(
+        .notFound,
+        "the table was dropped or altered before the change was committed; check its columns, then try again",
+        reason: .tableAltered)
+
     /// The refusal of a command whose table has changed since it was proposed.
     static func tableAltered(_ message: String) -> DatabaseError {
         DatabaseError(.notFound, message, reason: .tableAltered)

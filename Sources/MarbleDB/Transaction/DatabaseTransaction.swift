@@ -525,15 +525,6 @@ package struct DatabaseTransaction: Sendable {
     }
 }
 
-extension ArrowRecordBatch {
-    static func joining(_ batches: [ArrowRecordBatch]) throws(StoreError) -> ArrowRecordBatch {
-        if batches.count == 1 { return batches[0] }
-        do throws(ArrowError) { return try .concatenate(batches) } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
-        }
-    }
-}
-
 extension TableWriter {
     /// A write's rows as a command.
     func encode(_ write: TableWrite) throws(DatabaseError) -> ByteBuffer? {

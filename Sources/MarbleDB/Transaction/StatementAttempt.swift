@@ -1,5 +1,3 @@
-package import MarbleDB
-
 /// One run of a statement outside a transaction. If it fails, the engine uses it to plan the next one.
 package protocol StatementAttempt {
     /// Whether it has a draft only because of the estimated size of its previous values.

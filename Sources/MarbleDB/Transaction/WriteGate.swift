@@ -445,14 +445,6 @@ package final class WriteGate: Sendable {
     }
 }
 
-extension DatabaseError {
-    /// The refusal of a proposal that must be prepared again.
-    package static let outdatedDefinition = DatabaseError(
-        .notFound,
-        "the table was dropped or altered before the change was committed; check its columns, then try again",
-        reason: .tableAltered)
-}
-
 extension CommandFormat {
     /// Nil for any other command.
     fileprivate static func tableID(ofWrite payload: ByteBuffer) -> UInt64? {

@@ -157,3 +157,12 @@ struct MergeResolver {
         try merge.rows(for: batch, in: shard, byteCountMax: &byteCountMax).map(\.rows)
     }
 }
+
+extension ArrowRecordBatch {
+    static func joining(_ batches: [ArrowRecordBatch]) throws(StoreError) -> ArrowRecordBatch {
+        if batches.count == 1 { return batches[0] }
+        do throws(ArrowError) { return try .concatenate(batches) } catch {
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        }
+    }
+}
