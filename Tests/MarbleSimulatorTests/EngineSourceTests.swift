@@ -3,6 +3,12 @@ import Testing
 
 /// The engine must reach the outside only through its ports, or a seed would not determine a run.
 @Suite struct EngineSourceTests {
+    private static let clocksAndRandomness: [String] = [
+        #"(?<![\w)?])\.(now|random)\b"#, #"\b[A-Z]\w*\.(now|random)\b"#,
+        #"\b(Date|UUID|\w+Clock|Hasher)\(\)"#,
+        #"\.(shuffled?|randomElement)\(\)"#, #"\.hashValue\b"#,
+    ]
+
     /// The lines of code in some modules that match a pattern, each after its file's name.
     private func lines(in modules: [String], matching pattern: String) throws -> [String] {
         let sources: URL = URL(fileURLWithPath: #filePath).appendingPathComponent(
@@ -39,14 +45,22 @@ import Testing
     }
 
     @Test func `the engine takes time, randomness and tasks from its runtime`() throws {
-        let forbidden: [String] = [
-            #"(?<![\w)?])\.(now|random)\b"#, #"\b[A-Z]\w*\.(now|random)\b"#,
-            #"\b(Date|UUID|\w+Clock|Hasher)\(\)"#,
-            #"\.(shuffled?|randomElement)\(\)"#, #"\.hashValue\b"#,
-            #"\bTask( \{|\(|\.detached|\.immediate|\.sleep)"#,
-            #"\b(Thread|BlockingThread|SerialWorker|Dispatch\w+|EventLoop\w*|SystemRandomNumberGenerator|MainActor|actor)\b"#,
-        ]
+        let forbidden: [String] =
+            Self.clocksAndRandomness + [
+                #"\bTask( \{|\(|\.detached|\.immediate|\.sleep)"#,
+                #"\b(Thread|BlockingThread|SerialWorker|Dispatch\w+|EventLoop\w*|SystemRandomNumberGenerator|MainActor|actor)\b"#,
+            ]
         #expect(try lines(in: ["MarbleEngine"], matching: forbidden.joined(separator: "|")) == [])
+    }
+
+    @Test func `replicated code uses no system clock or randomness`() throws {
+        let uses = try lines(
+            in: ["MarbleDB/Replicated"], matching: Self.clocksAndRandomness.joined(separator: "|"))
+        // These define the clock for a node's own holds on changes, and the time that the leader writes into commands.
+        #expect(
+            uses.map { $0.prefix { $0 != ":" } }.sorted() == [
+                "ChangeFeed.swift", "CommitTime.swift",
+            ])
     }
 
     @Test func `only the Proposer proposes to the root`() throws {
