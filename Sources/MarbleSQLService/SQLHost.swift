@@ -6,6 +6,8 @@ package import MarbleFlight
 package protocol SQLHost: Sendable {
     /// This node's replica.
     var database: Database { get }
+    /// The client that is being served; nil for the node's own statements.
+    var caller: (any SQLCaller)? { get set }
     /// What the caller that is being served may do.
     var access: TableAccess { get set }
     /// Evaluates the checks and defaults of writes.
@@ -27,19 +29,11 @@ package protocol SQLHost: Sendable {
     /// - Parameter names: as for `TableReader.state(of:)`.
     func state(of names: [String]?) async throws -> DatabaseState
 
-    /// Pins a snapshot, and divides a scan of a distributed table by shard. Nil if the scan can't be divided.
-    func shardEndpoints(
-        _ request: ScanRequest, _ context: FlightCallContext
-    ) async throws -> [ShardEndpoint]?
-
     /// The columns of the table that an endpoint reads, once this node has the endpoint's pinned snapshot.
     func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema
 
     /// Calls `body` with the rows that a request selects, from whichever nodes hold its shards.
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
-
-    /// Reports that an endpoint has been read, so that its pin is released after the last one. Doesn't wait.
-    func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext)
 
     /// Writes a warning to the node's log.
     func logWarning(_ message: String)
@@ -50,17 +44,17 @@ package protocol SQLHost: Sendable {
     /// Has the leader validate and apply a commit, and returns how many rows it changed.
     ///
     /// - Throws: an error with the reason `conflict` if the commit's reads are no longer current; nothing was written then.
-    func commit(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64
+    func commit(_ commit: Commit) async throws -> Int64
 
     /// Runs attempts of a statement until one commits, and returns its result and how many rows it changed.
     func autocommit<Attempt: StatementAttempt, Result>(
-        _ context: FlightCallContext, begin: (_ draftsByEstimate: Bool) -> Attempt,
+        begin: (_ draftsByEstimate: Bool) -> Attempt,
         execute: (Attempt) async throws -> (result: Result, commit: Commit?)
     ) async throws -> (result: Result, rowCount: Int64)
 
     /// Applies a change of the catalog, and returns how many rows a truncation removed, or a retention period will.
     @discardableResult
-    func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64
+    func apply(_ change: CatalogChange) async throws -> Int64
 
     /// Returns once a materialized view is published, and includes all writes that were acknowledged before the call.
     func refresh(_ view: MaterializedView) async throws
@@ -73,11 +67,6 @@ package protocol SQLHost: Sendable {
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64
 }
-
-/// A scan of some shards in a pinned snapshot, where to read it, and when the pin expires.
-package typealias ShardEndpoint = (
-    request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
-)
 
 extension CatalogChange {
     /// Throws if the leader would refuse to propose the change. Changes nothing.
@@ -103,11 +92,21 @@ extension DatabaseError {
 }
 
 /// Runs `body`, and throws a database error as clients receive it.
-func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) throws(FlightError) -> Result {
+package func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) throws(FlightError)
+    -> Result
+{
     do throws(DatabaseError) { return try body() } catch { throw error.status }
 }
 
 extension SQLHost {
+    /// Runs a statement outside a transaction until it commits, with a new scope for each attempt.
+    func autocommit<Result>(
+        _ attempt: (StatementScope) async throws -> (result: Result, commit: Commit?)
+    ) async throws -> (result: Result, rowCount: Int64) {
+        try await autocommit(
+            begin: { StatementScope(self, draftsByEstimate: $0) }, execute: attempt)
+    }
+
     /// The time zone of the caller's session; nil for UTC.
     package var timeZone: String? { access.session?.timeZone }
 }

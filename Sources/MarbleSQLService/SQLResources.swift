@@ -1,5 +1,5 @@
 package import MarbleDB
-package import MarbleSQL
+internal import MarbleSQL
 internal import MarbleViews
 internal import NIOConcurrencyHelpers
 
@@ -8,12 +8,8 @@ package final class SQLResources: Sendable {
     /// The service from which the SQL process reads.
     package let tables: SQLTables
     package let running: RunningStatements
-    let transactions: SQLTransactions
-    let sessions: SQLSessions
+    package let transactions: SQLTransactions
     package let nameSessions: NameSessions
-    let unreadMarks: UnreadMarks = UnreadMarks()
-    let prepared = PreparedStatements()
-    let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<StatementDescription>()
     let reboundViews: ReboundViews = ReboundViews()
@@ -25,9 +21,7 @@ package final class SQLResources: Sendable {
         self.running = running
         tables = SQLTables(database)
         transactions = SQLTransactions(database)
-        let holds = ConnectionHolds()
-        sessions = SQLSessions(transactions, holds: holds)
-        nameSessions = NameSessions(nodeID: nodeID, holds: holds)
+        nameSessions = NameSessions(nodeID: nodeID)
     }
 
     /// The oldest first.

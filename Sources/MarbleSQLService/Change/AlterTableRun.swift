@@ -11,7 +11,6 @@ struct AlterTableRun: Sendable {
     private var sql: SQLService { changes.sql }
     private var host: any SQLHost { sql.host }
     private var transaction: SQLTransaction? { changes.transaction }
-    private var context: FlightCallContext { changes.context }
     private var foreignKeys: ForeignKeyRun { changes.foreignKeys }
 
     func perform(_ alteration: SQLAlteration) async throws {
@@ -112,7 +111,7 @@ struct AlterTableRun: Sendable {
             guard let change = try await change(of: table, by: alteration) else { return }
             // A leader of an earlier release would store what it can't generate.
             if !host.database.membersHave(.generatedValues) { try change.check(in: host.database) }
-            try await host.apply(change, context)
+            try await host.apply(change)
         }
     }
 
@@ -120,7 +119,7 @@ struct AlterTableRun: Sendable {
     private func retrying<Result>(
         on table: String, _ body: (DatabaseState.TableOutline) async throws -> Result
     ) async throws -> Result {
-        try await Autocommit(host: host, context: context).run { scope in
+        try await host.autocommit { scope in
             (try await body(scope.table(table)), nil)
         }.result
     }
@@ -154,7 +153,7 @@ struct AlterTableRun: Sendable {
             try expected.creation(of: table.name).check(in: host.database)
         }
         try await changes.commitTransaction(before: expected.creation(of: table.name))
-        try await TableRebuild(host: host, context: context).run(table.name) { table in
+        try await TableRebuild(host: host).run(table.name) { table in
             try await definition(of: table)
                 ?? ConstraintAlteration(sql: sql, table: table).rebuilt(
                     table.schema.fields, primaryKey: table.primaryKey)
@@ -212,8 +211,6 @@ struct AlterTableRun: Sendable {
         let defaults =
             after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
             ? after.select(added) : nil
-        return (
-            try await host.allowingTypes(of: schema, in: table, context), columns.renamed, defaults
-        )
+        return (try await host.allowingTypes(of: schema, in: table), columns.renamed, defaults)
     }
 }

@@ -7,18 +7,16 @@ internal import MarbleSQL
 /// Runs a statement that changes rows or the catalog: checks the caller's role, and repeats it until it has taken effect.
 struct ChangeRun: Sendable {
     let sql: SQLService
-    let context: FlightCallContext
 
     private var host: any SQLHost { sql.host }
-    private var transactions: SQLTransactions { sql.resources.transactions }
 
     func perform(_ statement: ParsedStatement, _ ticket: SQLTicket) async throws -> SQLChangeResult
     {
         let opensSession: Bool =
             sql.hasLostSession ? statement.change.setsUpSession : statement.change.createsTemporary
         guard sql.session != nil || !opensSession else {
-            let sql: SQLService = try self.sql.withSession(context)
-            return try await ChangeRun(sql: sql, context: context).perform(
+            let sql: SQLService = try self.sql.withSession()
+            return try await ChangeRun(sql: sql).perform(
                 sql.parser(in: ticket.transaction).parse(ticket.sql), ticket)
         }
         return try await sql.showingOwnNames { try await change(by: statement, ticket) }
@@ -44,8 +42,7 @@ struct ChangeRun: Sendable {
             try $0.check(
                 sql.parser(in: ticket.transaction).current(statement, ticket, in: nil).change)
         }
-        try transactions.checkUser(of: ticket.transaction, context)
-        let transaction = try ticket.transaction.map { try transactions.find($0) }
+        let transaction = try ticket.transaction.map(sql.transaction)
         switch change {
         case .object(.use), .object(.setTimeZone), .object(.refreshMaterializedView): break
         default: try transaction?.checkWritable()
@@ -58,8 +55,7 @@ struct ChangeRun: Sendable {
                 let rowCount: Int64 = try await DefinitionRun(sql: sql, transaction: transaction)
                     .perform(TemporaryDefinition(statement.change, sql)) { service in
                         try await TableChangeRun(
-                            sql: service, parameters: ticket.parameters, transaction: transaction,
-                            context: context
+                            sql: service, parameters: ticket.parameters, transaction: transaction
                         ).perform(statement.change)
                     }
                 return SQLChangeResult(rowCount: rowCount)
@@ -78,7 +74,7 @@ struct ChangeRun: Sendable {
                     }
                     var result: SQLChangeResult = try await RowChangeRun(
                         sql: sql, statement: statement, parameters: ticket.parameters,
-                        scope: scope, context: context
+                        scope: scope
                     ).perform()
                     result.rows = try result.rows.map(SQLResultForm.returned)
                     if let rows = result.rows, let zone = sql.session?.timeZone {
@@ -127,7 +123,7 @@ struct ChangeRun: Sendable {
         _ attempt: (StatementScope) async throws -> SQLChangeResult
     ) async throws -> SQLChangeResult {
         guard let transaction else {
-            let (result, rowCount) = try await Autocommit(host: host, context: context).run {
+            let (result, rowCount) = try await host.autocommit {
                 scope in
                 let result = try await attempt(scope)
                 return (result, try await scope.commit())

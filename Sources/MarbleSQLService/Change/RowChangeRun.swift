@@ -18,7 +18,6 @@ struct RowChangeRun: Sendable {
     let statement: ParsedStatement
     let parameters: ArrowRecordBatch?
     let scope: StatementScope
-    let context: FlightCallContext
 
     /// The keys of one group of rows. DuckDB binds a longer list of values more slowly per row.
     private static let groupKeyCountMax: Int = 512
@@ -212,7 +211,7 @@ struct RowChangeRun: Sendable {
             let group = RowChangeRun(
                 sql: sql, statement: statement,
                 parameters: parameters?.slice(offset: start, length: min(runCount, total - start)),
-                scope: scope, context: context)
+                scope: scope)
             do { rowCount += try await body(group).rowCount ?? 0 } catch {
                 rowCount += try await group.performEach().rowCount ?? 0
             }
@@ -230,7 +229,7 @@ struct RowChangeRun: Sendable {
             let part = try await RowChangeRun(
                 sql: sql, statement: statement,
                 parameters: parameters?.slice(offset: row, length: 1),
-                scope: scope, context: context
+                scope: scope
             ).perform()
             rowCount += part.rowCount ?? 0
             if let rows = part.rows { returned.append(rows) }
@@ -241,8 +240,7 @@ struct RowChangeRun: Sendable {
 
     private func truncate(_ table: DatabaseState.TableOutline) async throws -> SQLChangeResult {
         guard scope.isInTransaction else {
-            return SQLChangeResult(
-                rowCount: try await sql.host.apply(.truncate(table: table.name), context))
+            return SQLChangeResult(rowCount: try await sql.host.apply(.truncate(table: table.name)))
         }
         guard !table.primaryKey.isEmpty else {
             return SQLChangeResult(rowCount: Int64(try await scope.empty(table)))

@@ -14,12 +14,10 @@ struct TableChangeRun: Sendable {
     let sql: SQLService
     let parameters: ArrowRecordBatch?
     let transaction: SQLTransaction?
-    let context: FlightCallContext
 
     private var host: any SQLHost { sql.host }
     var foreignKeys: ForeignKeyRun {
-        ForeignKeyRun(
-            objects: ObjectChangeRun(sql: sql, transaction: transaction, context: context))
+        ForeignKeyRun(objects: ObjectChangeRun(sql: sql, transaction: transaction))
     }
 
     /// The caller has linearized.
@@ -31,8 +29,7 @@ struct TableChangeRun: Sendable {
         case .object(let change): try await perform(change)
         case .type(let change):
             try await TypeChangeRun(
-                sql: sql, change: change, parameters: parameters, transaction: transaction,
-                context: context
+                sql: sql, change: change, parameters: parameters, transaction: transaction
             ).perform()
         case .rename(let name, let other, let ifExists)
         where host.database.catalog.objects.object(.view, named: name) != nil:
@@ -87,8 +84,7 @@ struct TableChangeRun: Sendable {
                 .invalidArgument,
                 "the statement can't have parameters; write the values in its text")
         }
-        try await ObjectChangeRun(sql: sql, transaction: transaction, context: context).perform(
-            change)
+        try await ObjectChangeRun(sql: sql, transaction: transaction).perform(change)
     }
 
     private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {
@@ -101,14 +97,14 @@ struct TableChangeRun: Sendable {
     @discardableResult
     func apply(_ change: CatalogChange) async throws -> Int64 {
         try await commitTransaction(before: change)
-        return try await host.apply(change, context)
+        return try await host.apply(change)
     }
 
     /// Commits the client's transaction, unless it is already known that the change will be refused.
     func commitTransaction(before change: CatalogChange) async throws {
         guard transaction != nil else { return }
         try change.check(in: host.database)
-        try await sql.commitImplicitly(transaction, context)
+        try await sql.commitImplicitly(transaction)
     }
 
     // MARK: CREATE TABLE
@@ -128,8 +124,7 @@ struct TableChangeRun: Sendable {
             throw SQLService.tableExists(old.name, wanted: creation.table)
         }
         let publication = TablePublication(
-            host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing,
-            context: context)
+            host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing)
         let oldKeys: [String] = Array(foreignKeys.keys(of: publication.name).keys)
         var newKeys: [ForeignKey] = []
         do {
@@ -139,8 +134,7 @@ struct TableChangeRun: Sendable {
                 : try await createFromQuery(creation, publication)
             if publication.name != creation.table {
                 do {
-                    try await host.apply(
-                        .rename(table: publication.name, to: creation.table), context)
+                    try await host.apply(.rename(table: publication.name, to: creation.table))
                 } catch let error as FlightError {
                     throw error.afterEffect("table \"\(publication.name)\" was replaced")
                 }
@@ -190,7 +184,7 @@ struct TableChangeRun: Sendable {
         }
         try await commitTransaction(before: change(creation.table))
         guard replaces else {
-            try await host.apply(change(creation.table), context)
+            try await host.apply(change(creation.table))
             return 0
         }
         if !creation.declarations.isEmpty
@@ -199,7 +193,7 @@ struct TableChangeRun: Sendable {
             try change(creation.table).check(in: host.database)
         }
         return try await publication.run { stagingTable, _ in
-            try await host.apply(change(stagingTable), context)
+            try await host.apply(change(stagingTable))
             return 0
         }
     }
@@ -212,7 +206,7 @@ struct TableChangeRun: Sendable {
             // A query that can't be bound leaves the transaction as it is.
             _ = try await sql.engine.describe(SQLRequest(sql: query), from: .definitions)
         }
-        try await sql.commitImplicitly(transaction, context)
+        try await sql.commitImplicitly(transaction)
         // The query of a temporary table reads the transaction's snapshot and changes, but takes no snapshot for it.
         var transactionScope: StatementScope?
         if let transaction, transaction.hasSnapshot, sql.temporaryDefinition != nil {
@@ -233,7 +227,7 @@ struct TableChangeRun: Sendable {
                         let schema = try creation.schema(
                             host.declaringTypes(of: columns, table: creation.table), primaryKey: [])
                         try await host.apply(
-                            .create(table: stagingTable, schema: schema, primaryKey: []), context)
+                            .create(table: stagingTable, schema: schema, primaryKey: []))
                     }
                     // The last message has only the result's summary.
                     if data.appMetadata.readableBytes == 0 { try await send(data) }

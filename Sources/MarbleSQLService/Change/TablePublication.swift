@@ -8,7 +8,6 @@ struct TablePublication: Sendable {
     let host: any SQLHost
     let name: String
     let isReplacing: Bool
-    let context: FlightCallContext
 
     /// - Parameter fill: creates and fills the staging table, and returns how many rows it wrote. If it reads the table that is
     ///   replaced, and those rows change meanwhile, it is called again.
@@ -19,7 +18,7 @@ struct TablePublication: Sendable {
         var isFilling: Bool = false
         let schema: String = host.database.catalog.objects.qualifiedName(ofStored: name).schema
         do {
-            return try await Autocommit(host: host, context: context).run { scope in
+            return try await host.autocommit { scope in
                 if let earlier = stagingTable { await discard(earlier) }
                 let staged = StagingTable.name(RandomID.make())
                 stagingTable = staged
@@ -64,8 +63,8 @@ struct TablePublication: Sendable {
 
     /// Drops a staging table, even if the call was cancelled. If that fails, the leader drops it later.
     private func discard(_ stagingTable: String) async {
-        await Task { [host, context] in
-            _ = try? await host.apply(.drop(table: stagingTable), context)
+        await Task { [host] in
+            _ = try? await host.apply(.drop(table: stagingTable))
         }.value
     }
 }

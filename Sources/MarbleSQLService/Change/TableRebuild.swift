@@ -18,7 +18,6 @@ struct TableRebuild: Sendable {
     }
 
     let host: any SQLHost
-    let context: FlightCallContext
 
     /// - Parameter define: derives the new definition from the table, in each attempt.
     func run(
@@ -31,15 +30,14 @@ struct TableRebuild: Sendable {
                 "this change copies table \"\(name)\", which needs all nodes to run this version; upgrade the others",
                 reason: .upgradeRequired)
         }
-        let publication = TablePublication(
-            host: host, name: name, isReplacing: true, context: context)
+        let publication = TablePublication(host: host, name: name, isReplacing: true)
         _ = try await publication.run { stagingTable, scope in
             let state: DatabaseState = try await scope.snapshot(of: [name])
             let table: DatabaseState.TableOutline = try scope.table(name)
             scope.recordScan(of: table, condition: nil)
             scope.recordSettings(of: table)
             let definition: Definition = try await define(table)
-            try await host.apply(definition.creation(of: stagingTable), context)
+            try await host.apply(definition.creation(of: stagingTable))
             let columns: ArrowSchema =
                 definition.conversion == nil ? table.schema : definition.schema
             return try await host.load(into: stagingTable, operation: .insert) { send in

@@ -4,11 +4,12 @@ internal import MarbleReplication
 
 /// Keeps a client's `SessionMark` current. A client may miss a response, so any later call corrects its mark.
 struct SessionMarker: Sendable {
-    let sql: SQLService
-    let caller: SQLSessions.Caller
-    let context: FlightCallContext
+    let call: FlightCaller
+    let caller: ClientTransactions.Caller
     /// Whether this is the call with which ADBC's driver opens a connection.
     var isOpening: Bool = false
+
+    private var context: FlightCallContext { call.context }
 
     /// Nil unless the mark is an `AuthorizationMark`.
     private var stored: AuthorizationMark.Stored? {
@@ -17,7 +18,8 @@ struct SessionMarker: Sendable {
         else { return nil }
         // Releases before 0.5.0 take a lone mark for a credential, and so reject a client with a certificate.
         let isRejectable = stored == .nothing && context.identity != nil
-        return !isRejectable || sql.host.database.membersHave(.sessionMarks) ? stored : nil
+        return !isRejectable || call.resources.sql.host.database.membersHave(.sessionMarks)
+            ? stored : nil
     }
 
     private var usesAuthorization: Bool { stored != nil }
@@ -28,22 +30,22 @@ struct SessionMarker: Sendable {
     /// For a client with cookies, this must precede the first message of the response.
     func update(afterSuccess hasSucceeded: Bool) {
         // The report of the loss sets the mark.
-        if case .lost(.unreported) = sql.sessionLookup { return }
+        if case .lost(.unreported) = call.lookup { return }
         // The unread mark must remain, so that later statements fail too.
-        if case .lost(.unread) = sql.sessionLookup { return }
-        let sessions: SQLSessions = sql.resources.sessions
+        if case .lost(.unread) = call.lookup { return }
+        let transactions = call.resources.transactions
         var mark: SessionMark = caller.mark
         // Without a session, the mark stays as it is: the client has none, or has lost it.
-        if let contents = sql.resources.nameSessions.contents(of: caller, context) {
+        if let contents = call.resources.sessions.contents(of: caller, context) {
             (mark.hasNames, mark.hasTimeZone) = contents
             mark.isLossReported = false
         }
         mark.transaction =
-            usesAuthorization || mark.clientID != nil ? sessions.transaction(of: caller) : nil
-        mark.driverTransaction = sessions.driverTransaction(of: caller).flatMap { name in
-            sql.resources.transactions.mayChangeRows(name) ? name : nil
+            usesAuthorization || mark.clientID != nil ? transactions.transaction(of: caller) : nil
+        mark.driverTransaction = transactions.driverTransaction(of: caller).flatMap {
+            transactions.all.mayChangeRows($0) ? $0 : nil
         }
-        if let name = sessions.lastAbandoned(by: caller) { mark.abandon(name) }
+        if let name = transactions.lastAbandoned(by: caller) { mark.abandon(name) }
         if usesAuthorization { mark.clientID = caller.id }
         send(mark, afterSuccess: hasSucceeded)
     }
@@ -52,7 +54,7 @@ struct SessionMarker: Sendable {
     func clear() { send(SessionMark(), afterSuccess: true) }
 
     private func send(_ mark: SessionMark, afterSuccess hasSucceeded: Bool) {
-        sql.resources.unreadMarks.record(mark, for: caller)
+        call.resources.unreadMarks.record(mark, for: caller)
         guard mark != caller.mark else { return }
         guard let stored else { return mark.setCookie(in: context) }
         if hasSucceeded { AuthorizationMark.set(mark.text, beside: stored, in: context) }

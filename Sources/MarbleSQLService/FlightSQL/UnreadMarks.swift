@@ -16,7 +16,7 @@ final class UnreadMarks: Sendable {
     private let entries: NIOLockedValueBox<[String: Entry]> = NIOLockedValueBox([:])
 
     /// Notes the mark that a caller should have.
-    func record(_ mark: SessionMark, for caller: SQLSessions.Caller) {
+    func record(_ mark: SessionMark, for caller: ClientTransactions.Caller) {
         guard let id = caller.mark.clientID else { return }
         entries.withLockedValue { entries in
             entries[id] =

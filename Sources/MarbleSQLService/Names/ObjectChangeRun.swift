@@ -6,7 +6,6 @@ internal import MarbleSQL
 struct ObjectChangeRun: Sendable {
     let sql: SQLService
     let transaction: SQLTransaction?
-    let context: FlightCallContext
 
     private var database: Database { sql.host.database }
 
@@ -25,7 +24,7 @@ struct ObjectChangeRun: Sendable {
                 .drop(.schema, name: name, isCascading: isCascading),
                 ignoring: ifExists ? .objectNotFound : nil)
             if !sources.isEmpty {
-                try? await ViewTables(sql: sql, context: context).reconcileIndexes(of: sources)
+                try? await ViewTables(sql: sql).reconcileIndexes(of: sources)
             }
         case .createView(let view, let ifExists): try await create(view, ifExists)
         case .dropView(let name, let ifExists, let isCascading):
@@ -51,7 +50,7 @@ struct ObjectChangeRun: Sendable {
             try await SequenceChangeRun(objects: self, change: change).perform()
         case .use(let names): try use(names)
         case .setTimeZone(let expression):
-            try await TimeZoneSetting(sql: sql, context: context).set(toValueOf: expression)
+            try await TimeZoneSetting(sql: sql).set(toValueOf: expression)
         }
     }
 
@@ -63,8 +62,8 @@ struct ObjectChangeRun: Sendable {
     func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
         do {
             try CatalogChange.object(change).check(in: database)
-            try await sql.commitImplicitly(transaction, context)
-            try await sql.host.apply(.object(change), context)
+            try await sql.commitImplicitly(transaction)
+            try await sql.host.apply(.object(change))
         } catch let error as FlightError where error.reason == ignored {}
     }
 
@@ -98,9 +97,10 @@ struct ObjectChangeRun: Sendable {
             return schema.name
         }
         let isDefault: Bool = schemas.allSatisfy(Self.isMain)
-        guard !isDefault || sql.session != nil else { return }
-        let sessions: NameSessions = sql.resources.nameSessions
-        sessions.setSchemas(isDefault ? [] : schemas, of: try sql.session ?? sessions.open(context))
+        guard !isDefault || sql.session != nil, let session = try sql.withSession().session else {
+            return
+        }
+        sql.resources.nameSessions.setSchemas(isDefault ? [] : schemas, of: session)
     }
 
     // MARK: Views

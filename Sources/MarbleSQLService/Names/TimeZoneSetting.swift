@@ -5,7 +5,6 @@ internal import MarbleSQL
 /// Sets the time zone of a client's session. DuckDB decides which names are valid, and how they are spelled.
 struct TimeZoneSetting: Sendable {
     let sql: SQLService
-    let context: FlightCallContext
 
     /// - Parameter expression: nil for UTC.
     func set(toValueOf expression: String?) async throws {
@@ -22,9 +21,9 @@ struct TimeZoneSetting: Sendable {
     }
 
     /// UTC needs no session, so it works for every client.
-    private func store(_ zone: String?) throws(FlightError) {
+    private func store(_ zone: String?) throws {
         guard zone != nil || sql.session != nil,
-            let session = try sql.withSession(context).session
+            let session = try sql.withSession().session
         else { return }
         sql.resources.nameSessions.setTimeZone(zone, of: session)
     }

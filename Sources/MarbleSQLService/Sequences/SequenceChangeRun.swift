@@ -62,7 +62,7 @@ struct SequenceChangeRun {
         guard users.allSatisfy({ host.access.allows(.admin, table: $0) }) else {
             throw host.access.denial(.admin, of: "a table that uses the sequence", for: "CASCADE")
         }
-        try await objects.sql.commitImplicitly(objects.transaction, objects.context)
+        try await objects.sql.commitImplicitly(objects.transaction)
         for table in try users.map({ try objects.sql.table($0) }) {
             var fields: [ArrowField] = table.schema.fields
             for position in fields.indices where uses(fields[position]) {
@@ -70,7 +70,7 @@ struct SequenceChangeRun {
             }
             if let change = ConstraintAlteration(sql: objects.sql, table: table).change(to: fields)
             {
-                try await host.apply(change, objects.context)
+                try await host.apply(change)
             }
         }
     }

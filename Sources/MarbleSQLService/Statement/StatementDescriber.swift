@@ -1,12 +1,12 @@
-internal import MarbleArrow
+package import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
 
 /// The columns of a statement's result, and its parameters.
-struct StatementDescription: Sendable {
-    var schema: ArrowSchema = ArrowSchema([])
-    var parameterSchema: ArrowSchema = ArrowSchema([])
+package struct StatementDescription: Sendable {
+    package var schema: ArrowSchema = ArrowSchema([])
+    package var parameterSchema: ArrowSchema = ArrowSchema([])
     /// Whether other values of the parameters may give the result other types.
     var dependsOnValues: Bool = false
 }

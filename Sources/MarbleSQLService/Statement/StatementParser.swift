@@ -13,21 +13,21 @@ struct StatementParser: Sendable {
     private var database: Database { host.database }
 
     /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
-    func statement(_ text: String, _ context: FlightCallContext?) async throws -> ParsedStatement {
-        if sql.hasLostSession, let context {
+    func statement(_ text: String) async throws -> ParsedStatement {
+        if sql.hasLostSession {
             let change: SQLChange? = (try? parse(text))?.change
             if change?.controlsTransaction != true {
                 let isQualified: Bool =
                     (change == .query || change?.changesRows == true)
                     && (try? SQLResolvedText(text, path: sql.resolver.path))?.isQualified == true
-                try sql.checkSession(
-                    context, isSettingUp: change?.setsUpSession == true, isQualified: isQualified)
+                try host.caller?.checkSession(
+                    isSettingUp: change?.setsUpSession == true, isQualified: isQualified)
             }
         }
-        return try await sql.showingOwnNames { try await statement(text) }
+        return try await sql.showingOwnNames { try await parseCurrent(text) }
     }
 
-    private func statement(_ text: String) async throws -> ParsedStatement {
+    private func parseCurrent(_ text: String) async throws -> ParsedStatement {
         do throws(FlightError) { return try parse(text) } catch {
             guard error.reason != .syntaxError, error.code != .unimplemented else {
                 throw error

@@ -6,7 +6,7 @@ internal import NIOConcurrencyHelpers
 /// A transaction that a client has begun. Its snapshot is taken by its first statement.
 ///
 /// A statement works on a copy, and installs the copy when it has succeeded. A statement that fails therefore changes nothing.
-final class SQLTransaction: Sendable {
+package final class SQLTransaction: Sendable {
     /// A statement's private copy of the transaction.
     struct Copy: Sendable {
         var transaction: DatabaseTransaction
@@ -63,7 +63,7 @@ final class SQLTransaction: Sendable {
     }
 
     /// Notes a changing statement that had no parameters to run with.
-    func noteChangingStatement(on table: String?) {
+    package func noteChangingStatement(on table: String?) {
         let isPermanent: Bool = table.map(QualifiedName.isTemporary) != true
         state.withLockedValue { state in
             state.hasChangingStatement = true
@@ -71,10 +71,10 @@ final class SQLTransaction: Sendable {
         }
     }
 
-    func notePreparedChange() { state.withLockedValue { $0.hasPreparedChange = true } }
+    package func notePreparedChange() { state.withLockedValue { $0.hasPreparedChange = true } }
 
     /// Notes that a driver has begun it by Flight SQL's action, and so perhaps without the program's knowledge.
-    func noteBeginByDriver() { state.withLockedValue { $0.isOfDriver = true } }
+    package func noteBeginByDriver() { state.withLockedValue { $0.isOfDriver = true } }
 
     /// Whether DDL on a temporary object leaves it open. Until a driver's transaction has a changing statement on a permanent
     /// table, programs rely on such DDL to renew the snapshot, and to let later ingestions commit on their own.

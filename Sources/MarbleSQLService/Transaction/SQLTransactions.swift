@@ -1,20 +1,35 @@
 internal import Foundation
 internal import MarbleDB
-internal import MarbleFlight
+package import MarbleFlight
 internal import MarbleSQL
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// How a Flight SQL client is recognized from call to call.
-enum SQLClient: Hashable, Sendable {
-    case cookie(String)
-    case connection(FlightServerConnection)
+/// How an adapter recognizes a client from call to call.
+package enum SQLClient: Hashable, Sendable {
+    case id(String)
+    case connection(any AnyObject & Sendable)
+
+    package static func == (left: SQLClient, right: SQLClient) -> Bool {
+        switch (left, right) {
+        case (.id(let left), .id(let right)): left == right
+        case (.connection(let left), .connection(let right)): left === right
+        default: false
+        }
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        switch self {
+        case .id(let id): hasher.combine(id)
+        case .connection(let connection): hasher.combine(ObjectIdentifier(connection))
+        }
+    }
 }
 
 /// The open transactions of this node.
-final class SQLTransactions: Sendable {
+package final class SQLTransactions: Sendable {
     /// How a transaction is associated with a client.
-    enum Ownership: Equatable, Sendable {
+    package enum Ownership: Equatable, Sendable {
         /// Statements name it.
         case named
         /// It was begun by the statement `BEGIN`, and all statements of the client belong to it.
@@ -52,11 +67,11 @@ final class SQLTransactions: Sendable {
 
     /// Begins a transaction, and returns the name that it is known by.
     func begin(
-        _ mode: SQLTransactionMode, by identity: FlightIdentity?, at address: SocketAddress?,
-        owners: [SQLClient] = [], _ ownership: Ownership = .named
+        _ mode: SQLTransactionMode, by caller: any SQLCaller, owners: [SQLClient],
+        _ ownership: Ownership
     ) throws(FlightError) -> String {
         let now = ContinuousClock.now
-        let name = RandomID.make()
+        let (name, identity) = (RandomID.make(), caller.identity)
         let isOfReader = identity?.highestRole == .reader
         let restrictedName: String? = TableAccess(identity, database).restrictedName
         func isInShare(_ entry: Entry) -> Bool {
@@ -79,7 +94,8 @@ final class SQLTransactions: Sendable {
                 return (ended, "\(Self.countMax) transactions are open")
             }
             entries[name] = Entry(
-                transaction: SQLTransaction(name: name, mode: mode, database), address: address,
+                transaction: SQLTransaction(name: name, mode: mode, database),
+                address: caller.address,
                 user: identity?.name, isOfReader: isOfReader, owners: owners, ownership: ownership,
                 begin: now, lastUse: now)
             return (ended, nil)
@@ -94,21 +110,23 @@ final class SQLTransactions: Sendable {
         return name
     }
 
-    func isOpen(_ name: String) -> Bool { entries.withLockedValue { $0[name] != nil } }
+    package func isOpen(_ name: String) -> Bool { entries.withLockedValue { $0[name] != nil } }
 
     /// False only for an open transaction that has neither run nor prepared a change.
-    func mayChangeRows(_ name: String) -> Bool {
+    package func mayChangeRows(_ name: String) -> Bool {
         entries.withLockedValue { $0[name]?.transaction }?.mayChangeRows ?? true
     }
 
     /// Gives a user's transaction to the connection on which its client continues.
-    func move(_ name: String, to connection: FlightServerConnection, of identity: FlightIdentity?) {
+    package func move(
+        _ name: String, to connection: any AnyObject & Sendable, of identity: FlightIdentity?
+    ) {
         entries.withLockedValue { entries in
             guard let entry = entries[name], entry.user == identity?.name,
                 !entry.owners.contains(.connection(connection))
             else { return }
-            let cookies = entry.owners.filter { if case .cookie = $0 { true } else { false } }
-            entries[name]?.owners = cookies + [.connection(connection)]
+            let ids = entry.owners.filter { if case .id = $0 { true } else { false } }
+            entries[name]?.owners = ids + [.connection(connection)]
         }
     }
 
@@ -127,7 +145,7 @@ final class SQLTransactions: Sendable {
     }
 
     /// The name of a client's newest open transaction of a kind.
-    func newest(_ ownership: Ownership, of client: SQLClient) -> String? {
+    package func newest(_ ownership: Ownership, of client: SQLClient) -> String? {
         entries.withLockedValue { entries in
             entries.values.lazy.filter { $0.ownership == ownership && $0.owners.contains(client) }
                 .max { $0.begin < $1.begin }?.transaction.name
@@ -144,8 +162,8 @@ final class SQLTransactions: Sendable {
     }
 
     /// Throws if a transaction is open and belongs to another user than the caller.
-    func checkUser(of name: String?, _ context: FlightCallContext) throws(FlightError) {
-        guard let name, let identity = context.identity,
+    package func checkUser(of name: String, _ identity: FlightIdentity?) throws(FlightError) {
+        guard let identity,
             let user = entries.withLockedValue({ $0[name]?.user }), user != identity.name
         else { return }
         throw FlightError(.permissionDenied, "the transaction was begun by another user")
@@ -179,7 +197,7 @@ final class SQLTransactions: Sendable {
 
     /// Removes a transaction, and returns it; nil if it isn't open.
     @discardableResult
-    func end(_ name: String) -> SQLTransaction? {
+    package func end(_ name: String) -> SQLTransaction? {
         let transaction = entries.withLockedValue { $0.removeValue(forKey: name) }?.transaction
         transaction?.close()
         return transaction

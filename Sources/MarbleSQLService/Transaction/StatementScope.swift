@@ -7,7 +7,7 @@ internal import NIOConcurrencyHelpers
 ///
 /// Every read of a statement goes through its scope, including the scans of the SQL process. No statement form can therefore
 /// write without its reads being validated.
-final class StatementScope: Sendable {
+final class StatementScope: StatementAttempt, Sendable {
     private struct State {
         /// Nil until a statement outside a transaction reads its first table.
         var transaction: DatabaseTransaction?

@@ -1,20 +1,19 @@
 internal import MarbleArrow
 package import MarbleDB
-package import MarbleFlight
+internal import MarbleFlight
 
 /// Adds the changes of `write_tables` to an open transaction, as one statement.
 package struct TransactionWrites: Sendable {
     private let sql: SQLService
 
-    package init(sql: SQLService) { self.sql = sql }
+    package init(_ session: SQLSession) { sql = session.sql }
 
     /// Returns how many rows were changed. The caller has checked the permissions.
     package func add(
-        _ writes: [TableWrite], _ extras: WriteExtras, to name: String, _ context: FlightCallContext
+        _ writes: [TableWrite], _ extras: WriteExtras, to name: String
     ) async throws -> Int64 {
-        try sql.resources.transactions.checkUser(of: name, context)
-        try sql.resources.transactions.find(name).checkWritable()
-        return try await ChangeRun(sql: sql, context: context).write(in: name) { scope in
+        try sql.transaction(name).checkWritable()
+        return try await ChangeRun(sql: sql).write(in: name) { scope in
             // Unlike SQL, the action takes only exact names.
             func table(_ name: String) throws -> DatabaseState.TableOutline {
                 let table: DatabaseState.TableOutline = try scope.table(name)

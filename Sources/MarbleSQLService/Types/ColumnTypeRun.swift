@@ -14,7 +14,6 @@ struct ColumnTypeRun: Sendable {
     let retyping: SQLRetyping
     let name: String
     let transaction: SQLTransaction?
-    let context: FlightCallContext
 
     private struct Plan: Sendable {
         var table: DatabaseState.TableOutline
@@ -45,7 +44,7 @@ struct ColumnTypeRun: Sendable {
         }
         if isConversion(plan) {
             try plan.conversion.check(in: host.database)
-            try await sql.commitImplicitly(transaction, context)
+            try await sql.commitImplicitly(transaction)
             do {
                 if try await convert() { return }
             } catch let error as FlightError where error.code == .invalidArgument && !plan.isKey {
@@ -53,8 +52,8 @@ struct ColumnTypeRun: Sendable {
             }
         }
         try definition(plan).creation(of: plan.table.name).check(in: host.database)
-        try await sql.commitImplicitly(transaction, context)
-        try await TableRebuild(host: host, context: context).run(plan.table.name) { table in
+        try await sql.commitImplicitly(transaction)
+        try await TableRebuild(host: host).run(plan.table.name) { table in
             guard let plan = try await self.plan(for: table) else {
                 throw FlightError(
                     .aborted,
@@ -142,10 +141,10 @@ struct ColumnTypeRun: Sendable {
 
     /// False if the column has meanwhile got a type that needs a rewrite.
     private func convert() async throws -> Bool {
-        try await Autocommit(host: host, context: context).run { scope in
+        try await host.autocommit { scope in
             guard let plan = try await plan(for: scope.table(name)) else { return (true, nil) }
             guard isConversion(plan) else { return (false, nil) }
-            try await host.apply(plan.conversion, context)
+            try await host.apply(plan.conversion)
             return (true, nil)
         }.result
     }

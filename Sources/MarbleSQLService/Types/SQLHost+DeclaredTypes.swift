@@ -29,7 +29,7 @@ extension SQLHost {
 
     /// The same for new columns of an existing table, which gets the option at once if it lacks it. That changes nothing else.
     func allowingTypes(
-        of schema: ArrowSchema, in table: DatabaseState.TableOutline, _ context: FlightCallContext
+        of schema: ArrowSchema, in table: DatabaseState.TableOutline
     ) async throws -> ArrowSchema {
         let typed: ArrowSchema = try declaringTypes(of: schema, table: table.name)
         if typed.hasDeclaredTypes, !table.options.declaresTypes {
@@ -38,10 +38,10 @@ extension SQLHost {
                 try await apply(
                     .alter(
                         table: table.name, schema: table.schema, renamed: [:], defaults: nil,
-                        writeID: table.id), context)
+                        writeID: table.id))
             }
             let option: String = TableOptions.Name.sqlTypes.rawValue
-            try await apply(.options(table: table.name, [(option, "true")]), context)
+            try await apply(.options(table: table.name, [(option, "true")]))
         }
         return ArrowSchema(typed.fields, metadata: schema.metadata)
     }

@@ -12,7 +12,6 @@ struct TypeChangeRun: Sendable {
     let change: SQLTypeChange
     let parameters: ArrowRecordBatch?
     let transaction: SQLTransaction?
-    let context: FlightCallContext
 
     private var host: any SQLHost { sql.host }
     private var old: CatalogObject? {
@@ -32,8 +31,7 @@ struct TypeChangeRun: Sendable {
         case .retype(let retyping):
             do {
                 try await ColumnTypeRun(
-                    sql: sql, retyping: retyping, name: change.name, transaction: transaction,
-                    context: context
+                    sql: sql, retyping: retyping, name: change.name, transaction: transaction
                 ).perform()
             } catch let error as FlightError
                 where change.isConditional && error.reason == .tableNotFound
@@ -48,7 +46,7 @@ struct TypeChangeRun: Sendable {
 
     /// - Parameter reason: the refusal that `IF [NOT] EXISTS` suppresses, if another client was faster.
     private func apply(_ object: ObjectChange, ignoring reason: ErrorReason) async throws {
-        try await ObjectChangeRun(sql: sql, transaction: transaction, context: context).apply(
+        try await ObjectChangeRun(sql: sql, transaction: transaction).apply(
             object, ignoring: change.isConditional ? reason : nil)
     }
 
@@ -103,8 +101,8 @@ struct TypeChangeRun: Sendable {
             throw host.access.denial(.admin, of: "a table that uses the type", for: "CASCADE")
         }
         guard !tables.isEmpty else { return }
-        try await sql.commitImplicitly(transaction, context)
-        for table in tables { try await host.apply(.drop(table: table), context) }
+        try await sql.commitImplicitly(transaction)
+        for table in tables { try await host.apply(.drop(table: table)) }
         try await host.linearize()
     }
 }

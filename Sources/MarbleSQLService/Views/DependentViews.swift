@@ -44,8 +44,7 @@ struct DependentViews: Sendable {
     func remove(_ views: [MaterializedView]) async throws {
         for view in views { try await objects.apply(view.removal, ignoring: .objectNotFound) }
         // The next change of these tables' views tries again.
-        try? await ViewTables(sql: objects.sql, context: objects.context).reconcileIndexes(
-            of: views.flatMap(\.sources))
+        try? await ViewTables(sql: objects.sql).reconcileIndexes(of: views.flatMap(\.sources))
     }
 
     /// Throws if `CASCADE` would discard the frozen buckets of a view whose creator could write all that is dropped.

@@ -11,7 +11,7 @@ struct MaterializedViewRun: Sendable {
 
     private var sql: SQLService { objects.sql }
     private var catalog: SharedCatalog { sql.host.database.catalog }
-    private var tables: ViewTables { ViewTables(sql: sql, context: objects.context) }
+    private var tables: ViewTables { ViewTables(sql: sql) }
 
     init(_ objects: ObjectChangeRun) { self.objects = objects }
 
@@ -169,12 +169,12 @@ struct MaterializedViewRun: Sendable {
 
     /// Removes what a failed creation has left, and returns whether the view is known to be gone. Unused staging tables also expire.
     private func abandon(_ view: MaterializedView) async -> Bool {
-        _ = try? await sql.host.apply(.object(view.abandonment), objects.context)
+        _ = try? await sql.host.apply(.object(view.abandonment))
         guard (try? await tables.reconcileIndexes(of: view.sources)) != nil,
             catalog.views[id: view.id] == nil
         else { return false }
         for table in view.ownTables where catalog.hasTable(named: table) {
-            _ = try? await sql.host.apply(.drop(table: table), objects.context)
+            _ = try? await sql.host.apply(.drop(table: table))
         }
         return true
     }

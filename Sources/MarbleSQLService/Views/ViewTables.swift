@@ -7,7 +7,6 @@ internal import MarbleViews
 /// Creates the tables of a materialized view, and keeps the indexes that its refreshes need on its sources.
 struct ViewTables: Sendable {
     let sql: SQLService
-    let context: FlightCallContext
 
     private static let lookupPrefix: String = "marble_lookup_"
 
@@ -23,7 +22,7 @@ struct ViewTables: Sendable {
                 schema = try (key.isEmpty ? SQLPartitionKey.keyless : .columns([key[0]])).applied(
                     to: schema, primaryKey: key)
             }
-            try await host.apply(.create(table: table, schema: schema, primaryKey: key), context)
+            try await host.apply(.create(table: table, schema: schema, primaryKey: key))
             for columns in Self.indexable(indexes, in: schema) {
                 try await add(
                     TableIndex(
@@ -76,8 +75,7 @@ struct ViewTables: Sendable {
             for index in table.options.indexes
             where index.name.hasPrefix(Self.lookupPrefix) && !needed.contains(index.columns) {
                 // Another statement may have dropped it.
-                _ = try? await host.apply(
-                    .index(table: name, IndexChange(.dropIndex, index)), context)
+                _ = try? await host.apply(.index(table: name, IndexChange(.dropIndex, index)))
             }
         }
     }
@@ -91,7 +89,7 @@ struct ViewTables: Sendable {
 
     private func add(_ index: TableIndex, to table: String) async throws {
         do {
-            try await host.apply(.index(table: table, IndexChange(.addIndex, index)), context)
+            try await host.apply(.index(table: table, IndexChange(.addIndex, index)))
         } catch let error as FlightError where error.reason == .objectExists {}
     }
 }

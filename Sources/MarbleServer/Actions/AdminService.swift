@@ -17,7 +17,7 @@ struct AdminService: Sendable {
 
     /// Runs `write_tables` on this node if it belongs to a transaction; nil for any other action.
     func performInTransaction(
-        _ action: FlightAction, of sql: SQLService, _ context: FlightCallContext
+        _ action: FlightAction, of session: SQLSession, _ context: FlightCallContext
     ) async throws -> FlightResult? {
         guard action.type == ServerAction.writeTables.rawValue else { return nil }
         var reader: JSONObjectReader = try JSONObjectReader(
@@ -27,8 +27,8 @@ struct AdminService: Sendable {
         guard let name = try preview.string("transaction") else { return nil }
         try await CallAccess(context.identity, router: router).check(.writeTables, action.body)
         let request: WriteTablesRequest = try WriteTablesRequest(&reader)
-        let rowCount: Int64 = try await TransactionWrites(sql: sql).add(
-            request.writes, request.extras, to: name, context)
+        let rowCount: Int64 = try await TransactionWrites(session).add(
+            request.writes, request.extras, to: name)
         return FlightResult(body: JSONWriter.object { $0.member("rows", rowCount) })
     }
 
@@ -45,7 +45,7 @@ struct AdminService: Sendable {
             kind == .createTable && !context.isForwarded
             ? TableActions.markingCounters(in: permitted) : permitted
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
-            return try await callLog.auditing(kind, action.body, context) {
+            return try await callLog.auditing(kind, action.body, by: context.origin) {
                 [try await perform(kind, action.body, context)]
             }
         }
@@ -53,7 +53,7 @@ struct AdminService: Sendable {
         if context.isForwarded, context.identity?.role ?? .peer == .peer {
             return try await performOnLeader(kind, action, context)
         }
-        return try await callLog.auditing(kind, action.body, context) {
+        return try await callLog.auditing(kind, action.body, by: context.origin) {
             try await performOnLeader(kind, action, context)
         }
     }

@@ -3,7 +3,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 
 /// The settings of a running node. It passes changes on to the node's components.

@@ -6,6 +6,9 @@ internal import NIOCore
 
 /// What a node logs of single calls: those that took long, and those that changed more than rows.
 struct CallLog: Sendable {
+    /// Who has made a request, by any protocol.
+    typealias Origin = (identity: FlightIdentity?, address: SocketAddress?)
+
     private let calls: Logger
     private let audit: Logger
     private let catalog: SharedCatalog
@@ -29,7 +32,7 @@ struct CallLog: Sendable {
         defer {
             let duration = ContinuousClock.now - began
             if duration > Self.slowTime {
-                var metadata = Self.metadata(request, context)
+                var metadata = Self.metadata(request, by: context.origin)
                 metadata["method"] = "\(context.method.rawValue)"
                 metadata["action"] = action.map { "\($0)" }
                 metadata["ms"] = "\(Int(duration / .milliseconds(1)))"
@@ -41,20 +44,20 @@ struct CallLog: Sendable {
 
     /// Runs an action that changes tables, members or the node itself, and logs who has asked for it.
     func auditing<Result: Sendable>(
-        _ kind: ServerAction, _ request: ByteBuffer, _ context: FlightCallContext,
+        _ kind: ServerAction, _ request: ByteBuffer, by origin: Origin,
         _ body: () async throws -> Result
     ) async throws -> Result {
         guard kind.isAudited else { return try await body() }
-        return try await auditing(action: kind.rawValue, request, context, body)
+        return try await auditing(action: kind.rawValue, request, by: origin, body)
     }
 
     /// The same for a statement's change, which is logged like the equivalent action.
     func auditing<Result: Sendable>(
-        _ change: CatalogChange, _ context: FlightCallContext, _ body: () async throws -> Result
+        _ change: CatalogChange, by origin: Origin, _ body: () async throws -> Result
     ) async throws -> Result {
         guard case .object(let object) = change else {
             let action = try CatalogAction(change)
-            return try await auditing(action.kind, action.body, context, body)
+            return try await auditing(action.kind, action.body, by: origin, body)
         }
         let request: ByteBuffer = JSONWriter.object {
             let (kind, name): (CatalogObject.Kind, String) = object.subject
@@ -64,14 +67,14 @@ struct CallLog: Sendable {
             }
             $0.member("id", name)
         }
-        return try await auditing(action: object.name, request, context, body)
+        return try await auditing(action: object.name, request, by: origin, body)
     }
 
     private func auditing<Result: Sendable>(
-        action: String, _ request: ByteBuffer, _ context: FlightCallContext,
+        action: String, _ request: ByteBuffer, by origin: Origin,
         _ body: () async throws -> Result
     ) async throws -> Result {
-        var metadata = Self.metadata(request, context)
+        var metadata = Self.metadata(request, by: origin)
         metadata["action"] = "\(action)"
         do {
             let result = try await body()
@@ -91,12 +94,10 @@ struct CallLog: Sendable {
         audit.notice(error == nil ? "done" : "failed", metadata: metadata)
     }
 
-    private static func metadata(
-        _ request: ByteBuffer, _ context: FlightCallContext
-    ) -> Logger.Metadata {
+    private static func metadata(_ request: ByteBuffer, by origin: Origin) -> Logger.Metadata {
         var metadata: Logger.Metadata = ["request": "\(text(request))"]
-        if let identity = context.identity { metadata["caller"] = "\(identity.name)" }
-        if let address = context.remoteAddress?.ipAddress { metadata["address"] = "\(address)" }
+        if let identity = origin.identity { metadata["caller"] = "\(identity.name)" }
+        if let address = origin.address?.ipAddress { metadata["address"] = "\(address)" }
         return metadata
     }
 
@@ -107,6 +108,10 @@ struct CallLog: Sendable {
         let text = String(decoding: json.prefix(textByteCountMax), as: UTF8.self)
         return json.count > textByteCountMax ? "\(text)…" : text
     }
+}
+
+extension FlightCallContext {
+    var origin: CallLog.Origin { (identity, remoteAddress) }
 }
 
 extension ServerAction {

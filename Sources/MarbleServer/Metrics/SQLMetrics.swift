@@ -1,5 +1,5 @@
 internal import CoreMetrics
-internal import MarbleSQL
+internal import MarbleSQLService
 
 /// Counts and times the SQL statements that have ended.
 struct SQLMetrics: Sendable {

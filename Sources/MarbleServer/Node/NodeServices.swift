@@ -22,7 +22,7 @@ final class NodeServices: Sendable {
     let stalledReads = StalledReads()
     let admin: AdminService
     let pins: FlightPins
-    let flightSQL: FlightSQLService
+    let flightSQL: FlightSQLResources
     let reads: ReadService
     private let sqlProcess: SQLProcess
     private let sql: SQLResources
@@ -87,7 +87,9 @@ final class NodeServices: Sendable {
             access: .denyingAll(database), engine: engine, router: router, settings: settings,
             sqlProcess: sqlProcess, callLog: callLog,
             systemTables: SystemTables(observations: observations))
-        flightSQL = FlightSQLService(sql: SQLService(host: host, resources: sql))
+        flightSQL = FlightSQLResources(
+            SQLService(host: host, resources: sql),
+            planner: FlightPlanner(router: router, pins: pins))
         viewEvaluator = SQLViewEvaluator(host: host, resources: sql)
         reads = ReadService(
             engine: engine, pins: pins, observations: observations, flightSQL: flightSQL,

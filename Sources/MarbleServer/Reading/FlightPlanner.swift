@@ -8,7 +8,7 @@ internal import MarbleSQLService
 internal import NIOCore
 
 /// Describes the flights of tables: their schemas, tickets and locations.
-struct FlightPlanner: Sendable {
+struct FlightPlanner: EndpointPlanner {
     let router: LeaderRouter
     let pins: FlightPins
 
@@ -122,6 +122,10 @@ struct FlightPlanner: Sendable {
             let own = everywhere.filter { $0 == .reuseConnection }
             return (restricted(to: shards), places.isEmpty ? everywhere : own + places, expiration)
         }
+    }
+
+    func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext) {
+        pins.reportRead(request, context)
     }
 
     /// The request for one endpoint of a pinned snapshot, and the expiration if the pin is new. Nil if no snapshot can be pinned.

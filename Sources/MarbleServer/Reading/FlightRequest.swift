@@ -10,7 +10,7 @@ internal import NIOCore
 enum FlightRequest {
     case scan(ScanRequest)
     case system(SystemRequest)
-    case sql(SQLTicket)
+    case sql(TicketRequest)
     case flightSQL(FlightSQLCommand)
     case changes(ChangesRequest)
     /// The state that is pinned at an index, for a backup.
@@ -26,7 +26,7 @@ enum FlightRequest {
         if value["system"] != nil {
             self = .system(try SystemRequest(JSONObjectReader(value, subject: subject)))
         } else if value["sql"] != nil {
-            self = .sql(try SQLTicket(JSONObjectReader(value, subject: subject)))
+            self = .sql(try TicketRequest(JSONObjectReader(value, subject: subject)))
         } else if value["changes"] != nil {
             self = .changes(try ChangesRequest(JSONObjectReader(value, subject: subject)))
         } else if value["backup"] != nil {

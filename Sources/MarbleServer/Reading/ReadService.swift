@@ -13,7 +13,7 @@ final class ReadService: Sendable {
     private let engine: Engine
     private let pins: FlightPins
     private let observations: NodeObservations
-    private let flightSQL: FlightSQLService
+    private let flightSQL: FlightSQLResources
     private let callLog: CallLog
     private let planner: FlightPlanner
     private let witness: WitnessProxy
@@ -21,7 +21,7 @@ final class ReadService: Sendable {
 
     init(
         engine: Engine, pins: FlightPins, observations: NodeObservations,
-        flightSQL: FlightSQLService, callLog: CallLog
+        flightSQL: FlightSQLResources, callLog: CallLog
     ) {
         (self.engine, router, barrier) = (engine, observations.router, engine.node.barrier)
         self.pins = pins
@@ -67,10 +67,10 @@ final class ReadService: Sendable {
         case .scan(let request):
             try await engine.scans.write(request, to: sink)
             pins.reportRead(request, context)
-        case .sql(let ticket):
-            try await flightSQL.serving(context).sql.run(ticket, to: writer, context: context)
+        case .sql(let request):
+            try await TicketService(flightSQL, context).run(request.ticket, to: writer)
         case .flightSQL(let command):
-            try await flightSQL.serving(context).read(command, to: writer, context: context)
+            try await FlightSQLService(TicketService(flightSQL, context)).read(command, to: writer)
         case .changes(let request):
             try await engine.history.subscribe(request, to: sink, expires: context.identity != nil)
         case .backup(let index):
@@ -111,12 +111,12 @@ final class ReadService: Sendable {
         }
         switch request {
         case .system(let request): return try info(request, descriptor, context)
-        case .sql(let ticket):
-            return try await flightSQL.serving(context).info(
-                ticket, descriptor, isForSchema ? nil : context)
+        case .sql(let request):
+            return try await TicketService(flightSQL, context).info(
+                request, descriptor, isForSchema: isForSchema)
         case .flightSQL(let command):
-            return try await flightSQL.serving(context).info(
-                command, descriptor, runsChanges: !isForSchema, context)
+            return try await FlightSQLService(TicketService(flightSQL, context)).info(
+                command, descriptor, runsChanges: !isForSchema)
         case .changes(let request):
             try await barrier.linearize()
             return try planner.info(request, descriptor, at: planner.locations(for: context))

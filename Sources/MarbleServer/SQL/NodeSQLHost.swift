@@ -10,6 +10,7 @@ internal import NIOCore
 
 /// A node, as its SQL service uses it.
 struct NodeSQLHost: SQLHost {
+    var caller: (any SQLCaller)?
     var access: TableAccess
     let engine: Engine
     let router: LeaderRouter
@@ -19,8 +20,8 @@ struct NodeSQLHost: SQLHost {
     let systemTables: any SystemTableSource
 
     var database: Database { engine.node.database }
-    private var pins: FlightPins { FlightPins(engine: engine) }
 
+    private var origin: CallLog.Origin { (caller?.identity, caller?.address) }
     var version: String { MarbleVersion.current }
     var sequences: any SequenceSource { engine.pipeline.sequences }
 
@@ -49,21 +50,11 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
-    func shardEndpoints(
-        _ request: ScanRequest, _ context: FlightCallContext
-    ) async throws -> [ShardEndpoint]? {
-        try await FlightPlanner(router: router, pins: pins).shardEndpoints(request, context)
-    }
-
     func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema {
         if let index = request.pinnedIndex {
             try await answering { try await engine.node.barrier.waitUntilApplied(index) }
         }
         return try database.schema(of: request)
-    }
-
-    func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext) {
-        pins.reportRead(request, context)
     }
 
     func logWarning(_ message: String) { engine.node.logger.warning("\(message)") }
@@ -72,36 +63,36 @@ struct NodeSQLHost: SQLHost {
         try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
     }
 
-    func commit(_ commit: Commit, _ context: FlightCallContext) async throws -> Int64 {
-        try await self.commit(commit, reservation: nil, context)
+    func commit(_ commit: Commit) async throws -> Int64 {
+        try await self.commit(commit, reservation: nil)
     }
 
     func autocommit<Attempt: StatementAttempt, Result>(
-        _ context: FlightCallContext, begin: (_ draftsByEstimate: Bool) -> Attempt,
+        begin: (_ draftsByEstimate: Bool) -> Attempt,
         execute: (Attempt) async throws -> (result: Result, commit: Commit?)
     ) async throws -> (result: Result, rowCount: Int64) {
         do {
             return try await engine.statements.run(begin: begin, execute: execute) {
-                try await commit($0, reservation: $1, context)
+                try await commit($0, reservation: $1)
             }
         } catch let error as EngineError { throw FlightError(error) }
     }
 
     private func commit(
-        _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
+        _ commit: Commit, reservation: WriteGate.ReservationID?
     ) async throws -> Int64 {
         guard let publication = commit.publication else {
             return try await send(commit, reservation)
         }
         guard database.membersHave(.tableReplacement) else {
             if let reservation { await engine.commits.release(reservation) }
-            return try await EarlierLeader.publish(publication) { try await apply($0, context) }
+            return try await EarlierLeader.publish(publication) { try await apply($0) }
         }
         let request = JSONWriter.object { writer in
             writer.member("table", publication.name)
             writer.member("replace", publication.isReplacing)
         }
-        return try await callLog.auditing(.createTable, request, context) {
+        return try await callLog.auditing(.createTable, request, by: origin) {
             try await send(commit, reservation)
         }
     }
@@ -110,17 +101,18 @@ struct NodeSQLHost: SQLHost {
         async throws(FlightError) -> Int64
     {
         try await answering {
-            let rowCount = try await BlockingExecutor.run(if: commit.isLengthy(in: database)) {
-                try await engine.transactions.commit(commit, reservation: reservation)
+            try await BlockingExecutor.run(if: commit.isLengthy(in: database)) {
+                let count = try await engine.transactions.commit(commit, reservation: reservation)
+                if let count { return count }
+                return try await EarlierLeader(router: router, catalog: engine.catalog)
+                    .commit(commit)
             }
-            if let rowCount { return rowCount }
-            return try await EarlierLeader(router: router, catalog: engine.catalog).commit(commit)
         }
     }
 
     @discardableResult
-    func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
-        try await callLog.auditing(change, context) {
+    func apply(_ change: CatalogChange) async throws -> Int64 {
+        try await callLog.auditing(change, by: origin) {
             try await answering {
                 Int64(
                     try await engine.catalog.apply(EarlierLeader.adapt(change, to: database))

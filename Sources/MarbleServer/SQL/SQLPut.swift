@@ -54,7 +54,7 @@ final class SQLPut: @unchecked Sendable {
             do {
                 result = .success(
                     try await flightSQL.take(
-                        command, FlightPutMessages(messages: messages, put: self), context))
+                        command, FlightPutMessages(messages: messages, put: self)))
             } catch {
                 result = .failure(FlightError(answering: error))
             }

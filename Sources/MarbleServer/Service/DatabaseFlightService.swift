@@ -116,13 +116,13 @@ struct DatabaseFlightService: FlightService {
             throw await WitnessProxy(router: services.router).needsTables("SQL")
         }
         if let result = try await services.pins.performStandard(action, context) { return [result] }
-        let flightSQL: FlightSQLService = services.flightSQL.serving(context)
-        if let results = try await flightSQL.perform(action, context) { return results }
+        let tickets = TicketService(services.flightSQL, context)
+        if let results = try await FlightSQLService(tickets).perform(action) { return results }
         if action.type == "sql" {
-            return [try await SQLAction(sql: flightSQL.sql).perform(action.body, context: context)]
+            return [try await SQLAction(tickets).perform(action.body)]
         }
         if let result = try await services.admin.performInTransaction(
-            action, of: flightSQL.sql, context)
+            action, of: tickets.session, context)
         {
             return [result]
         }

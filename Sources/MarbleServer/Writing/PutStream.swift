@@ -143,7 +143,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         let context = FlightCallContext(call)
         let put = SQLPut(
             try FlightSQLCommand(decoding: command), stream: stream, context: context,
-            flightSQL: services.flightSQL.serving(context))
+            flightSQL: FlightSQLService(TicketService(services.flightSQL, context)))
         connect(.sql(put))
     }
 

@@ -102,3 +102,32 @@ def test_a_statement_gets_several_threads_if_its_condition_leaves_many_rows(node
     count, found = threads("id >= 5")
     assert count > 1 and found == 509_995
     rows(node, "drop table large")
+
+
+def limited(node, statement, limit):
+    answer = act(node, "sql", {"sql": statement, "limit": limit})
+    [column] = answer["columns"]
+    return [row[column["name"]] for row in answer["rows"]], answer["is_complete"]
+
+
+def test_a_row_limit_ends_a_query_but_not_a_change(node, table):
+    assert limited(node, f"create table {table} (id int primary key)", 1) == ([0], True)
+    assert limited(node, f"insert into {table} values (1), (2) returning id", 1) == ([1], False)
+    assert limited(node, f"insert into {table} values (3)", 0) == ([], False)
+    for limit in range(5):
+        assert limited(node, f"from {table} order by id", limit) == ([1, 2, 3][:limit], limit >= 3)
+        assert limited(node, f"select id from {table} where id = 2", limit) == ([2][:limit], limit >= 1)
+    before = ended(node, "ok")
+    assert limited(node, "from range(1000000000000000)", 3) == ([0, 1, 2], False)
+    texts, is_complete = limited(node, "select repeat('x', 1000000) from range(10)", 10)
+    assert (len(texts), is_complete) == (7, False)
+    assert (running(node), ended(node, "ok")) == ([], before + 2)
+
+
+def test_a_query_with_a_row_limit_can_be_cancelled(node):
+    with ThreadPoolExecutor(1) as pool:
+        call = pool.submit(limited, node, ENDLESS, 1)
+        wait_until(lambda: running(node), 60, "the statement is listed")
+        cancel_all(node)
+        with pytest.raises(flight.FlightCancelledError, match="cancel_statement"):
+            call.result()

@@ -4,36 +4,27 @@ internal import MarbleFlight
 package import MarbleJSON
 
 /// A statement in a ticket or a command: `{"sql": "…", "params": […], "transaction": "…", "endpoints": n}`.
-package struct SQLTicket: Sendable {
-    var sql: String
-    /// One row with the parameters' values; nil without parameters.
-    var parameters: ArrowRecordBatch?
-    /// The transaction that it belongs to; nil for a statement of its own.
-    var transaction: String?
+package struct TicketRequest: Sendable {
+    package private(set) var ticket: SQLTicket
     /// The maximum number of endpoints in the flight; for `get_flight_info` only.
-    var endpointCountMax: Int?
-    /// The shards that it reads, if it is one endpoint of a divided query.
-    var endpoint: ScanRequest?
-}
+    let endpointCountMax: Int?
 
-extension SQLTicket {
     package init(_ reader: JSONObjectReader) throws {
         var reader = reader
         let sql = try reader.string("sql")
         let values = reader.value("params")
-        transaction = try reader.string("transaction")
+        let transaction = try reader.string("transaction")
         endpointCountMax = try reader.count("endpoints").map {
             try Self.endpointCount($0, subject: "\"endpoints\"")
         }
         try reader.finish()
         guard let sql else { throw reader.missing("sql") }
-        self.sql = sql
+        ticket = SQLTicket(sql: sql, transaction: transaction)
         guard let values, values != .null else { return }
         guard case .array(let values) = values else {
-            throw FlightError(
-                .invalidArgument, "\"params\" must be an array, not \(values.kind)")
+            throw FlightError(.invalidArgument, "\"params\" must be an array, not \(values.kind)")
         }
-        parameters = try Self.row(values)
+        ticket.parameters = try Self.row(values)
     }
 
     /// Checks the number of endpoints that a client accepts; `count` is nil if it isn't an integer.
@@ -70,8 +61,7 @@ extension SQLTicket {
                 )
             }
         }
-        let schema = ArrowSchema(
-            columns.enumerated().map { ArrowField("\($0 + 1)", $1.0) })
+        let schema = ArrowSchema(columns.enumerated().map { ArrowField("\($0 + 1)", $1.0) })
         var rows = ArrowRecordBatchBuilder(schema: schema)
         for (builder, (_, value)) in zip(rows.columns, columns) { builder.append(value) }
         return try rows.makeBatch()

@@ -10,7 +10,7 @@ internal import NIOCore
 /// names the transaction. A node that doesn't have it, because it has restarted or is another node, then refuses the session's
 /// statements instead of committing them one by one. A client without cookies is identified by its connection, and its
 /// `SessionMark` names the transaction.
-final class SQLSessions: Sendable {
+final class ClientTransactions: Sendable {
     /// Who makes a call.
     struct Caller: Sendable {
         /// The session's ID: from the cookie or the mark, or new.
@@ -25,7 +25,6 @@ final class SQLSessions: Sendable {
         /// in an ingestion, nor in a statement that it prepared before autocommit was disabled.
         let isADBC: Bool
         let identity: FlightIdentity?
-        let address: SocketAddress?
         let mark: SessionMark
 
         init(_ context: FlightCallContext) {
@@ -33,17 +32,18 @@ final class SQLSessions: Sendable {
             identity = context.identity
             hasCookie = !parts.isEmpty
             isADBC = AuthorizationMark.isOfADBC(context.metadata)
-            address = context.remoteAddress
             mark = SessionMark(context.metadata)
             id = parts.first ?? mark.clientID ?? RandomID.make()
             cookieTransaction = parts.dropFirst().first
-            let isProxied = SQLSessions.proxyHeaders.contains { context.metadata.first($0) != nil }
+            let isProxied = ClientTransactions.proxyHeaders.contains {
+                context.metadata.first($0) != nil
+            }
             connection = isProxied ? nil : context.connection
         }
 
         /// The session's ID, followed by its transaction's name if it has one.
         private static func cookie(in metadata: FlightMetadata) -> [String]? {
-            for value in metadata.cookies(named: SQLSessions.cookieName) {
+            for value in metadata.cookies(named: ClientTransactions.cookieName) {
                 let parts = value.split(separator: ".").map(String.init)
                 if (1...2).contains(parts.count), parts.allSatisfy({ UUID(uuidString: $0) != nil })
                 {
@@ -54,11 +54,11 @@ final class SQLSessions: Sendable {
         }
 
         /// Nil if the client can't be told from others.
-        var client: SQLClient? { hasCookie ? .cookie(id) : connection.map { .connection($0) } }
+        var client: SQLClient? { hasCookie ? .id(id) : connection.map { .connection($0) } }
 
         /// How later calls may identify the client. One that has sent no cookie yet may return the one that it receives now.
         var owners: [SQLClient] {
-            hasCookie ? [.cookie(id)] : [.cookie(id)] + (client.map { [$0] } ?? [])
+            hasCookie ? [.id(id)] : [.id(id)] + (client.map { [$0] } ?? [])
         }
     }
 
@@ -84,13 +84,12 @@ final class SQLSessions: Sendable {
     static let cookieRemedy =
         "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
 
-    private let transactions: SQLTransactions
+    let all: SQLTransactions
     private let holds: ConnectionHolds
     private let state = NIOLockedValueBox(State())
 
     init(_ transactions: SQLTransactions, holds: ConnectionHolds) {
-        self.transactions = transactions
-        self.holds = holds
+        (all, self.holds) = (transactions, holds)
     }
 
     /// The transaction that the caller has begun with `BEGIN` and hasn't ended. It may no longer be open.
@@ -102,7 +101,7 @@ final class SQLSessions: Sendable {
             if let own { return own }
             return unlessEnded(caller.mark.transaction)
         }
-        if let open = transactions.newest(.session, of: .cookie(caller.id)) {
+        if let open = all.newest(.session, of: .id(caller.id)) {
             // The client keeps cookies, so the transaction doesn't depend on its connection.
             unbind(open, from: caller.connection)
             return open
@@ -120,8 +119,8 @@ final class SQLSessions: Sendable {
     /// One that is no longer open is returned only if changes were lost with it.
     func driverTransaction(of caller: Caller) -> String? {
         guard caller.isADBC, let client = caller.client else { return nil }
-        return transactions.newest(.named, of: client) ?? unlessEnded(caller.mark.driverTransaction)
-            ?? transactions.newest(.named, of: .cookie(caller.id))
+        return all.newest(.named, of: client) ?? unlessEnded(caller.mark.driverTransaction)
+            ?? all.newest(.named, of: .id(caller.id))
     }
 
     /// Notes that ADBC's driver has named a transaction, which it may have begun before it reconnected.
@@ -129,7 +128,7 @@ final class SQLSessions: Sendable {
         guard let name, caller.isADBC, !caller.hasCookie, let connection = caller.connection else {
             return
         }
-        transactions.move(name, to: connection, of: caller.identity)
+        all.move(name, to: connection, of: caller.identity)
     }
 
     /// Sets the cookie if the caller's isn't current.
@@ -137,13 +136,15 @@ final class SQLSessions: Sendable {
         let current = transaction(of: caller)
         guard !caller.hasCookie || current != caller.cookieTransaction else { return }
         // Several clients may share a connection. Only the one that has begun the transaction gets its name.
-        let own = caller.hasCookie ? current : transactions.newest(.session, of: .cookie(caller.id))
+        let own = caller.hasCookie ? current : all.newest(.session, of: .id(caller.id))
         let value = caller.id + (own.map { ".\($0)" } ?? "")
         context.addResponseHeader("set-cookie", "\(Self.cookieName)=\(value)")
     }
 
     /// `BEGIN`.
-    func begin(_ mode: SQLTransactionMode, by caller: Caller) throws(FlightError) {
+    func begin(_ mode: SQLTransactionMode, by caller: Caller, in session: SQLSession) throws
+        -> String
+    {
         guard caller.client != nil else {
             throw FlightError(
                 .failedPrecondition,
@@ -151,30 +152,30 @@ final class SQLSessions: Sendable {
             )
         }
         if let current = transaction(of: caller) {
-            guard !transactions.isOpen(current) else {
+            guard !all.isOpen(current) else {
                 throw FlightError(.failedPrecondition, "the connection has a transaction already")
             }
             forget(current, of: caller)
         }
-        let name = try transactions.begin(
-            mode, by: caller.identity, at: caller.address, owners: caller.owners, .session)
-        guard !caller.hasCookie, let connection = caller.connection else { return }
+        let name = try session.begin(mode, owners: caller.owners, .session)
+        guard !caller.hasCookie, let connection = caller.connection else { return name }
         let isKnown = state.withLockedValue {
             $0.connections.updateValue(name, forKey: connection) != nil
         }
         holds.hold(connection, for: Self.holder)
-        guard !isKnown else { return }
+        guard !isKnown else { return name }
         connection.whenClosed { [self] in
             _ = state.withLockedValue { $0.connections.removeValue(forKey: connection) }
             holds.release(connection, for: Self.holder)
         }
+        return name
     }
 
     /// Notes that the caller has ended its transaction: its next statements are outside of one.
     func forget(_ name: String, of caller: Caller) {
         unbind(name, from: caller.connection)
         // The name comes from the client, and goes into a header.
-        let isAbandoned = !transactions.isOpen(name) && UUID(uuidString: name) != nil
+        let isAbandoned = !all.isOpen(name) && UUID(uuidString: name) != nil
         state.withLockedValue { state in
             state.ended.insert(name)
             guard isAbandoned else { return }
@@ -189,11 +190,11 @@ final class SQLSessions: Sendable {
     }
 
     /// Rolls back what the caller has ended on other nodes, so that its statements don't join a transaction that never commits.
-    func endAbandoned(by caller: Caller, _ context: FlightCallContext) {
-        for name in caller.mark.abandoned where transactions.isOpen(name) {
-            guard (try? transactions.checkUser(of: name, context)) != nil else { continue }
+    func endAbandoned(by caller: Caller) {
+        for name in caller.mark.abandoned where all.isOpen(name) {
+            guard (try? all.checkUser(of: name, caller.identity)) != nil else { continue }
             forget(name, of: caller)
-            transactions.end(name)
+            all.end(name)
         }
     }
 
@@ -233,14 +234,14 @@ final class SQLSessions: Sendable {
         -> String
     {
         associate(name, with: caller)
-        if transactions.isOpen(name) { return name }
+        if all.isOpen(name) { return name }
         guard let client = caller.client else {
             throw FlightError(
                 .notFound,
                 "the transaction in which the statement was prepared isn't open, and behind a proxy the connection doesn't identify the client's next one; prepare the statement again, or \(Self.cookieRemedy)",
                 reason: .transactionNotFound)
         }
-        guard let successor = transactions.newest(.named, of: client) ?? transaction(of: caller)
+        guard let successor = all.newest(.named, of: client) ?? transaction(of: caller)
         else {
             throw FlightError(
                 .notFound,
@@ -250,11 +251,10 @@ final class SQLSessions: Sendable {
         return successor
     }
 
-    /// `CloseSession`: rolls back all of the caller's transactions.
-    func close(_ caller: Caller) {
+    /// Makes the caller the owner of all its transactions, so that `CloseSession` rolls them back.
+    func prepareToClose(_ caller: Caller) {
         associate(caller.mark.transaction, with: caller)
         associate(caller.mark.driverTransaction, with: caller)
         if let name = transaction(of: caller) { forget(name, of: caller) }
-        for owner in caller.owners { transactions.endAll(of: owner) }
     }
 }

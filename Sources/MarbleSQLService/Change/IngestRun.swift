@@ -1,27 +1,25 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
-internal import MarbleFlight
-internal import MarbleSQL
+package import MarbleFlight
+package import MarbleSQL
 internal import NIOCore
 
-/// Flight SQL's bulk ingestion: creates a table from an Arrow stream, appends the stream to a table, or replaces a table by it.
-struct IngestRun: Sendable {
+/// Bulk ingestion: creates a table from an Arrow stream, appends the stream to a table, or replaces a table by it.
+package struct IngestRun: Sendable {
     let sql: SQLService
     /// Has the table's stored name.
     let ingest: FlightSQLIngest
     /// The transaction that ADBC's driver has open, and doesn't name in an ingestion.
     let driverTransaction: String?
-    let context: FlightCallContext
 
     /// Finds the table that an ingestion names. Only a temporary ingestion, or the catalog `temp`, reaches a temporary table.
-    init(
-        sql: SQLService, ingest: FlightSQLIngest, driverTransaction: String?,
-        context: FlightCallContext
+    package init(
+        _ session: SQLSession, ingest: FlightSQLIngest, driverTransaction: String?
     ) async throws {
-        try sql.checkSession(context, isSettingUp: ingest.isTemporary)
-        try await sql.host.linearize()
-        let sql: SQLService = ingest.isTemporary ? try sql.withSession(context) : sql
+        try session.caller.checkSession(isSettingUp: ingest.isTemporary, isQualified: false)
+        try await session.sql.host.linearize()
+        let sql = ingest.isTemporary ? try session.sql.withSession() : session.sql
         let path: SQLSearchPath = sql.resolver.path
         let parts: [String] = ingest.qualifiers + [ingest.table]
         var resolved: FlightSQLIngest = ingest
@@ -36,11 +34,12 @@ struct IngestRun: Sendable {
         self.sql = sql
         self.ingest = resolved
         self.driverTransaction = driverTransaction
-        self.context = context
     }
 
     /// - Returns: how many rows were written.
-    func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
+    package func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws
+        -> Int64
+    {
         let access = ArrowSchemaAccess(sql.host.access)
         let permitted = messages.map { (message: FlightData) throws -> FlightData in
             try access.checkSequences(in: message.dataHeader, of: nil)
@@ -56,9 +55,7 @@ struct IngestRun: Sendable {
         try await sql.authorize {
             try $0.require(.writer, table: ingest.table, for: "writing rows")
         }
-        let name: String? = ingest.transaction ?? driverTransaction
-        try sql.resources.transactions.checkUser(of: name, context)
-        let transaction = try name.map { try sql.resources.transactions.find($0) }
+        let transaction = try (ingest.transaction ?? driverTransaction).map(sql.transaction)
         try transaction?.checkWritable()
         let isThere = (try? sql.host.database.table(named: ingest.table)) != nil
         if !isThere, let other = try? sql.table(ingest.table) {
@@ -119,7 +116,7 @@ struct IngestRun: Sendable {
         try await DefinitionRun(sql: sql, transaction: transaction)
             .perform(TemporaryDefinition(creating: ingest.table)) { service in
                 if ingest.transaction != nil {
-                    try await service.commitImplicitly(transaction, context)
+                    try await service.commitImplicitly(transaction)
                 }
                 return try await body()
             }
@@ -128,8 +125,7 @@ struct IngestRun: Sendable {
     private func replace(_ messages: some AsyncSequence<FlightData, any Error>) async throws
         -> Int64
     {
-        let publication = TablePublication(
-            host: sql.host, name: ingest.table, isReplacing: true, context: context)
+        let publication = TablePublication(host: sql.host, name: ingest.table, isReplacing: true)
         // The stream can be read only once. Since nothing else is read, only a dropped staging table leads to a retry.
         var isRead = false
         return try await publication.run { stagingTable, _ in
@@ -220,7 +216,7 @@ struct IngestRun: Sendable {
             if !hadSchema, let schema = stream.schema, bypasses(transaction, with: schema) {
                 transaction.noteIrreversibleIngestion(into: ingest.table)
                 // Rows that were ingested earlier come first, and would conflict with new columns.
-                try await sql.commit([ingest.table], of: transaction, context)
+                try await sql.commit([ingest.table], of: transaction)
                 let rowCount: Int64 = try await loadAlone()
                 try await adoptIfMissing(in: transaction)
                 return rowCount
@@ -242,18 +238,9 @@ struct IngestRun: Sendable {
             if !isTemporary { transaction.noteIrreversibleIngestion(into: ingest.table) }
             return try await loadAlone()
         }
-        let batches = stream.batches
-        return try await ChangeRun(sql: sql, context: context).write(
-            in: transaction.name, isIngestion: true
-        ) { scope in
-            let table = try scope.table(ingest.table)
-            var rowCount = 0
-            for rows in batches {
-                rowCount +=
-                    try await scope.write(rows, .upsert, to: table, dropsLateRows: true) ?? 0
-            }
-            return SQLChangeResult(rowCount: Int64(rowCount))
-        }.rowCount ?? 0
+        return try await append(to: transaction) { write in
+            for rows in stream.batches { try await write(rows) }
+        }
     }
 
     /// The same for a stream that doesn't fit into memory, and so can't be repeated.
@@ -261,24 +248,34 @@ struct IngestRun: Sendable {
         async throws -> Int64
     {
         var isRead: Bool = false
-        return try await ChangeRun(sql: sql, context: context).write(
-            in: transaction.name, isIngestion: true
-        ) { scope in
+        return try await append(to: transaction) { write in
             guard !exchange(&isRead, with: true) else {
                 throw FlightError(
                     .failedPrecondition,
                     "no rows were ingested, because another statement of the transaction ran at the same time; ingest them again"
                 )
             }
-            let table: DatabaseState.TableOutline = try scope.table(ingest.table)
-            var (decoder, rowCount): (FlightBatchDecoder, Int) = (FlightBatchDecoder(), 0)
+            var decoder = FlightBatchDecoder()
             while let data = try await next() {
                 guard
                     let rows = try decoder.decode(data)?.decodingDictionaries(
                         byteCountMax: sql.host.statementByteCountMax)
                 else { continue }
-                rowCount +=
-                    try await scope.write(rows, .upsert, to: table, dropsLateRows: true) ?? 0
+                try await write(rows)
+            }
+        }
+    }
+
+    /// Adds the rows that `produce` writes to a transaction, as one statement. It is called again for each attempt.
+    private func append(
+        to transaction: SQLTransaction,
+        _ produce: (_ write: (ArrowRecordBatch) async throws -> Void) async throws -> Void
+    ) async throws -> Int64 {
+        try await ChangeRun(sql: sql).write(in: transaction.name, isIngestion: true) { scope in
+            let table = try scope.table(ingest.table)
+            var rowCount = 0
+            try await produce {
+                rowCount += try await scope.write($0, .upsert, to: table, dropsLateRows: true) ?? 0
             }
             return SQLChangeResult(rowCount: Int64(rowCount))
         }.rowCount ?? 0

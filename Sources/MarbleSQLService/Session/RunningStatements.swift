@@ -1,5 +1,5 @@
 package import Foundation
-package import MarbleFlight
+internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -55,7 +55,8 @@ package final class RunningStatements: Sendable {
             Summary(
                 id: $0.id,
                 sql: String(decoding: $0.sql.utf8.prefix(Self.textByteCountMax), as: UTF8.self),
-                user: $0.user, client: $0.client?.ipAddress, started: $0.started,
+                user: $0.caller.identity?.name, client: $0.caller.address?.ipAddress,
+                started: $0.started,
                 duration: .now - $0.start, isCancelled: $0.interruption != nil)
         }
     }
@@ -71,15 +72,23 @@ package final class RunningStatements: Sendable {
         return true
     }
 
+    func cancelAll(of caller: any SQLCaller) {
+        let error = FlightError(
+            .cancelled, "the statement was cancelled by its client, and changed nothing",
+            reason: .statementCancelled)
+        let own = state.withLockedValue { $0.statements.values.filter { $0.caller === caller } }
+        for statement in own { statement.interrupt(error) }
+    }
+
     /// Runs a client's statement.
-    package func track<Result>(
-        _ sql: String, _ context: FlightCallContext, _ body: () async throws -> Result
+    func track<Result>(
+        _ sql: String, of caller: any SQLCaller, _ body: () async throws -> Result
     ) async throws -> Result {
         // A statement is listed once, however many layers it passes.
         guard Self.current == nil else { return try await body() }
         let statement = state.withLockedValue { state in
             state.lastID += 1
-            let statement = Statement(id: state.lastID, sql, context, timeout: state.timeout)
+            let statement = Statement(id: state.lastID, sql, caller, timeout: state.timeout)
             state.statements[statement.id] = statement
             return statement
         }
@@ -138,8 +147,7 @@ private final class Statement: @unchecked Sendable {
 
     let id: UInt64
     let sql: String
-    let user: String?
-    let client: SocketAddress?
+    let caller: any SQLCaller
     let timeout: Duration?
     let started = Date()
     let start = ContinuousClock.now
@@ -148,11 +156,10 @@ private final class Statement: @unchecked Sendable {
     private var task: UnsafeCurrentTask?
     private var error: FlightError?
 
-    init(id: UInt64, _ sql: String, _ context: FlightCallContext, timeout: Duration?) {
+    init(id: UInt64, _ sql: String, _ caller: any SQLCaller, timeout: Duration?) {
         self.id = id
         self.sql = sql
-        user = context.identity?.name
-        client = context.remoteAddress
+        self.caller = caller
         self.timeout = timeout
     }
 

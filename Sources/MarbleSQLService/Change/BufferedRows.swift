@@ -1,25 +1,25 @@
-internal import MarbleArrow
-internal import MarbleFlight
+package import MarbleArrow
+package import MarbleFlight
 
 /// The rows of a client's Arrow stream, held in memory up to a limit.
-struct BufferedRows {
+package struct BufferedRows {
     /// All messages so far, including one that exceeded the limit.
     private(set) var messages: [FlightData] = []
     /// The batches that have rows, without dictionaries.
-    private(set) var batches: [ArrowRecordBatch] = []
+    package private(set) var batches: [ArrowRecordBatch] = []
 
     private let byteCountMax: Int
     private var decoder = FlightBatchDecoder()
     private var rowByteCount = 0
     private var messageByteCount = 0
 
-    init(byteCountMax: Int) { self.byteCountMax = byteCountMax }
+    package init(byteCountMax: Int) { self.byteCountMax = byteCountMax }
 
     /// Nil until the stream's schema has arrived.
-    var schema: ArrowSchema? { decoder.schema }
+    package var schema: ArrowSchema? { decoder.schema }
 
     /// Adds a message, and returns false if the stream then exceeds the limit.
-    mutating func append(_ message: FlightData) throws -> Bool {
+    package mutating func append(_ message: FlightData) throws -> Bool {
         messages.append(message)
         // Messages without rows take memory too, so headers count, with some allowance.
         messageByteCount += message.byteCount + MemoryLayout<FlightData>.size

@@ -1,0 +1,34 @@
+package import MarbleFlight
+package import MarbleSQL
+package import NIOCore
+
+/// A client, as the adapter of its protocol knows it. The adapter decides how the client's state is found again.
+package protocol SQLCaller: AnyObject, Sendable {
+    /// Nil where the node doesn't authenticate clients.
+    var identity: FlightIdentity? { get }
+    var address: SocketAddress? { get }
+    /// Nil until the client needs temporary objects, a default schema or a time zone.
+    var session: NameSession? { get }
+    /// Whether the client relies on a session that has ended or is on another node.
+    var hasLostSession: Bool { get }
+
+    /// Opens a session in `NameSessions`, and remembers it for the client's next requests.
+    func openSession() throws -> NameSession
+
+    /// Throws if the client's session is gone, unless the request may run without it.
+    ///
+    /// - Parameters:
+    ///   - isSettingUp: whether the request begins a new session.
+    ///   - isQualified: whether it names the schema of each of its tables.
+    func checkSession(isSettingUp: Bool, isQualified: Bool) throws
+}
+
+/// A protocol's rules for `BEGIN`, `COMMIT` and `ROLLBACK`: when they are valid, and who remembers the transaction.
+/// `transaction` is the one that the statement was sent in.
+package protocol SQLTransactionControl: Sendable {
+    /// Returns the name of the new transaction.
+    func begin(_ mode: SQLTransactionMode, in transaction: String?) throws -> String
+
+    /// Returns how many rows the transaction has written.
+    func end(_ transaction: String?, commits: Bool) async throws -> Int64
+}

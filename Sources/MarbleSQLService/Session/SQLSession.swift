@@ -1,0 +1,165 @@
+package import MarbleDB
+internal import MarbleFlight
+package import MarbleSQL
+
+/// Runs a client's statements, whichever protocol they come by.
+///
+/// A value has the permissions and settings that its caller had when it was created, so an adapter creates one for each request.
+package struct SQLSession: Sendable {
+    let sql: SQLService
+    let caller: any SQLCaller
+
+    package init(_ service: SQLService, caller: any SQLCaller) {
+        sql = service.serving(caller)
+        self.caller = caller
+    }
+
+    package var host: any SQLHost { sql.host }
+
+    // MARK: Statements
+
+    package func prepare(_ ticket: SQLTicket) async throws -> PreparedStatement {
+        let parsed = try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+        return PreparedStatement(ticket: ticket, parsed: parsed)
+    }
+
+    /// The columns of a statement's result, and its parameters. Changes nothing.
+    package func describe(_ statement: PreparedStatement) async throws -> StatementDescription {
+        // ROLLBACK must work when the transaction is no longer open.
+        if statement.controlsTransaction { return StatementDescription() }
+        return try await sql.describer.describe(statement.parsed, statement.ticket)
+    }
+
+    /// Runs a statement on the caller's task. A query passes its result to `take`, and waits while that is suspended.
+    package func execute(
+        _ statement: PreparedStatement, control: some SQLTransactionControl,
+        _ take: (SQLResultPart) async throws -> Void = { _ in }
+    ) async throws -> SQLOutcome {
+        let (ticket, parsed) = (statement.ticket, statement.parsed)
+        return try await track(ticket) {
+            switch parsed.change {
+            case .query:
+                try await QueryRun(sql: sql, ticket: ticket).read(parsed, take)
+                return SQLOutcome()
+            case .begin:
+                let mode = try SQLTransactionMode(begin: ticket.sql)
+                return SQLOutcome(transaction: try control.begin(mode, in: ticket.transaction))
+            case .commit, .rollback:
+                let commits = parsed.change == .commit
+                return SQLOutcome(
+                    rowCount: try await control.end(ticket.transaction, commits: commits))
+            default:
+                let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
+                return SQLOutcome(rowCount: result.rowCount ?? 0, rows: result.rows)
+            }
+        }
+    }
+
+    /// Runs the query of a `QueryDivision` on some shards of a pinned snapshot.
+    package func execute(
+        _ ticket: SQLTicket, on shards: ScanRequest, _ take: (SQLResultPart) async throws -> Void
+    ) async throws {
+        try await track(ticket) {
+            let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
+            try await sql.engine.read(request, from: .endpoint(shards)) {
+                try await take(SQLResultPart($0))
+            }
+        }
+    }
+
+    /// A portal from which a statement's rows are fetched in steps. The first fetch runs the statement.
+    package func portal(for statement: PreparedStatement, control: some SQLTransactionControl)
+        -> SQLPortal
+    {
+        let isByKey = statement.parsed.pointQuery.flatMap {
+            try? $0.hasKey(of: sql.table($0.table))
+        }
+        return SQLPortal(isBounded: !statement.isQuery || isByKey == true) {
+            try await execute(statement, control: control, $0)
+        }
+    }
+
+    /// Lists, times and counts all of `body` as one statement, such as its preparation together with its execution.
+    package func track<Result>(_ ticket: SQLTicket, _ body: () async throws -> Result) async throws
+        -> Result
+    {
+        try await sql.resources.running.track(ticket.sql, of: caller, body)
+    }
+
+    /// Interrupts the caller's running statements, from any task. One that is already committing completes.
+    package func cancel() { sql.resources.running.cancelAll(of: caller) }
+
+    // MARK: Transactions
+
+    /// Begins a transaction, and returns the name by which statements join it.
+    package func begin(
+        _ mode: SQLTransactionMode, owners: [SQLClient] = [],
+        _ ownership: SQLTransactions.Ownership = .named
+    ) throws -> String {
+        try sql.resources.transactions.begin(mode, by: caller, owners: owners, ownership)
+    }
+
+    /// Throws unless the transaction is open, and the caller's.
+    package func transaction(_ name: String) throws -> SQLTransaction { try sql.transaction(name) }
+
+    /// Ends a transaction, and returns how many rows it has written. It has ended also if it can't be committed.
+    ///
+    /// - Parameter isStrict: whether a rollback that DDL has made partial is an error.
+    package func end(_ name: String, commits: Bool, isStrict: Bool) async throws -> Int64 {
+        try sql.checkUser(of: name)
+        let transaction = sql.resources.transactions.end(name)
+        if !commits, let table = transaction?.committedTables.min() {
+            let message =
+                "the transaction was rolled back only in part: \(SQLService.implicitCommit(of: table)). Undo those changes yourself, and run DDL before a transaction's changes"
+            sql.host.logWarning(message)
+            // Released programs roll back routinely, or only to undo the changes after the DDL.
+            if isStrict {
+                throw FlightError(.failedPrecondition, message)
+            }
+        }
+        if !commits, let table = transaction?.irreversibleTables.min() {
+            throw FlightError(
+                .failedPrecondition,
+                "the transaction was rolled back, except for an ingestion into table \"\(table)\", which was committed because it replaced the table, needed a newer definition or was too large; open a new connection. To replace rows in a transaction, delete them and ingest with the mode append"
+            )
+        }
+        // A transaction that isn't open has been rolled back, which is what the client wants.
+        guard commits else { return 0 }
+        guard let transaction else { throw SQLTransactions.notOpen }
+        return try await sql.commit(transaction)
+    }
+
+    /// Cancels the caller's statements, rolls back the transactions of `owners`, and drops its temporary objects and settings.
+    package func close(owners: [SQLClient]) {
+        cancel()
+        for owner in owners { sql.resources.transactions.endAll(of: owner) }
+        if let session = caller.session { sql.resources.nameSessions.end(token: session.token) }
+    }
+
+    // MARK: Settings and the catalog
+
+    /// Returns false for an unknown zone.
+    package func setTimeZone(_ name: String) async throws -> Bool {
+        let setting = TimeZoneSetting(sql: try sql.replacingLostSession())
+        do {
+            try await setting.set(to: name)
+            return true
+        } catch let error as FlightError where error.code == .invalidArgument { return false }
+    }
+
+    /// Sets the schemas that are searched before `main`. Returns false if one is unknown.
+    package func use(_ schemas: [String]) async throws -> Bool {
+        let objects = ObjectChangeRun(sql: try sql.replacingLostSession(), transaction: nil)
+        try await host.linearize()
+        do {
+            try await objects.perform(.use(schemas))
+            return true
+        } catch let error as FlightError where error.reason == .objectNotFound { return false }
+    }
+
+    /// What the caller may see of this node's catalog.
+    package func catalog(rebindsViews: Bool) async throws -> SQLCatalog {
+        try await CatalogBuilder(sql: sql, rebindsViews: rebindsViews)
+            .catalog(of: host.database.reader.state(of: nil))
+    }
+}
