@@ -1,6 +1,7 @@
 package import MarbleArrow
 package import MarbleDB
 package import MarbleFlight
+internal import MarbleReplication
 
 /// What the SQL service needs from its node. The node finds the leader; the service never sees where a write is applied.
 package protocol SQLHost: Sendable {
@@ -91,6 +92,11 @@ extension DatabaseError {
     }
 }
 
+extension Error {
+    /// Nil unless it is an error that clients receive as it is.
+    var knownStatus: FlightError? { self as? FlightError ?? (self as? DatabaseError)?.status }
+}
+
 /// Runs `body`, and throws a database error as clients receive it.
 package func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) throws(FlightError)
     -> Result
@@ -109,4 +115,11 @@ extension SQLHost {
 
     /// The time zone of the caller's session; nil for UTC.
     package var timeZone: String? { access.session?.timeZone }
+
+    /// Throws unless all members have a feature.
+    func require(_ feature: RaftFeatures, for subject: String) throws(FlightError) {
+        if database.membersHave(feature) { return }
+        let message = "\(subject) needs all nodes to run this version; upgrade the others"
+        throw FlightError(.failedPrecondition, message, reason: .upgradeRequired)
+    }
 }

@@ -65,9 +65,7 @@ package struct SQLService: Sendable {
     /// Runs `body`, and has its error name tables as the client does.
     func showingOwnNames<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch {
-            guard var named = error as? FlightError ?? (error as? DatabaseError)?.status else {
-                throw error
-            }
+            guard var named = error.knownStatus else { throw error }
             if names.isRewritten { named = named.withoutExcerpt }
             let prefix: String = QualifiedName.prefix(
                 ofSession: session?.id ?? NameSession.placeholderID)
@@ -173,20 +171,6 @@ package struct SQLService: Sendable {
         }
     }
 
-    /// Runs a statement that may call `commitImplicitly`. A failure after that must not make the client repeat the transaction.
-    func reportingImplicitCommit<Result>(
-        of transaction: SQLTransaction?, _ body: () async throws -> Result
-    ) async throws -> Result {
-        guard let transaction else { return try await body() }
-        let commitCount: Int = transaction.commitCount
-        do { return try await body() } catch {
-            guard transaction.commitCount > commitCount,
-                let status = error as? FlightError ?? (error as? DatabaseError)?.status
-            else { throw error }
-            throw status.afterEffect("the transaction's earlier statements were committed")
-        }
-    }
-
     func commit(_ transaction: SQLTransaction) async throws -> Int64 {
         let earlierTable = transaction.committedTables.min()
         do {
@@ -195,9 +179,7 @@ package struct SQLService: Sendable {
             transaction.recordCommit(commit, rowCount: rowCount)
             return rowCount
         } catch {
-            guard let earlierTable,
-                let status = error as? FlightError ?? (error as? DatabaseError)?.status
-            else { throw error }
+            guard let earlierTable, let status = error.knownStatus else { throw error }
             throw status.afterPartialCommit(Self.implicitCommit(of: earlierTable))
         }
     }

@@ -154,7 +154,7 @@ extension SQLCatalog.ForeignKey: CatalogMessage {
         try self.init(
             name: fields.text(4), columns: fields.texts(5),
             referenced: SQLCatalog.Name(
-                schema: fields.text(1), name: fields.text(2), isTemporary: fields.numbers[3] == 1),
+                schema: fields.text(1), name: fields.text(2), isTemporary: fields.number(3) == 1),
             referencedColumns: fields.texts(6))
     }
 
@@ -170,7 +170,7 @@ extension SQLCatalog.Index: CatalogMessage {
     fileprivate init(message: ByteBuffer) throws(FlightError) {
         let fields = try FlightSQLFields(message)
         self.init(
-            name: try fields.text(1), columns: try fields.texts(2), isUnique: fields.numbers[3] == 1
+            name: try fields.text(1), columns: try fields.texts(2), isUnique: fields.number(3) == 1
         )
     }
 

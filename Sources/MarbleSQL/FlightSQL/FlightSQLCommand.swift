@@ -24,20 +24,13 @@ package enum FlightSQLCommand: Sendable, Equatable {
 
     /// Reads a `google.protobuf.Any`.
     package init(decoding bytes: ByteBuffer) throws(FlightError) {
-        var reader = ProtobufReader(bytes, type: "Any")
-        var (type, value) = ("", ByteBuffer())
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: type = try reader.string(field.type)
-            case 2: value = try reader.bytes(field.type)
-            default: try reader.skip(field.type)
-            }
-        }
+        let any = try FlightSQLFields(bytes)
+        let type = try any.text(1)
         guard type.hasPrefix(Self.typePrefix) else {
             throw FlightError(.invalidArgument, "\(type) is not a Flight SQL message")
         }
         let name = String(type.dropFirst(Self.typePrefix.count))
-        let fields = try FlightSQLFields(value)
+        let fields = try FlightSQLFields(any.bytes(2))
         switch name {
         case "CommandStatementQuery":
             self = .statementQuery(
@@ -46,12 +39,12 @@ package enum FlightSQLCommand: Sendable, Equatable {
             self = .statementUpdate(
                 sql: try fields.text(1), transaction: try fields.optionalText(2))
         case "CommandPreparedStatementQuery":
-            self = .preparedStatementQuery(handle: fields.bytes[1] ?? ByteBuffer())
+            self = .preparedStatementQuery(handle: fields.bytes(1))
         case "CommandPreparedStatementUpdate":
-            self = .preparedStatementUpdate(handle: fields.bytes[1] ?? ByteBuffer())
+            self = .preparedStatementUpdate(handle: fields.bytes(1))
         case "CommandStatementIngest": self = .statementIngest(try FlightSQLIngest(fields))
         case "TicketStatementQuery":
-            self = .statementTicket(handle: fields.bytes[1] ?? ByteBuffer())
+            self = .statementTicket(handle: fields.bytes(1))
         default:
             guard let metadata = try FlightSQLMetadata(name, fields) else {
                 throw FlightError(.unimplemented, "\(name) isn't supported")
@@ -78,46 +71,38 @@ package enum FlightSQLCommand: Sendable, Equatable {
 
 /// The fields of a small message. Of a field that comes again, the last value counts, and all of them in `repeated`.
 package struct FlightSQLFields: Sendable {
-    private(set) var bytes: [UInt64: ByteBuffer] = [:]
-    private(set) var repeated: [UInt64: [ByteBuffer]] = [:]
-    private(set) var numbers: [UInt64: UInt64] = [:]
-    private(set) var repeatedNumbers: [UInt64: [UInt64]] = [:]
+    private var repeated: [UInt64: [ByteBuffer]] = [:]
+    private var repeatedNumbers: [UInt64: [UInt64]] = [:]
 
     package init(_ message: ByteBuffer) throws(FlightError) {
         var reader = ProtobufReader(message, type: "Flight SQL")
         while let field = try reader.nextField() {
             switch field.type {
-            case .bytes:
-                let value = try reader.bytes(field.type)
-                bytes[field.number] = value
-                repeated[field.number, default: []].append(value)
+            case .bytes: repeated[field.number, default: []].append(try reader.bytes(field.type))
             case .varint:
-                let value = try reader.unsigned(field.type)
-                numbers[field.number] = value
-                repeatedNumbers[field.number, default: []].append(value)
+                repeatedNumbers[field.number, default: []].append(try reader.unsigned(field.type))
             case .fixed32, .fixed64: try reader.skip(field.type)
             }
         }
     }
 
+    /// Empty if there are none.
+    func bytes(_ number: UInt64) -> ByteBuffer { repeated[number]?.last ?? ByteBuffer() }
+    func number(_ number: UInt64) -> UInt64? { repeatedNumbers[number]?.last }
+
     /// Text; empty if there is none.
     func text(_ number: UInt64) throws(FlightError) -> String { try optionalText(number) ?? "" }
 
     func optionalText(_ number: UInt64) throws(FlightError) -> String? {
-        guard let bytes = bytes[number] else { return nil }
-        return try Self.text(bytes)
+        try repeated[number]?.last.map(Self.text)
     }
 
     func texts(_ number: UInt64) throws(FlightError) -> [String] {
-        var texts: [String] = []
-        for bytes in repeated[number] ?? [] { texts.append(try Self.text(bytes)) }
-        return texts
+        try repeated[number, default: []].map(Self.text)
     }
 
     func messages(_ number: UInt64) throws(FlightError) -> [FlightSQLFields] {
-        var messages: [FlightSQLFields] = []
-        for bytes in repeated[number] ?? [] { messages.append(try FlightSQLFields(bytes)) }
-        return messages
+        try repeated[number, default: []].map(FlightSQLFields.init)
     }
 
     /// Numbers of a repeated field, packed or not.
@@ -158,7 +143,7 @@ package struct FlightSQLIngest: Sendable, Equatable {
 
     init(_ fields: FlightSQLFields) throws(FlightError) {
         table = try fields.text(2)
-        isTemporary = fields.numbers[5, default: 0] != 0
+        isTemporary = fields.number(5) ?? 0 != 0
         transaction = try fields.optionalText(6)
         qualifiers = [try fields.text(4), try fields.text(3)].filter { !$0.isEmpty }
         // A map's entries are messages with a key and a value.
@@ -168,10 +153,9 @@ package struct FlightSQLIngest: Sendable, Equatable {
                 "the ingest option \"\(try option.text(1))\" is unknown; there are no ingest options"
             )
         }
-        guard let options = fields.bytes[1] else { return }
-        let definition = try FlightSQLFields(options)
-        guard let ifMissing = IfMissing(rawValue: definition.numbers[1] ?? 0),
-            let ifThere = IfThere(rawValue: definition.numbers[2] ?? 0)
+        let definition = try FlightSQLFields(fields.bytes(1))
+        guard let ifMissing = IfMissing(rawValue: definition.number(1) ?? 0),
+            let ifThere = IfThere(rawValue: definition.number(2) ?? 0)
         else {
             throw FlightError(
                 .invalidArgument, "the ingest's if_not_exist or if_exists has an unknown value")
@@ -221,10 +205,6 @@ package enum FlightSQLAction: Sendable, Equatable {
                 "Flight: rolls back the session's transactions, and drops its temporary tables."),
     ]
 
-    private static let others: Set = [
-        "CreatePreparedSubstraitPlan", "BeginSavepoint", "EndSavepoint", "CancelQuery",
-    ]
-
     /// Nil for an action that isn't Flight SQL's.
     package init?(_ action: FlightAction) throws(FlightError) {
         switch action.type {
@@ -236,7 +216,7 @@ package enum FlightSQLAction: Sendable, Equatable {
         case "EndTransaction":
             let fields = try Self.fields(action)
             let (commit, rollback): (UInt64, UInt64) = (1, 2)
-            guard let action = fields.numbers[2], [commit, rollback].contains(action) else {
+            guard let action = fields.number(2), [commit, rollback].contains(action) else {
                 throw FlightError(
                     .invalidArgument, "EndTransaction specifies neither commit nor rollback")
             }
@@ -249,17 +229,15 @@ package enum FlightSQLAction: Sendable, Equatable {
         case "GetSessionOptions": self = .getSessionOptions
         case "CloseSession": self = .closeSession
         case "ClosePreparedStatement":
-            self = .closePreparedStatement(
-                handle: try Self.fields(action).bytes[1] ?? ByteBuffer())
-        default:
-            guard Self.others.contains(action.type) else { return nil }
+            self = .closePreparedStatement(handle: try Self.fields(action).bytes(1))
+        case "CreatePreparedSubstraitPlan", "BeginSavepoint", "EndSavepoint", "CancelQuery":
             self = .other(action.type)
+        default: return nil
         }
     }
 
     private static func fields(_ action: FlightAction) throws(FlightError) -> FlightSQLFields {
-        let message = try FlightSQLFields(action.body)
-        return try FlightSQLFields(message.bytes[2] ?? ByteBuffer())
+        try FlightSQLFields(FlightSQLFields(action.body).bytes(2))
     }
 }
 

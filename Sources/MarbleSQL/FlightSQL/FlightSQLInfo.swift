@@ -103,21 +103,14 @@ enum FlightSQLInfo {
     ]
 
     /// - Parameter codes: the wanted ones; all if there are none.
-    static func rows(
-        _ codes: [UInt32], version: String
-    ) throws(ArrowError) -> ArrowRecordBatch {
-        var rows = ArrowRecordBatchBuilder(schema: schema)
+    static func rows(_ codes: [UInt32], version: String) -> [[ArrowValue]] {
         // From SQL_MAX_BINARY_LITERAL_LENGTH to SQL_MAX_USERNAME_LENGTH: what isn't said above has no limit.
         let limits = (UInt32(541)...561).filter { code in !values.contains { $0.code == code } }
         // JDBC's driver reads no further than to the first code that it doesn't know, so the newest come last.
         let all = ([(1, text(version))] + values + limits.map { ($0, number(0)) }).sorted {
             $0.0 < $1.0
         }
-        for (code, value) in all where codes.isEmpty || codes.contains(code) {
-            rows.columns[0].append(.uint(UInt64(code)))
-            rows.columns[1].append(value)
-        }
-        return try rows.makeBatch()
+        return all.filter { codes.isEmpty || codes.contains($0.0) }.map { [.uint(UInt64($0)), $1] }
     }
 }
 
@@ -170,13 +163,13 @@ enum FlightSQLTypeInfo {
     ]
 
     /// - Parameter dataType: nil for all types.
-    static func rows(dataType: Int32?) throws(ArrowError) -> ArrowRecordBatch {
-        var rows = ArrowRecordBatchBuilder(schema: schema)
-        for (name, type, size, quote) in types where dataType.map({ Int64($0) == type }) ?? true {
+    static func rows(dataType: Int32?) -> [[ArrowValue]] {
+        types.filter { dataType == nil || dataType == Int32($0.type) }.map {
+            name, type, size, quote in
             let quote: ArrowValue = quote.map { .text($0) } ?? .null
             let isNumber = (-7...8).contains(type) && type != -3 && type != -7
             let isDecimal: Bool = name == "DECIMAL"
-            let values: [ArrowValue] = [
+            return [
                 .text(name), .int(type), .int(size), quote, quote,
                 isDecimal ? .list([.text("precision"), .text("scale")]) : .null, .int(1),
                 .bool(name == "VARCHAR" || name == "JSON"), .int(3),
@@ -185,8 +178,6 @@ enum FlightSQLTypeInfo {
                 .int(type >= 91 ? 9 : type), type >= 91 ? .int(type - 90) : .null,
                 isNumber ? .int(10) : .null, .null,
             ]
-            for (column, value) in zip(rows.columns, values) { column.append(value) }
         }
-        return try rows.makeBatch()
     }
 }

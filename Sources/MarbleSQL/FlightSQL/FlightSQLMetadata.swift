@@ -1,5 +1,5 @@
 package import MarbleArrow
-package import MarbleFlight
+internal import MarbleFlight
 
 /// Questions about what there is. Columns, their types and whether they may hold nulls are those of
 /// `format/FlightSql.proto`: drivers check them.
@@ -26,7 +26,7 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         case "CommandGetSqlInfo":
             self = .sqlInfo(codes: try fields.numberList(1).map { UInt32(truncatingIfNeeded: $0) })
         case "CommandGetXdbcTypeInfo":
-            self = .typeInfo(dataType: fields.numbers[1].map { Int32(truncatingIfNeeded: $0) })
+            self = .typeInfo(dataType: fields.number(1).map { Int32(truncatingIfNeeded: $0) })
         case "CommandGetCatalogs": self = .catalogs
         case "CommandGetDbSchemas":
             self = .schemas(
@@ -96,28 +96,15 @@ package enum FlightSQLMetadata: Sendable, Equatable {
     /// The answer, from the objects that there are.
     ///
     /// - Parameter version: the server's.
-    package func answer(
-        _ catalog: SQLCatalog, version: String
-    ) throws(FlightError) -> ArrowRecordBatch {
-        do {
-            return try rows(catalog, version)
-        } catch let error as FlightError {
-            throw error
-        } catch {
-            throw FlightError(.internal, "the metadata can't be listed: \(error)", cause: error)
-        }
-    }
-
-    private func rows(
-        _ catalog: SQLCatalog, _ version: String
-    ) throws -> ArrowRecordBatch {
+    package func answer(_ catalog: SQLCatalog, version: String) throws -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: schema)
-        func add(_ values: ArrowValue...) {
+        func add(_ values: [ArrowValue]) {
             for (column, value) in zip(rows.columns, values) { column.append(value) }
         }
+        func add(_ values: ArrowValue...) { add(values) }
         switch self {
-        case .sqlInfo(let codes): return try FlightSQLInfo.rows(codes, version: version)
-        case .typeInfo(let dataType): return try FlightSQLTypeInfo.rows(dataType: dataType)
+        case .sqlInfo(let codes): FlightSQLInfo.rows(codes, version: version).forEach(add)
+        case .typeInfo(let dataType): FlightSQLTypeInfo.rows(dataType: dataType).forEach(add)
         case .foreignKeys(let child, let parent):
             let noAction: ArrowValue = .uint(3)
             for (table, key) in Self.foreignKeys(of: child, to: parent, in: catalog) {
@@ -189,9 +176,7 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         func name(_ parts: [String]?) -> SQLCatalog.Name? {
             parts.flatMap(catalog.relation(named:)).map(catalog.name(of:))
         }
-        let (childName, parentName): (SQLCatalog.Name?, SQLCatalog.Name?) = (
-            name(child), name(parent)
-        )
+        let (childName, parentName) = (name(child), name(parent))
         return catalog.tables.filter { child == nil || $0.name == childName }.flatMap { table in
             table.foreignKeys.filter { parent == nil || $0.referenced == parentName }.map {
                 (table.name, $0)
@@ -248,7 +233,7 @@ package struct FlightSQLTableFilter: Sendable, Equatable {
         schemaPattern = try fields.optionalText(2)
         namePattern = try fields.optionalText(3)
         types = try fields.texts(4)
-        wantsSchemas = fields.numbers[5] == 1
+        wantsSchemas = fields.number(5) == 1
     }
 
     var schema: ArrowSchema {

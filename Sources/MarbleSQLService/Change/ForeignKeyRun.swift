@@ -42,12 +42,7 @@ struct ForeignKeyRun {
     /// - Parameter isNew: whether the table replaces any earlier one of its name.
     func resolve(_ declared: [ForeignKey], of table: Table, isNew: Bool) throws -> [ForeignKey] {
         guard !declared.isEmpty else { return [] }
-        guard host.database.membersHave(.generatedValues) else {
-            throw FlightError(
-                .failedPrecondition,
-                "a foreign key needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
+        try host.require(.generatedValues, for: "a foreign key")
         var taken: Set<[UInt8]> = try names(in: table, adding: declared.map(\.name), isNew: isNew)
         return try declared.map { given in
             var key: ForeignKey = try resolve(given, of: table)

@@ -31,9 +31,7 @@ package struct IngestRun: Sendable {
             } else {
                 try path.created(parts, isTemporary: ingest.isTemporary, acceptsStored: true)
             }
-        self.sql = sql
-        self.ingest = resolved
-        self.driverTransaction = driverTransaction
+        (self.sql, self.ingest, self.driverTransaction) = (sql, resolved, driverTransaction)
     }
 
     /// - Returns: how many rows were written.
@@ -87,11 +85,9 @@ package struct IngestRun: Sendable {
             return rowCount
         case (true, _, _):
             guard let joined else {
-                guard isTemporary else { return try await load(messages, into: ingest.table) }
                 // The driver's transaction is to see these rows, like those that the table was created with.
-                return try await define(in: transaction) {
-                    try await load(messages, into: ingest.table)
-                }
+                if isTemporary { break }
+                return try await load(messages, into: ingest.table)
             }
             return try await append(
                 messages, in: joined, mayCommitAlone: !isNamed && !joined.depends(on: ingest.table))
@@ -101,10 +97,8 @@ package struct IngestRun: Sendable {
                 return try await append(
                     messages, in: joined, mayCommitAlone: true, createsTable: true)
             }
-            return try await define(in: transaction) {
-                try await load(messages, into: ingest.table)
-            }
         }
+        return try await define(in: transaction) { try await load(messages, into: ingest.table) }
     }
 
     private var isTemporary: Bool { QualifiedName.isTemporary(ingest.table) }
@@ -142,9 +136,7 @@ package struct IngestRun: Sendable {
 
     /// Creates the table without rows, which can't be rolled back, and adds it to a transaction's snapshot.
     private func create(from schema: FlightData, for transaction: SQLTransaction) async throws {
-        _ = try await sql.host.load(into: ingest.table, operation: .upsert) { send in
-            try await send(schema)
-        }
+        _ = try await sql.host.load(into: ingest.table, operation: .upsert) { try await $0(schema) }
         try await adoptIfMissing(in: transaction)
     }
 
@@ -198,13 +190,10 @@ package struct IngestRun: Sendable {
         var iterator = messages.makeAsyncIterator()
         var stream = BufferedRows(byteCountMax: byteCountMax)
         var isMissing: Bool = createsTable
-        func loadAlone() async throws -> Int64 {
-            try await sql.host.load(into: ingest.table, operation: .upsert) { send in
-                for data in stream.messages { try await send(data) }
-                while let data = try await iterator.next(isolation: #isolation) {
-                    try await send(data)
-                }
-            }
+        /// Passes on the whole stream, beginning with the messages that are buffered.
+        func replay(_ send: (FlightData) async throws -> Void) async throws {
+            for data in stream.messages { try await send(data) }
+            while let data = try await iterator.next(isolation: #isolation) { try await send(data) }
         }
         while let data = try await iterator.next(isolation: #isolation) {
             if isMissing, data.dataHeader.readableBytes > 0 {
@@ -217,18 +206,13 @@ package struct IngestRun: Sendable {
                 transaction.noteIrreversibleIngestion(into: ingest.table)
                 // Rows that were ingested earlier come first, and would conflict with new columns.
                 try await sql.commit([ingest.table], of: transaction)
-                let rowCount: Int64 = try await loadAlone()
+                let rowCount = try await sql.host.load(
+                    into: ingest.table, operation: .upsert, replay)
                 try await adoptIfMissing(in: transaction)
                 return rowCount
             }
             if fits { continue }
-            guard isLimited else {
-                var earlier: ArraySlice<FlightData> = stream.messages[...]
-                return try await append(in: transaction) {
-                    if let data = earlier.popFirst() { return data }
-                    return try await iterator.next(isolation: #isolation)
-                }
-            }
+            guard isLimited else { return try await append(in: transaction, replay) }
             guard mayCommitAlone else {
                 throw FlightError(
                     .resourceExhausted,
@@ -236,7 +220,7 @@ package struct IngestRun: Sendable {
                 )
             }
             if !isTemporary { transaction.noteIrreversibleIngestion(into: ingest.table) }
-            return try await loadAlone()
+            return try await sql.host.load(into: ingest.table, operation: .upsert, replay)
         }
         return try await append(to: transaction) { write in
             for rows in stream.batches { try await write(rows) }
@@ -244,9 +228,10 @@ package struct IngestRun: Sendable {
     }
 
     /// The same for a stream that doesn't fit into memory, and so can't be repeated.
-    private func append(in transaction: SQLTransaction, next: () async throws -> FlightData?)
-        async throws -> Int64
-    {
+    private func append(
+        in transaction: SQLTransaction,
+        _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
+    ) async throws -> Int64 {
         var isRead: Bool = false
         return try await append(to: transaction) { write in
             guard !exchange(&isRead, with: true) else {
@@ -256,12 +241,10 @@ package struct IngestRun: Sendable {
                 )
             }
             var decoder = FlightBatchDecoder()
-            while let data = try await next() {
-                guard
-                    let rows = try decoder.decode(data)?.decodingDictionaries(
-                        byteCountMax: sql.host.statementByteCountMax)
-                else { continue }
-                try await write(rows)
+            try await produce { data in
+                guard let rows = try decoder.decode(data) else { return }
+                try await write(
+                    rows.decodingDictionaries(byteCountMax: sql.host.statementByteCountMax))
             }
         }
     }
@@ -269,7 +252,7 @@ package struct IngestRun: Sendable {
     /// Adds the rows that `produce` writes to a transaction, as one statement. It is called again for each attempt.
     private func append(
         to transaction: SQLTransaction,
-        _ produce: (_ write: (ArrowRecordBatch) async throws -> Void) async throws -> Void
+        _ produce: (_ write: @escaping (ArrowRecordBatch) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
         try await ChangeRun(sql: sql).write(in: transaction.name, isIngestion: true) { scope in
             let table = try scope.table(ingest.table)

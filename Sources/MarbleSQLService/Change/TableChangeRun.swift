@@ -16,9 +16,8 @@ struct TableChangeRun: Sendable {
     let transaction: SQLTransaction?
 
     private var host: any SQLHost { sql.host }
-    var foreignKeys: ForeignKeyRun {
-        ForeignKeyRun(objects: ObjectChangeRun(sql: sql, transaction: transaction))
-    }
+    private var objects: ObjectChangeRun { ObjectChangeRun(sql: sql, transaction: transaction) }
+    var foreignKeys: ForeignKeyRun { ForeignKeyRun(objects: objects) }
 
     /// The caller has linearized.
     ///
@@ -38,7 +37,7 @@ struct TableChangeRun: Sendable {
             try await ifThere(ifExists) {
                 let table: String = try sql.table(name).name
                 if isCascading {
-                    try await DependentViews(objects: foreignKeys.objects).drop(readingTable: table)
+                    try await DependentViews(objects: objects).drop(readingTable: table)
                 } else {
                     try foreignKeys.checkUnreferenced(table)
                 }
@@ -84,7 +83,7 @@ struct TableChangeRun: Sendable {
                 .invalidArgument,
                 "the statement can't have parameters; write the values in its text")
         }
-        try await ObjectChangeRun(sql: sql, transaction: transaction).perform(change)
+        try await objects.perform(change)
     }
 
     private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {

@@ -24,12 +24,7 @@ struct TableRebuild: Sendable {
         _ name: String, define: (DatabaseState.TableOutline) async throws -> Definition
     ) async throws {
         // An older leader can't validate the table's options.
-        guard host.database.membersHave(.sqlObjects) else {
-            throw FlightError(
-                .failedPrecondition,
-                "this change copies table \"\(name)\", which needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
+        try host.require(.sqlObjects, for: "this change copies table \"\(name)\", which")
         let publication = TablePublication(host: host, name: name, isReplacing: true)
         _ = try await publication.run { stagingTable, scope in
             let state: DatabaseState = try await scope.snapshot(of: [name])

@@ -14,12 +14,7 @@ enum TemporaryLimits {
     static func checkRoom(for stored: String, in sql: SQLService) throws(FlightError) {
         let database = sql.host.database
         guard let session = QualifiedName(temporary: stored)?.session else { return }
-        guard database.membersHave(.sqlObjects) else {
-            throw FlightError(
-                .failedPrecondition,
-                "a temporary table or view needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
+        try sql.host.require(.sqlObjects, for: "a temporary table or view")
         let names: [QualifiedName] = database.catalog.temporaryNames
         let isSessionFull: Bool = names.count { $0.session == session } >= sessionCountMax
         guard isSessionFull || names.count >= clusterCountMax else {

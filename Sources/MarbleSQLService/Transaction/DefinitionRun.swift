@@ -16,18 +16,22 @@ struct DefinitionRun: Sendable {
     func perform(
         _ definition: TemporaryDefinition?, _ body: (SQLService) async throws -> Int64
     ) async throws -> Int64 {
-        guard let definition, let session = sql.session else {
-            return try await sql.reportingImplicitCommit(of: transaction) { try await body(sql) }
+        func run(_ service: SQLService) async throws -> Int64 {
+            let commitCount = transaction?.commitCount
+            do { return try await body(service) } catch
+                where transaction?.commitCount != commitCount
+            {
+                // A failure after an implicit commit must not make the client repeat the transaction.
+                throw error.knownStatus?.afterEffect(
+                    "the transaction's earlier statements were committed") ?? error
+            }
         }
+        guard let definition, let session = sql.session else { return try await run(sql) }
         var service: SQLService = sql
         service.temporaryDefinition = definition
         sql.resources.nameSessions.setHasTemporaryObjects(true, of: session)
         let rowCount: Int64
-        do {
-            rowCount = try await sql.reportingImplicitCommit(of: transaction) {
-                try await body(service)
-            }
-        } catch {
+        do { rowCount = try await run(service) } catch {
             // A part of the statement may have taken effect.
             try? await finish(definition, in: session)
             throw error

@@ -178,21 +178,18 @@ package final class SQLTransactions: Sendable {
     func endAll(of client: SQLClient) { endAll { $0.owners.contains(client) } }
 
     /// Rolls back a transaction for an administrator. False if it isn't open.
-    func end(id: UInt64) -> Bool {
-        let name: String? = entries.withLockedValue { all in all.first { $0.value.id == id }?.key }
-        return name.flatMap { end($0) } != nil
-    }
+    func end(id: UInt64) -> Bool { endAll { $0.id == id } > 0 }
 
     /// Rolls back the transactions that have been unused for an hour.
     func endIdle(now: ContinuousClock.Instant) { endAll { now - $0.lastUse > Self.idleTimeMax } }
 
-    private func endAll(where isEnded: (Entry) -> Bool) {
-        let ended = entries.withLockedValue { entries in
-            let ended = entries.filter { isEnded($0.value) }
-            for name in ended.keys { entries[name] = nil }
-            return ended
+    @discardableResult
+    private func endAll(where isEnded: (Entry) -> Bool) -> Int {
+        let ended = entries.withLockedValue { all in
+            all.filter { isEnded($0.value) }.keys.compactMap { all.removeValue(forKey: $0) }
         }
-        for entry in ended.values { entry.transaction.close() }
+        for entry in ended { entry.transaction.close() }
+        return ended.count
     }
 
     /// Removes a transaction, and returns it; nil if it isn't open.

@@ -88,7 +88,7 @@ final class StatementScope: StatementAttempt, Sendable {
     /// A statement that was planned for an outdated definition can fail in many ways. This returns a conflict for all of them, and
     /// any other error as it is.
     func diagnose(_ error: any Error) async -> any Error {
-        guard let status = error as? FlightError ?? (error as? DatabaseError)?.status,
+        guard let status = error.knownStatus,
             [.notFound, .failedPrecondition, .invalidArgument].contains(status.code),
             (try? await host.linearize()) != nil
         else { return error }

@@ -79,12 +79,7 @@ struct MaterializedViewRun: Sendable {
 
     func create(_ statement: SQLMaterializedView, _ ifExists: SQLObjectChange.IfExists) async throws
     {
-        guard sql.host.database.membersHave(.materializedViews) else {
-            throw FlightError(
-                .failedPrecondition,
-                "a materialized view needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
+        try sql.host.require(.materializedViews, for: "a materialized view")
         if ifExists == .keep, try await exists(statement.view.name) { return }
         var compiled: ViewCompiler.Compiled = try await ViewCompiler(sql: sql).compile(statement)
         compiled.view.isReplacing = ifExists == .replace
