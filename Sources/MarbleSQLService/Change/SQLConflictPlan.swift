@@ -162,11 +162,11 @@ struct SQLConflictPlan {
     /// In a table of only the rows with these keys, DuckDB decides what becomes of them.
     private func upsert(_ change: inout SQLRowChange, _ view: String) {
         let key: String = Self.list(constraints[0])
-        change.steps =
+        change.preparations +=
             table.schema.creating(Self.rows, like: pruned("FROM \(view)")) + [
-                "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))",
-                copyOfConflicting("SELECT * FROM \(view)"),
-            ] + refusalOfRepeats
+                "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))"
+            ]
+        change.steps = [copyOfConflicting("SELECT * FROM \(view)")] + refusalOfRepeats
         let mode: String =
             insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
         let clause: String = insert.conflict.map { "ON CONFLICT (\(key)) \($0.action)" } ?? ""
@@ -195,12 +195,12 @@ struct SQLConflictPlan {
             """
         let hidden: [String] = (["clause"] + identity.indices.map { "\($0)" } + ["null"])
             .map { Self.hiddenPrefix + $0 }
-        change.steps =
+        change.preparations +=
             ["CREATE TEMP TABLE \(Self.rows) AS \(pruned(existing, others: hidden)) LIMIT 0"]
             + table.schema.settingDefaults(of: Self.rows) + [
-                "CREATE UNIQUE INDEX marble_conflicts ON \(Self.rows) (\(unique), \(Self.nullColumn))",
-                copyOfConflicting(existing, others: hidden),
-            ] + refusalOfRepeats
+                "CREATE UNIQUE INDEX marble_conflicts ON \(Self.rows) (\(unique), \(Self.nullColumn))"
+            ]
+        change.steps = [copyOfConflicting(existing, others: hidden)] + refusalOfRepeats
         let replacing: String = columns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }
             .joined(separator: ", ")
         // A default may be among the constraint's values, so all columns are copied.
