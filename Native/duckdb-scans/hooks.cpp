@@ -7,6 +7,7 @@
 #include "duckdb/optimizer/optimizer_extension.hpp"
 #include "partial_aggregates.hpp"
 #include "result_stream.hpp"
+#include "statements.hpp"
 
 namespace marble {
 namespace {
@@ -88,7 +89,7 @@ bool Install(void *connection, void *function, const marble_scan_callbacks *give
     extension.optimize_function = [](OptimizerExtensionInput &input, unique_ptr<LogicalOperator> &plan) {
       ScanPlanner(input.optimizer, plan).Run();
     };
-    OptimizerExtension::Register(DBConfig::GetConfig(*static_cast<Connection *>(connection)->context), extension);
+    OptimizerExtension::Register(DBConfig::GetConfig(ContextOf(connection)), extension);
     Extend(*static_cast<TableFunction *>(function));
     return true;
   } catch (const std::exception &) {
@@ -100,4 +101,5 @@ bool Install(void *connection, void *function, const marble_scan_callbacks *give
 }  // namespace marble
 
 extern "C" __attribute__((visibility("default"))) const marble_scan_hooks_library marble_scan_hooks = {
-    MARBLE_SCAN_HOOKS_VERSION, MARBLE_DUCKDB_VERSION, marble::Install, marble::FetchChunk};
+    MARBLE_SCAN_HOOKS_VERSION, MARBLE_DUCKDB_VERSION, marble::Install, marble::FetchChunk,
+    marble::CreateView, marble::BeginReadOnly, marble::ExecutableType, marble::Execute};

@@ -63,7 +63,7 @@ struct ScanData : TableFunctionData {
   // Whether this scan returns the partial aggregates of other nodes instead of rows.
   bool is_partials = false;
 
-  // A statement is planned again for each execution, because a plan depends on the table's rows.
+  // A plan depends on the table's rows and collects join keys, so it serves one execution. Preparing then only binds a statement.
   bool SupportStatementCache() const override { return false; }
 };
 

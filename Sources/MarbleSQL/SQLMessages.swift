@@ -67,7 +67,7 @@ package struct SQLRequest: Codable, Sendable {
 
 /// How a statement finds the rows of a write: it puts them into a temporary table, from which they are read.
 package struct SQLRowChange: Codable, Sendable {
-    /// Statements that make the temporary table, if the statement itself doesn't.
+    /// Statements that create the temporary tables, apart from one that the statement itself creates.
     package var preparations: [String]
     /// The rows that `steps` may read as views.
     package var existing: [SQLExistingRows] = []
@@ -77,7 +77,7 @@ package struct SQLRowChange: Codable, Sendable {
     package var repeatsNumberedScan: Bool = false
     /// The words of an `EXPLAIN`, whose result then takes the place of the rows.
     package var explanation: String?
-    /// Statements between the one that fills the temporary table and `result`.
+    /// Statements between the one that fills the temporary table and `result`. They don't run if the change is only described.
     package var steps: [String]
     /// Reads the rows.
     package var result: String
@@ -163,6 +163,35 @@ package struct SQLStateRequest: Codable, Sendable {
     package var wantsDefinitions: Bool = false
     /// Whether `SQLState.Table.bounds` is wanted.
     package var wantsBounds: Bool = false
+    /// By table, what all rows meet that the statement can need.
+    var comparisons: [String: [ScanComparison]] = [:]
+    /// The rows that another node's query reads, whatever its comparisons are.
+    var holderSelection: SQLRowSelection?
+
+    private static let largeRowCountMin: Int = 500_000
+
+    /// Adds `condition` and `isLarge` to the reply. The node does this, which saves a call for each table.
+    ///
+    /// - Parameter extent: returns how many of the node's rows a scan can't skip. It is called only if the tables are large.
+    package func estimatingScans(of state: SQLState, extent: (SQLScanRequest) throws -> Int) throws
+        -> SQLState
+    {
+        let mayBeLarge = state.tables.reduce(0) { $0 + $1.rowCount } >= Self.largeRowCountMin
+        var (state, rowCount) = (state, 0)
+        for (position, table) in state.tables.enumerated()
+        where mayBeLarge || comparisons[table.name] != nil {
+            let schema = try table.decodedSchema()
+            let condition = ScanComparison.condition(comparisons[table.name] ?? [], on: schema)
+            state.tables[position].condition = condition
+            guard mayBeLarge, !state.isLarge else { continue }
+            let scan = SQLScanRequest(
+                state: state.id, table: table.name, columns: schema.fields.prefix(1).map(\.name),
+                selection: holderSelection ?? SQLRowSelection(condition: condition))
+            rowCount += scan.selection.condition == nil ? table.rowCount : try extent(scan)
+            state.isLarge = rowCount >= Self.largeRowCountMin
+        }
+        return state
+    }
 }
 
 /// Tables as they were at one entry of the log, kept until the statement ends.
@@ -189,6 +218,8 @@ package struct SQLState: Codable, Sendable {
         package var definition: SQLCatalog.Table?
         /// Those of `firstBoundedColumns(of:)`, which saves most statements a `SQLBoundsRequest`.
         package var bounds: [SQLColumnBounds?]?
+        /// The statement's comparisons, in the syntax of `where`.
+        var condition: String?
 
         package init(
             name: String, schema: Data, rowCount: Int, isCountedByScan: Bool, hasRemoteRows: Bool
@@ -199,6 +230,10 @@ package struct SQLState: Codable, Sendable {
             self.schema = schema
             self.rowCount = rowCount
         }
+
+        func decodedSchema() throws(ArrowError) -> ArrowSchema {
+            try ArrowIPC.decodeEncapsulatedSchema(ArrowBuffer(ByteBuffer(bytes: schema)))
+        }
     }
 
     package var id: UInt64
@@ -207,6 +242,8 @@ package struct SQLState: Codable, Sendable {
     package var tables: [Table]
     /// All that the statement's caller may see, at the same entry.
     package var catalog: SQLCatalog?
+    /// Whether the statement scans enough rows to gain from several threads.
+    var isLarge: Bool = false
 
     package init(id: UInt64, index: UInt64, tables: [Table]) {
         self.id = id

@@ -43,9 +43,6 @@ package struct SQLHolderQuery: Codable, Sendable {
 
 /// Rows of a table of a state: the ticket of the node's `do_get`.
 package struct SQLScanRequest: Codable, Sendable {
-    /// The node's action that returns how many of its own rows the scan can't skip.
-    package static let extentAction = "extent"
-
     package var state: UInt64
     package var table: String
     package var columns: [String]

@@ -7,7 +7,7 @@
 // to DuckDB's optimizer. docs/internals/scans.md describes the plan that passes through it.
 
 /// Changes with every change of this file or of the plan.
-#define MARBLE_SCAN_HOOKS_VERSION 3
+#define MARBLE_SCAN_HOOKS_VERSION 4
 
 typedef struct {
   /// Valid as long as the binding.
@@ -67,4 +67,12 @@ typedef struct {
   bool (*install)(void *connection, void *function, const marble_scan_callbacks *callbacks);
   /// Replaces duckdb_fetch_chunk; it takes a pointer to the duckdb_result.
   void *(*fetch_chunk)(void *result);
+  /// Creates the temporary view `FROM function(argument)` without binding it. Returns false on failure.
+  bool (*create_view)(void *connection, const char *name, const char *function, int64_t argument);
+  /// Has the effect of BEGIN TRANSACTION READ ONLY. Returns false on failure.
+  bool (*begin_read_only)(void *connection);
+  /// The duckdb_statement_type of the first of some duckdb_extracted_statements; 0 if it must be prepared.
+  int32_t (*executable_type)(void *statements);
+  /// Like duckdb_execute_prepared_streaming, for that statement. Returns false if the duckdb_result has an error.
+  bool (*execute)(void *connection, void *statements, void *result);
 } marble_scan_hooks_library;

@@ -44,7 +44,7 @@ struct CatalogColumn: Sendable {
 extension SQLConnection {
     /// Runs a query of our own whose result is small.
     func rows(_ sql: String) throws(FlightError) -> [[ArrowValue]] {
-        let statement = try SQLStatement(sql, on: self)
+        let statement = try SQLStatement(sql, on: self, isOnlyRun: true)
         try statement.start()
         var rows: [[ArrowValue]] = []
         while let batch = try statement.next() {

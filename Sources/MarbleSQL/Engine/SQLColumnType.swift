@@ -12,6 +12,7 @@ final class SQLColumnType: @unchecked Sendable {
 
     let arrowType: ArrowType
     private let schema: ArrowSchema
+    private let conversions: SQLConnection
     private let isText: Bool
     /// To a type of DuckDB's that has all values.
     private let widening: ArrowConversion?
@@ -21,12 +22,14 @@ final class SQLColumnType: @unchecked Sendable {
     /// DuckDB's type.
     private(set) var logicalType: duckdb_logical_type?
 
-    convenience init(_ type: ArrowType, on connection: SQLConnection) throws(FlightError) {
-        try self.init(ArrowField("", type), on: connection)
-    }
-
-    /// - Parameter field: its metadata counts only if it declares types.
-    init(_ field: ArrowField, on connection: SQLConnection) throws(FlightError) {
+    /// - Parameters:
+    ///   - field: its metadata counts only if it declares types.
+    ///   - conversions: the connection that converts arrays; nil for the same one.
+    init(
+        _ field: ArrowField, on connection: SQLConnection,
+        convertingOn conversions: SQLConnection? = nil
+    ) throws(FlightError) {
+        self.conversions = conversions ?? connection
         let type: ArrowType = field.type
         arrowType = type
         let declared: SQLScanType? = field.hasDeclaredTypes ? SQLScanType(field) : nil
@@ -36,7 +39,7 @@ final class SQLColumnType: @unchecked Sendable {
         let native = ArrowSchema([ArrowField("", declaration?.field.type ?? wider ?? type)])
         if let declared {
             // DuckDB looks up a geometry's coordinate system in its catalog, which needs a transaction.
-            try connection.run("BEGIN TRANSACTION READ ONLY")
+            try connection.beginReadOnly()
             defer { try? connection.run("ROLLBACK") }
             let found = try Self.convert(ArrowSchema([declared.field]), on: connection)
             (schema, isText, converted) = (native, false, found)
@@ -47,7 +50,7 @@ final class SQLColumnType: @unchecked Sendable {
             isText = true
             converted = try Self.convert(schema, on: connection)
         }
-        var chunk = try convert(ArrowRecordBatch.empty(schema).columns[0], on: connection)
+        var chunk = try convert(ArrowRecordBatch.empty(schema).columns[0])
         defer { duckdb.destroy_data_chunk(&chunk) }
         logicalType = duckdb.vector_get_column_type(duckdb.data_chunk_get_vector(chunk, 0))
     }
@@ -101,19 +104,15 @@ final class SQLColumnType: @unchecked Sendable {
     }
 
     /// Has a vector use the values of an array, which it keeps alive.
-    func reference(
-        _ array: ArrowArray, from vector: duckdb_vector?, on connection: SQLConnection
-    ) throws(FlightError) {
-        var chunk = try chunk(array, on: connection)
+    func reference(_ array: ArrowArray, from vector: duckdb_vector?) throws(FlightError) {
+        var chunk = try chunk(array)
         defer { duckdb.destroy_data_chunk(&chunk) }
         duckdb.vector_reference_vector(vector, duckdb.data_chunk_get_vector(chunk, 0))
     }
 
     /// The values of an array as the only column of a chunk, which the caller destroys.
-    func chunk(
-        _ array: ArrowArray, on connection: SQLConnection
-    ) throws(FlightError) -> duckdb_data_chunk? {
-        try convert(isText ? Self.texts(array) : widened(array), on: connection)
+    func chunk(_ array: ArrowArray) throws(FlightError) -> duckdb_data_chunk? {
+        try convert(isText ? Self.texts(array) : widened(array))
     }
 
     private func widened(_ array: ArrowArray) throws(FlightError) -> ArrowArray {
@@ -125,9 +124,7 @@ final class SQLColumnType: @unchecked Sendable {
         } catch { throw FlightError(.internal, error.message, cause: error) }
     }
 
-    private func convert(
-        _ array: ArrowArray, on connection: SQLConnection
-    ) throws(FlightError) -> duckdb_data_chunk? {
+    private func convert(_ array: ArrowArray) throws(FlightError) -> duckdb_data_chunk? {
         let exported = CArrowArray()
         do throws(ArrowError) {
             ArrowCData.export(
@@ -137,7 +134,7 @@ final class SQLColumnType: @unchecked Sendable {
         }
         var chunk: duckdb_data_chunk?
         try SQLFailure.check(
-            duckdb.data_chunk_from_arrow(connection.handle, exported.address, converted, &chunk))
+            duckdb.data_chunk_from_arrow(conversions.handle, exported.address, converted, &chunk))
         return chunk
     }
 }

@@ -36,7 +36,7 @@ package struct SQLLimits: Sendable {
 ///
 /// Statements reach no files of the machine, load no extensions, and change no settings.
 package final class SQLDatabase: @unchecked Sendable {
-    // Sendable: the handle is set once, and DuckDB's functions take it from any thread.
+    // Sendable: the handles are set once, and DuckDB's functions take them from any thread.
 
     private var handle: duckdb_database?
     /// How many threads work on a statement.
@@ -46,7 +46,11 @@ package final class SQLDatabase: @unchecked Sendable {
     let dialect = CatalogDialect()
     /// Types that tables have had; many have the same.
     private let columnTypes = Mutex<[ArrowField: SQLColumnType]>([:])
+    /// All scans convert their arrays on this connection, as the threads of DuckDB's own Arrow scan do. It runs no statement.
+    private var conversions: SQLConnection?
     private static let columnTypeCountMax = 10_000
+    /// The idle connections of `serializedSyntax(of:)`; at most one for each thread that has parsed at the same time.
+    private let parsers: Mutex<[SQLConnection]> = Mutex([])
     let repeatedTexts: SQLRepeatedTexts
     /// Whether DuckDB's optimizer drives the scans. Otherwise `ScanConditions` finds what they can skip.
     package let hasHooks: Bool
@@ -88,6 +92,7 @@ package final class SQLDatabase: @unchecked Sendable {
             throw FlightError(
                 .internal, "DuckDB failed to start: \(message.map { String(cString: $0) } ?? "")")
         }
+        conversions = try connect()
         let connection = try connect()
         try SQLScanFunction.register(on: connection, for: self)
         // DuckDB takes these from the machine's time zone and locale.
@@ -133,14 +138,24 @@ package final class SQLDatabase: @unchecked Sendable {
         return connection
     }
 
+    /// The result of `json_serialize_sql`. It can use a kept connection, because the text is only a string there.
+    func serializedSyntax(of sql: String) throws(FlightError) -> String {
+        let connection =
+            if let idle = parsers.withLock({ $0.popLast() }) { idle } else { try connect() }
+        let rows = try connection.rows("SELECT json_serialize_sql(\(sql.sqlText))")
+        guard case .text(let json)? = rows.first?.first else {
+            throw FlightError(.internal, "DuckDB returned no syntax tree")
+        }
+        parsers.withLock { $0.append(connection) }
+        return json
+    }
+
     /// How DuckDB takes a column.
-    func columnType(
-        _ field: ArrowField, on connection: SQLConnection
-    ) throws(FlightError) -> SQLColumnType {
+    func columnType(_ field: ArrowField) throws(FlightError) -> SQLColumnType {
         let type = ArrowField(
             "", field.type, metadata: field.hasDeclaredTypes ? field.metadata : [:])
         if let known = columnTypes.withLock({ $0[type] }) { return known }
-        let made = try SQLColumnType(type, on: connection)
+        let made = try SQLColumnType(type, on: connect(), convertingOn: conversions)
         columnTypes.withLock { types in
             if types.count >= Self.columnTypeCountMax { types.removeAll() }
             types[type] = made
@@ -192,16 +207,20 @@ final class SQLConnection: @unchecked Sendable {
     /// Ends the statement that runs on the connection. From any thread.
     func interrupt() { duckdb.interrupt(handle) }
 
+    func beginReadOnly() throws(FlightError) {
+        if !ScanHooks.beginReadOnly(on: self) { try run("BEGIN TRANSACTION READ ONLY") }
+    }
+
     /// Runs a statement of our own whose result doesn't matter.
     func run(_ sql: String) throws(FlightError) {
-        // Preparing costs DuckDB two more statements. It is needed only to refuse a text with several.
+        // A `SQLStatement` costs more. It is needed only to refuse a text with several.
         guard sql.utf8.contains(where: { $0 == 0 || $0 == UInt8(ascii: ";") }) else {
             var result: duckdb_result = duckdb_result()
             defer { duckdb.destroy_result(&result) }
             guard duckdb.query(handle, sql, &result) != 0 else { return }
             throw SQLFailure.error(duckdb.result_error(&result))
         }
-        let statement = try SQLStatement(sql, on: self)
+        let statement = try SQLStatement(sql, on: self, isOnlyRun: true)
         try statement.start()
         while try statement.next() != nil {}
     }

@@ -9,7 +9,6 @@ package final class SQLEngineService: FlightService {
     private let database: SQLDatabase
     /// For statements over many rows: DuckDB's own threads may take up to 20 ms to begin.
     private let parallelDatabase: SQLDatabase
-    private static let parallelRowCountMin = 500_000
     private let node: NodeTables
     private let clients: Lane
     /// Other nodes' statements wait for these, so they must never wait for a thread behind such a statement.
@@ -60,7 +59,7 @@ package final class SQLEngineService: FlightService {
 
     private func describe(_ request: SQLRequest) async throws -> SQLDescription {
         let parameters = try request.parameterRows()
-        return try await withQuery(request, parameters) { query, _ in
+        return try await withQuery(request, parameters, isOnlyRun: false) { query, _ in
             try await self.step(query) { try query.description(parameters) }
         }
     }
@@ -72,10 +71,9 @@ package final class SQLEngineService: FlightService {
         let syntax = SQLSyntax([tree], parameters: Self.constants(try request.parameterRows()))
         guard !syntax.readsAnyTable, !syntax.catalogUse.listsObjects else { return nil }
         let state = try await node.open(
-            SQLStateRequest(tables: [name], transaction: request.transaction))
-        guard let table = state.tables.first else { return nil }
-        let source = try node.source(table, of: state, comparisons: syntax.conditions[name] ?? [])
-        return SQLRowwiseScan(table: name, condition: source.scanCondition)
+            SQLStateRequest(
+                tables: [name], transaction: request.transaction, comparisons: syntax.conditions))
+        return state.tables.first.map { SQLRowwiseScan(table: name, condition: $0.condition) }
     }
 
     /// The values that conditions may use. Conditions are found for one run only.
@@ -89,7 +87,8 @@ package final class SQLEngineService: FlightService {
     ) async throws {
         let request = try ticket.bytes.decoded(SQLRequest.self)
         let parameters = try request.parameterRows()
-        try await withQuery(request, parameters) { query, state in
+        try await withQuery(request, parameters, isOnlyRun: parameters?.rowCount != 0) {
+            query, state in
             var output = ResultWriter(writer)
             var next: Int = 0
             while next < parameters?.rowCount ?? 1 {
@@ -132,7 +131,7 @@ package final class SQLEngineService: FlightService {
 
     /// Prepares a statement over the tables as they are now.
     private func withQuery<Result: Sendable>(
-        _ request: SQLRequest, _ parameters: ArrowRecordBatch?,
+        _ request: SQLRequest, _ parameters: ArrowRecordBatch?, isOnlyRun: Bool,
         _ body: (SQLQuery, SQLState) async throws -> Result
     ) async throws -> Result {
         let change = request.change
@@ -153,74 +152,23 @@ package final class SQLEngineService: FlightService {
                 wantsCatalog: syntax.catalogUse.listsObjects,
                 wantsRowCounts: syntax.readsAnyTable || syntax.catalogUse.listsRowCounts,
                 wantsDefinitions: syntax.catalogUse.describes,
-                wantsBounds: database.hasHooks && !syntax.readsAnyTable))
-        let result: Swift.Result<Result, any Error>
+                wantsBounds: database.hasHooks && !syntax.readsAnyTable,
+                comparisons: conditions, holderSelection: request.holderSelection))
+        let database = state.isLarge ? parallelDatabase : database
         do {
-            // Of tables whose names differ only in case, DuckDB sees the first: let that be the named one.
-            let named = Set(names.map(\.exact))
-            let ordered =
-                state.tables.filter { named.contains($0.name.exact) }
-                + state.tables.filter { !named.contains($0.name.exact) }
-            let changed: [[UInt8]] = change?.tables.map(\.sqlKey) ?? []
-            let tables: [NodeTable] = try ordered.map { table in
-                var table: SQLState.Table = table
-                if changed.contains(table.name.sqlKey) {
-                    // Only a scan tells the node that a change depends on its own table.
-                    (table.isChanged, table.isCountedByScan) = (table.recordsReads, true)
-                }
-                let source: NodeTable = try node.source(
-                    table, of: state, comparisons: conditions[table.name] ?? [])
-                if let selection = request.holderSelection { source.fix(selection) }
-                return source
+            let query = try await threads.run { [node] in
+                var checked = request
+                checked.sql = sql
+                let inputs = try StatementInputs(
+                    of: checked, naming: names, readsRows: syntax.catalogUse.readsRows, in: state,
+                    of: node)
+                return try SQLQuery(checked, reading: inputs, in: database, isOnlyRun: isOnlyRun)
             }
-            let existing: [(SQLExistingRows, NodeTable)] = try (change?.existing ?? []).compactMap {
-                rows in
-                guard
-                    let table = ordered.first(where: {
-                        $0.name.lowercased() == rows.table.lowercased()
-                    })
-                else { return nil }
-                let source: NodeTable = try node.source(table, of: state, comparisons: [])
-                return (rows, rows.isNumbered ? source.numbered : source)
-            }
-            let numbered: NodeTable? = tables.first {
-                $0.name.lowercased() == change?.numberedTable?.lowercased()
-            }?.numbered
-            if change?.repeatsNumberedScan == true { numbered?.fix() }
-            let database: SQLDatabase = try await Self.isLarge(tables) ? parallelDatabase : database
-            let definitions: [SQLCatalog.Table?] = ordered.map(\.definition)
-            let readsRows: Bool = syntax.catalogUse.readsRows
-            let query = try await threads.run {
-                try SQLQuery(
-                    sql, change: change, tables: tables, definitions: definitions,
-                    readsRows: readsRows,
-                    existing: existing, numbered: numbered,
-                    catalog: state.catalog, names: request.names, types: request.types ?? [],
-                    timeZone: request.timeZone, isHolderQuery: request.holderQuery != nil,
-                    isStored: request.isStored == true,
-                    sequences: StatementSequences(request, node: self.node),
-                    database: database)
-            }
-            result = .success(try await body(query, state))
-        } catch {
-            result = .failure(error)
+            return try await body(query, state)
+        } catch let error as FlightError {
+            if let file = error.cause as? UnreadableFile { try await node.verify(file.path) }
+            throw error
         }
-        if case .failure(let error as FlightError) = result,
-            let file = error.cause as? UnreadableFile
-        {
-            try await node.verify(file.path)
-        }
-        return try result.get()
-    }
-
-    /// Whether a statement scans enough rows to gain from several threads. The node is consulted only about large tables.
-    private static func isLarge(_ tables: [NodeTable]) async throws(FlightError) -> Bool {
-        guard tables.reduce(0, { $0 + $1.rowCount }) >= parallelRowCountMin else { return false }
-        var rowCount: Int = 0
-        for table in tables where rowCount < parallelRowCountMin {
-            rowCount += try await table.scannedRowCount()
-        }
-        return rowCount >= parallelRowCountMin
     }
 
     /// A step of a statement, which ends if the call is cancelled.

@@ -70,7 +70,7 @@ final class SQLParser: Sendable {
     private func trees(of query: String) async throws -> [SQLSyntaxTree]? {
         if let known = cache.withLockedValue({ $0.trees[query.exact] }) { return known }
         let parsed = try await threads.run { [database] in
-            try SQLSyntaxTree.parse(query, on: database.connect())
+            try SQLSyntaxTree.parse(query, in: database)
         }
         guard let tree = parsed else { return nil }
         try SQLAllowList.check(tree)

@@ -8,14 +8,8 @@ internal import NIOConcurrencyHelpers
 final class SQLQuery: @unchecked Sendable {
     // Sendable: it is handed from thread to thread.
 
-    private let database: SQLDatabase
-    private let connection: SQLConnection
-    /// Every table that DuckDB can scan. It doesn't change after `init`.
-    private var tables: [NodeTable] = []
-    private var sources: [Int64] = []
-    private var macros: CatalogMacros?
-    private let sequences: StatementSequences?
-    private var statement: SQLStatement!
+    private var statement: SQLStatement
+    private let workspace: StatementWorkspace
     private let sql: String
     private let change: SQLRowChange?
     /// Of parameters with numbers, which a change may have in both of its statements, those of each.
@@ -24,7 +18,7 @@ final class SQLQuery: @unchecked Sendable {
     private let existing: [(SQLExistingRows, NodeTable)]
     /// Whether a table has an `ENUM`, whose values results have as the table's strings.
     private let readsEnums: Bool
-    /// Whether another node wrote the query, for the types of `marble_scan` instead of the declared ones.
+    /// Whether another node wrote the query.
     let isHolderQuery: Bool
     /// Whether the connection has begun its read-only transaction.
     private var isReadOnly = false
@@ -34,24 +28,17 @@ final class SQLQuery: @unchecked Sendable {
         sql, statement, on: connection)
     private static let batchCountAtOnce = 8
 
+    private var connection: SQLConnection { workspace.connection }
+
     /// - Parameters:
-    ///   - definitions: for each table, its definition if the statement has a `DESCRIBE`.
-    ///   - readsRows: whether it names tables outside of `DESCRIBE`.
-    ///   - numbered: what `SQLRowChange.numberedTable` means.
-    ///   - catalog: nil if the statement doesn't list it.
+    ///   - request: has passed `SQLParser.check`.
+    ///   - isOnlyRun: whether it will be started, and not described.
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
-        _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        readsRows: Bool, existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?,
-        catalog: SQLCatalog?, names: SQLRequestNames?, types: [SQLNamedType], timeZone: String?,
-        isHolderQuery: Bool, isStored: Bool = false, sequences: StatementSequences?,
-        database: SQLDatabase
+        _ request: SQLRequest, reading inputs: StatementInputs, in database: SQLDatabase,
+        isOnlyRun: Bool
     ) throws(FlightError) {
-        self.sequences = sequences
-        (self.database, self.isHolderQuery) = (database, isHolderQuery)
-        var catalogText: CatalogQueryText?
-        if let catalog { catalogText = try CatalogQueryText(sql, catalog: catalog) }
-        var (sql, change) = (catalogText?.text ?? sql, change)
+        var (sql, change) = (inputs.catalogText?.text ?? request.sql, request.change)
         let texts = change.map { [sql, $0.result] } ?? []
         let renumbered = texts.map { SQLTokens($0).numberingParameters() }
         if renumbered.contains(where: { !$0.numbers.isEmpty }) {
@@ -63,97 +50,26 @@ final class SQLQuery: @unchecked Sendable {
         }
         self.sql = sql
         self.change = change
-        self.existing = existing
-        readsEnums = tables.contains { table in
-            table.schema.fields.contains { $0.declaresType(where: \.isEnum) }
-        }
-        connection = try database.connect(timeZone: timeZone)
-        for type in types { try connection.run(type.creation) }
-        // `DESCRIBE` binds the defaults of tables, and doesn't evaluate them.
-        if let sequences {
-            sources.append(database.add(source: .sequences(sequences)))
-            try connection.run(sequences.macro(source: sources[0]))
-        } else if definitions.contains(where: { $0 != nil }) {
-            try connection.run(
-                "CREATE TEMP MACRO nextval(marble_name) AS error(\(SequenceReferences.needsLiteral.message.sqlText))::BIGINT"
-            )
-        }
-        for text in [sql] + (names?.views.map(\.query) ?? []) {
-            for table in tables { try Self.checkNames(text, table) }
-        }
-        var emptyTables: [NodeTable] = []
-        for (table, definition) in zip(tables, definitions) {
-            // DuckDB may refuse a key that a table has; the view then still has the names and types.
-            if (try? definition?.createEmpty(as: table.name, on: connection, in: database)) != nil {
-                emptyTables.append(table)
-                continue
-            }
-            do throws(FlightError) { try show(table, as: table.name) } catch {
-                // One that the statement needs, it will miss.
-                guard tables.count > 1 else { throw error }
-            }
-        }
-        for (rows, table) in existing { try show(table, as: rows.view) }
-        if let numbered { try show(numbered, as: numbered.name) }
-        if let catalog {
-            macros = try CatalogMacros(
-                CatalogDetails(catalog, database: database),
-                hidesShow: catalogText?.mayShowSetting != true, on: connection)
-        }
+        existing = inputs.existing
+        readsEnums = inputs.hasEnums
+        isHolderQuery = request.holderQuery != nil
+        let workspace = try StatementWorkspace(for: request, reading: inputs, in: database)
+        self.workspace = workspace
+        let isStored = request.isStored == true
+        let form = SQLResultForm(isStored: isStored, hasEnumStrings: readsEnums || isStored)
         do throws(FlightError) {
-            try names?.defineCurrentSchema(for: sql, on: connection)
-            try names?.defineViews(catalog: catalog, on: connection)
-            if readsRows, !emptyTables.isEmpty {
-                sql = NestedDescriptions.evaluate(in: sql, on: connection)
-            }
-            let changed: [[UInt8]] = change?.tables.map(\.sqlKey) ?? []
-            for table in emptyTables where readsRows || changed.contains(table.name.sqlKey) {
-                try connection.run("DROP TABLE temp.main.\(table.name.sqlName)")
-                try show(table, as: table.name)
-            }
-            for preparation in change?.preparations ?? [] { try connection.run(preparation) }
+            sql = try workspace.defineNames(for: sql)
             statement = try SQLStatement(
-                try (change?.explanation.map(SQLAllowList.explanation) ?? "") + sql, on: connection,
-                form: SQLResultForm(isStored: isStored, hasEnumStrings: readsEnums || isStored))
+                try (change?.explanation.map(SQLAllowList.explanation) ?? "") + sql,
+                on: workspace.connection, form: form, isOnlyRun: isOnlyRun)
         } catch {
-            throw callbackFailure ?? error
+            throw workspace.callbackFailure ?? error
         }
         let kinds =
             change == nil || change?.explanation != nil
             ? SQLStatement.readingKinds : SQLStatement.fillingKinds
         guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
         if change != nil { statement.inferAssignedTypes(from: SQLChange.target) }
-    }
-
-    /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
-    private static func checkNames(_ sql: String, _ table: NodeTable) throws(FlightError) {
-        let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.sqlKey }
-            .filter { $0.value.count > 1 }
-        guard !alike.isEmpty else { return }
-        let tokens = SQLTokens(sql)
-        for position in tokens.tokens.indices {
-            guard let name = tokens.name(position), let names = alike[name.sqlKey], name != names[0]
-            else { continue }
-            let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
-            throw FlightError(
-                .invalidArgument,
-                "SQL can't distinguish the columns \(list) of table \"\(table.name)\", and would resolve \(name) to \"\(names[0])\"; rename one with the action alter_table, or read the table with a ticket and its \"where\""
-            )
-        }
-    }
-
-    private func show(_ table: NodeTable, as name: String) throws(FlightError) {
-        let source = database.add(table)
-        sources.append(source)
-        tables.append(table)
-        let query: String = SQLScanFunction.query(
-            source, isHolderQuery ? ArrowSchema([]) : table.schema)
-        try connection.run("CREATE TEMP VIEW \(name.sqlName) AS \(query)")
-    }
-
-    deinit {
-        statement = nil
-        for source in sources { database.remove(source) }
     }
 
     var parameterCount: Int { statement.parameterCount }
@@ -188,10 +104,6 @@ final class SQLQuery: @unchecked Sendable {
         guard let change, change.result.contains(where: { "?$".contains($0) }) else {
             return schema
         }
-        // It reads what the steps make.
-        for step in change.steps where step.hasPrefix("CREATE") || step.hasPrefix("ALTER") {
-            try naming { () throws(FlightError) in try connection.run(step) }
-        }
         let others: [ArrowField] = try ParameterInference(
             change.result, SQLStatement(change.result, on: connection), isChange: true,
             on: connection
@@ -218,7 +130,7 @@ final class SQLQuery: @unchecked Sendable {
         // Behind the allow list, DuckDB itself keeps a query from changing the catalog that all connections share. A change is
         // our own statement on a temporary table.
         if change == nil, !isReadOnly {
-            try connection.run("BEGIN TRANSACTION READ ONLY")
+            try connection.beginReadOnly()
             isReadOnly = true
         }
         try naming { () throws(FlightError) in
@@ -261,7 +173,7 @@ final class SQLQuery: @unchecked Sendable {
         }
         statement = try SQLStatement(
             change.result, on: connection,
-            form: SQLResultForm(isStored: true, hasEnumStrings: readsEnums))
+            form: SQLResultForm(isStored: true, hasEnumStrings: readsEnums), isOnlyRun: true)
         try statement.bind(0, of: resultParameters ?? ArrowRecordBatch.empty(ArrowSchema([])))
         try naming { () throws(FlightError) in try statement.start() }
     }
@@ -274,7 +186,7 @@ final class SQLQuery: @unchecked Sendable {
         let isComplete: String = names.map { "\($0) IS NOT NULL" }.joined(separator: " AND ")
         let search = try SQLStatement(
             "SELECT \(names.joined(separator: ", ")) FROM \(SQLChange.target) WHERE \(isComplete)",
-            on: connection, form: SQLResultForm(hasEnumStrings: true))
+            on: connection, form: SQLResultForm(hasEnumStrings: true), isOnlyRun: true)
         try search.start()
         var batches: [ArrowRecordBatch] = []
         var keyCount: Int = 0
@@ -305,11 +217,6 @@ final class SQLQuery: @unchecked Sendable {
         return (batches, false)
     }
 
-    /// The original error of a callback, of which DuckDB keeps only the message.
-    private var callbackFailure: FlightError? {
-        tables.lazy.compactMap(\.failure).first ?? macros?.failure ?? sequences?.failure
-    }
-
     /// Says of a table that can't be read what the node has said, and which settings memory depends on.
     private func naming<Result>(
         _ body: () throws(FlightError) -> Result
@@ -318,7 +225,7 @@ final class SQLQuery: @unchecked Sendable {
             throw FlightError(.cancelled, "the statement was cancelled")
         }
         do throws(FlightError) { return try body() } catch {
-            var error = callbackFailure ?? error
+            var error = workspace.callbackFailure ?? error
             if error.reason == .outOfMemory {
                 error.message +=
                     "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"
@@ -331,7 +238,6 @@ final class SQLQuery: @unchecked Sendable {
     /// step has returned.
     func cancel() {
         isCancelled.withLockedValue { $0 = true }
-        connection.interrupt()
-        for table in tables { table.cancel() }
+        workspace.interrupt()
     }
 }

@@ -2,7 +2,7 @@ internal import CMarbleDuckDB
 internal import MarbleArrow
 internal import MarbleFlight
 
-/// A prepared statement, and its result while it runs. Blocking; used by one thread at a time.
+/// A statement, and its result while it runs. Blocking; used by one thread at a time.
 final class SQLStatement {
     /// DuckDB's numbers of the kinds of statements that only read: SELECT and EXPLAIN.
     static let readingKinds: Set<Int32> = [1, 4]
@@ -16,6 +16,8 @@ final class SQLStatement {
 
     private let connection: SQLConnection
     private let sql: String
+    private var parsed: duckdb_extracted_statements?
+    /// Nil if the statement runs without being prepared.
     private var handle: duckdb_prepared_statement?
     private var result = duckdb_result()
     private var options: duckdb_arrow_options?
@@ -45,29 +47,28 @@ final class SQLStatement {
     /// The schema of the result, once the statement runs.
     var resultSchema: ArrowSchema? { resultColumns?.schema }
 
+    /// - Parameter isOnlyRun: whether nobody needs `expectedSchema()`. A statement without parameters is then not prepared, which
+    ///   would plan it an additional time, and `start` reports the errors in its names and types.
     /// - Throws: `invalidArgument` with DuckDB's message for what isn't one statement that it understands.
     init(
-        _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm()
+        _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm(),
+        isOnlyRun: Bool = false
     ) throws(FlightError) {
         self.sql = sql
         self.form = form
         self.connection = connection
-        var statements: duckdb_extracted_statements?
-        defer { duckdb.destroy_extracted(&statements) }
-        let count = try Self.extract(sql, into: &statements, on: connection)
+        let count = try Self.extract(sql, into: &parsed, on: connection)
         guard count == 1 else {
             throw FlightError(
                 .invalidArgument,
                 count == 0
                     ? "the SQL text contains no statement" : "run \(count) statements one by one")
         }
-        guard
-            duckdb.prepare_extracted_statement(connection.handle, statements, 0, &handle) == 0
-        else {
-            defer { duckdb.destroy_prepare(&handle) }
+        duckdb.connection_get_arrow_options(connection.handle, &options)
+        if isOnlyRun, ScanHooks.executableKind(of: parsed) != nil { return }
+        guard duckdb.prepare_extracted_statement(connection.handle, parsed, 0, &handle) == 0 else {
             throw SQLFailure.error(duckdb.prepare_error(handle))
         }
-        duckdb.connection_get_arrow_options(connection.handle, &options)
     }
 
     /// Throws DuckDB's error for a text that it can't parse. Nothing is bound or run.
@@ -97,14 +98,18 @@ final class SQLStatement {
     deinit {
         duckdb.destroy_result(&result)
         duckdb.destroy_prepare(&handle)
+        duckdb.destroy_extracted(&parsed)
         duckdb.destroy_arrow_options(&options)
     }
 
-    var kind: Int32 { duckdb.prepared_statement_type(handle) }
+    var kind: Int32 {
+        handle == nil
+            ? ScanHooks.executableKind(of: parsed) ?? 0 : duckdb.prepared_statement_type(handle)
+    }
 
     // MARK: Parameters
 
-    var parameterCount: Int { Int(duckdb.nparams(handle)) }
+    var parameterCount: Int { handle == nil ? 0 : Int(duckdb.nparams(handle)) }
 
     var parameterNames: [String] {
         (0..<parameterCount).map { position in
@@ -220,6 +225,7 @@ final class SQLStatement {
 
     /// What the result will look like; nil if that depends on the parameters' values.
     func expectedSchema() throws(FlightError) -> ArrowSchema? {
+        precondition(handle != nil, "a statement that is only run can't be described")
         let count = duckdb.prepared_statement_column_count(handle)
         var types = (0..<count).map { duckdb.prepared_statement_column_logical_type(handle, $0) }
         defer { for position in types.indices { duckdb.destroy_logical_type(&types[position]) } }
@@ -234,7 +240,11 @@ final class SQLStatement {
     /// Nil on success. A statement that fails has no effect.
     private func execute() -> (error: FlightError, type: Int32)? {
         duckdb.destroy_result(&result)
-        guard duckdb.execute_prepared_streaming(handle, &result) != 0 else { return nil }
+        let isStarted =
+            handle == nil
+            ? ScanHooks.execute(parsed, on: connection, into: &result)
+            : duckdb.execute_prepared_streaming(handle, &result) == 0
+        guard !isStarted else { return nil }
         return (SQLFailure.error(duckdb.result_error(&result)), duckdb.result_error_type(&result))
     }
 
@@ -251,7 +261,7 @@ final class SQLStatement {
             if isInReadOnlyTransaction {
                 // The failure has aborted it.
                 try connection.run("ROLLBACK")
-                try connection.run("BEGIN TRANSACTION READ ONLY")
+                try connection.beginReadOnly()
             }
             try bind(values(of: boundParameters, as: form))
             guard let failure = execute() else {

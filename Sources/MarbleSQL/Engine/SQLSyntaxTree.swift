@@ -53,15 +53,9 @@ struct SQLSyntaxTree: Sendable {
     /// Parses a query; nil for a statement of another kind.
     ///
     /// - Throws: DuckDB's syntax error.
-    static func parse(
-        _ sql: String, on connection: SQLConnection
-    ) throws(FlightError) -> SQLSyntaxTree? {
-        let statement = try SQLStatement(
-            "SELECT json_serialize_sql(\(sql.sqlText))", on: connection)
-        try statement.start()
-        guard case .text(let json)? = try statement.next()?.columns[0].value(at: 0) else {
-            throw FlightError(.internal, "DuckDB returned no syntax tree")
-        }
+    static func parse(_ sql: String, in database: SQLDatabase) throws(FlightError) -> SQLSyntaxTree?
+    {
+        let json = try database.serializedSyntax(of: sql)
         var scanner = JSONMemberScanner(json)
         if let (key, value) = scanner.next(), key == "error", value == .bool(false) {
             return SQLSyntaxTree(json: json)
@@ -69,7 +63,7 @@ struct SQLSyntaxTree: Sendable {
         let failure = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
         // The parser's own message also shows the place.
         if failure?["error_type"]?.stringValue != "not implemented" {
-            try SQLStatement.checkSyntax(sql, on: connection)
+            try SQLStatement.checkSyntax(sql, on: database.connect())
         }
         return nil
     }

@@ -100,7 +100,8 @@ final class SQLValue {
         }
         let fields: [ArrowField] = parameter.field.type.children
         // DuckDB casts the items to the types that this has.
-        let type = try SQLColumnType(described(parameter.field).type, on: connection)
+        let type = try SQLColumnType(
+            ArrowField("", described(parameter.field).type), on: connection)
         defer { withExtendedLifetime(type) {} }
         guard duckdb.get_type_id(type.logicalType) != SQLParameterTarget.Kind.varchar.rawValue
         else { return nil }

@@ -3,7 +3,7 @@ internal import MarbleJSON
 internal import MarbleQuery
 
 /// A value that a statement compares a column with.
-enum SQLConstant: Sendable, Equatable {
+enum SQLConstant: Codable, Sendable, Equatable {
     case number(String)
     /// A double without a fraction, as drivers send it for a narrow integer column.
     case wholeDouble(Int64)
@@ -74,8 +74,8 @@ extension SQLConstant {
 }
 
 /// A comparison of a column with constants.
-struct ScanComparison: Sendable, Equatable {
-    enum Kind: Sendable, Equatable {
+struct ScanComparison: Codable, Sendable, Equatable {
+    enum Kind: Codable, Sendable, Equatable {
         /// By `=`, `<` or another sign.
         case sign(String)
         case between
@@ -88,6 +88,17 @@ struct ScanComparison: Sendable, Equatable {
     var constants: [SQLConstant]
     /// For each constant, the time in UTC that it means in the session's zone, if it is a time. Nil for a session in UTC.
     var instants: [SQLConstant?]?
+
+    /// The conjunction of those comparisons that a scan can apply; nil if there are none.
+    static func condition(_ comparisons: [ScanComparison], on schema: ArrowSchema) -> String? {
+        let conditions = comparisons.compactMap { comparison in
+            // Of columns whose names differ only in case, DuckDB may mean another one.
+            let name = comparison.column.sqlKey
+            let fields = schema.fields.filter { $0.name.sqlKey == name }
+            return fields.count == 1 ? comparison.text(for: fields[0]) : nil
+        }
+        return conditions.isEmpty ? nil : conditions.joined(separator: " and ")
+    }
 
     /// The comparison in the syntax of a ticket's `where`; nil if it may mean another one there than to DuckDB, which casts
     /// constants to the column's type.
@@ -149,11 +160,20 @@ extension SQLConstant {
             (.date(let text), .timestamp(.nanosecond, _)),
             (.timestamp(let text), .timestamp(.microsecond, _)),
             (.timestamp(let text), .timestamp(.nanosecond, _)):
-            text.wholeMatch(
-                of: type == .date32
-                    ? /\d{4}-\d\d-\d\d/ : /\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\d(?:\.\d{1,6})?)?/)
-                != nil
+            Self.isPlainTime(text, isDate: type == .date32)
         default: false
+        }
+    }
+
+    /// Whether a text is a date, or else one with seconds and up to six decimals. A regex would be compiled for each call.
+    private static func isPlainTime(_ text: String, isDate: Bool) -> Bool {
+        let count = text.utf8.count
+        guard count == 10 || !isDate && (count == 19 || (21...26).contains(count)) else {
+            return false
+        }
+        let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+        return zip(text.utf8, "0000-00-00 00:00:00.000000".utf8).allSatisfy { byte, pattern in
+            digits.contains(pattern) ? digits.contains(byte) : byte == pattern
         }
     }
 }

@@ -38,7 +38,7 @@ struct ZonedComparisons: Sendable {
         let rows: [String] = literals.map { "(\($0.sqlText), TRY(CAST(\($0) AS TIMESTAMPTZ)))" }
         let statement = try SQLStatement(
             "SELECT literal, CAST(make_timestamp(epoch_us(instant)) AS VARCHAR) FROM (VALUES \(rows.joined(separator: ", "))) AS times(literal, instant)",
-            on: database.connect(timeZone: timeZone))
+            on: database.connect(timeZone: timeZone), isOnlyRun: true)
         try statement.start()
         var found: [String: SQLConstant] = [:]
         while let batch = try statement.next() {

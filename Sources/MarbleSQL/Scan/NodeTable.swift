@@ -45,8 +45,8 @@ final class NodeTable: SQLTableSource {
 
     var rowCount: Int { table.rowCount }
     var isCountedByScan: Bool { table.isCountedByScan || isNumbered || given.withLock(\.isFixed) }
-    /// The condition that the statement's syntax implies.
-    var scanCondition: String? { given.withLock(\.selection.condition) }
+    /// Nil unless the statement has a `DESCRIBE`.
+    var definition: SQLCatalog.Table? { table.definition }
 
     /// Has the scans that begin from now on select the same rows, whatever their plans are.
     ///
@@ -68,13 +68,6 @@ final class NodeTable: SQLTableSource {
                     (table.primaryKey.prefix(1) + table.indexedColumns).compactMap(
                         schema.index(of:))
                 ))
-    }
-
-    /// How many rows a scan looks at, after keys, indexes and statistics have excluded the others.
-    func scannedRowCount() async throws(FlightError) -> Int {
-        guard scanCondition != nil else { return rowCount }
-        return try await node.call(
-            SQLScanRequest.extentAction, request([0], given.withLock(\.selection)))
     }
 
     /// Why a scan broke off, if one did: DuckDB keeps the words of an error, but not its kind.

@@ -1,6 +1,4 @@
-internal import Foundation
 internal import MarbleArrow
-internal import MarbleArrowNIO
 internal import MarbleFlight
 internal import NIOCore
 
@@ -33,23 +31,11 @@ struct NodeTables: Sendable {
         return try (results.first?.body ?? ByteBuffer()).decoded(Reply.self)
     }
 
-    func source(
-        _ table: SQLState.Table, of state: SQLState, comparisons: [ScanComparison]
-    ) throws(FlightError) -> NodeTable {
-        do throws(ArrowError) {
-            let schema = try ArrowIPC.decodeEncapsulatedSchema(
-                ArrowBuffer(ByteBuffer(bytes: table.schema)))
-            let conditions = comparisons.compactMap { comparison in
-                // Of columns whose names differ only in case, DuckDB may mean another one.
-                let name = comparison.column.sqlKey
-                let fields = schema.fields.filter { $0.name.sqlKey == name }
-                return fields.count == 1 ? comparison.text(for: fields[0]) : nil
-            }
-            let selection = SQLRowSelection(
-                condition: conditions.isEmpty ? nil : conditions.joined(separator: " and "))
-            return NodeTable(table, schema: schema, in: state.id, selection: selection, node: self)
-        } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
+    func source(_ table: SQLState.Table, of state: SQLState, where condition: String?)
+        throws(ArrowError) -> NodeTable
+    {
+        NodeTable(
+            table, schema: try table.decodedSchema(), in: state.id,
+            selection: SQLRowSelection(condition: condition), node: self)
     }
 }

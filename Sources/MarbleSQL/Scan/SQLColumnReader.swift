@@ -16,16 +16,14 @@ final class SQLColumnReader {
     }
 
     private let type: SQLColumnType
-    private let connection: SQLConnection
     private let repeatedTexts: SQLRepeatedTexts
     private var source: Source?
     /// Consecutive batches of a file share their dictionary.
     private var lastDictionary: (file: TableFileContent, values: SQLDictionary)?
     private var path: String = ""
 
-    init(_ type: SQLColumnType, on connection: SQLConnection, repeatedTexts: SQLRepeatedTexts) {
+    init(_ type: SQLColumnType, repeatedTexts: SQLRepeatedTexts) {
         self.type = type
-        self.connection = connection
         self.repeatedTexts = repeatedTexts
     }
 
@@ -52,7 +50,7 @@ final class SQLColumnReader {
             source = .codes(column, stored: stored, values)
         } else if column.dictionary == nil, let whole = column.mapped,
             let texts = try repeatedTexts.texts(
-                of: whole, at: position, in: place, type, on: connection)
+                of: whole, at: position, in: place, type)
         {
             source = .repeated(texts, firstRow: place.rows.lowerBound)
         } else {
@@ -84,7 +82,7 @@ final class SQLColumnReader {
             null.appendNull()
             return try .concatenate([values, null.finish()])
         }
-        let dictionary = try SQLDictionary(entries, type, on: connection)
+        let dictionary = try SQLDictionary(entries, type)
         lastDictionary = (place.file, dictionary)
         return dictionary
     }
@@ -95,7 +93,7 @@ final class SQLColumnReader {
             array.slice(offset: rows.lowerBound, length: rows.count)
         }
         if case .array(let array) = source {
-            return try type.reference(slice(array), from: vector, on: connection)
+            return try type.reference(slice(array), from: vector)
         }
         try SQLBatch.Place.reading(path) { () throws(ArrowError) in
             switch source {
@@ -132,10 +130,10 @@ final class SQLDictionary: @unchecked Sendable {
 
     private var chunk: duckdb_data_chunk?
 
-    init(_ values: ArrowArray, _ type: SQLColumnType, on connection: SQLConnection)
+    init(_ values: ArrowArray, _ type: SQLColumnType)
         throws(FlightError)
     {
-        chunk = try type.chunk(values, on: connection)
+        chunk = try type.chunk(values)
     }
 
     deinit { duckdb.destroy_data_chunk(&chunk) }

@@ -31,8 +31,7 @@ final class SQLRepeatedTexts: Sendable {
 
     /// The texts of a whole column of a file's batch; nil if it has none, or if they don't repeat.
     func texts(
-        of array: ArrowArray, at position: Int, in place: SQLBatch.Place, _ type: SQLColumnType,
-        on connection: SQLConnection
+        of array: ArrowArray, at position: Int, in place: SQLBatch.Place, _ type: SQLColumnType
     ) throws(FlightError) -> SQLRepeatedText? {
         // All texts are looked at, so it is worth it only if many are read.
         guard array.type.isText, place.rows.count >= array.length / 2 else { return nil }
@@ -46,7 +45,7 @@ final class SQLRepeatedTexts: Sendable {
         if let known { return known }
         let made = try ArrowRepeatedValues(array, valueCountMax: Self.textCountMax).map {
             (values) throws(FlightError) in
-            try SQLRepeatedText(values, of: array, type, on: connection)
+            try SQLRepeatedText(values, of: array, type)
         }
         state.withLock { keep(made, key, &$0) }
         return made
@@ -69,8 +68,7 @@ final class SQLRepeatedText: Sendable {
     let byteCount: Int
 
     init(
-        _ values: ArrowRepeatedValues, of array: ArrowArray, _ type: SQLColumnType,
-        on connection: SQLConnection
+        _ values: ArrowRepeatedValues, of array: ArrowArray, _ type: SQLColumnType
     ) throws(FlightError) {
         codes = values.codes
         let rows: ArrowRecordBatch
@@ -82,7 +80,7 @@ final class SQLRepeatedText: Sendable {
             throw FlightError(.internal, error.message, cause: error)
         }
         byteCount = rows.byteCount + 16 * rows.rowCount + 2 * codes.count
-        texts = try SQLDictionary(rows.columns[0], type, on: connection)
+        texts = try SQLDictionary(rows.columns[0], type)
     }
 
     /// Has a vector use the values of some rows.

@@ -48,7 +48,6 @@ final class SQLScan: Sendable {
         }
         var read: [Int] = plan.columns.compactMap(\.self)
         if read.isEmpty, source.isCountedByScan || partials != nil { read = [0] }
-        let connection: SQLConnection = try database.connect()
         var found: [(type: SQLColumnType, position: Int)?] = []
         let positions: [Int: Int] = Dictionary(zip(read, 0...), uniquingKeysWith: min)
         for column in plan.columns {
@@ -57,7 +56,7 @@ final class SQLScan: Sendable {
                 continue
             }
             found.append(
-                (try database.columnType(source.schema.fields[column], on: connection), position))
+                (try database.columnType(source.schema.fields[column]), position))
         }
         columns = found
         countedRowCount = Mutex(read.isEmpty ? source.rowCount : 0)

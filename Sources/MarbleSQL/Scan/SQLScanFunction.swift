@@ -15,6 +15,16 @@ enum SQLScanFunction {
         "SELECT \(SQLScanType.selectList(of: schema)) FROM \(name)(\(source))"
     }
 
+    /// Creates a temporary view with that query.
+    static func createView(
+        _ name: String, of source: Int64, _ schema: ArrowSchema, on connection: SQLConnection
+    ) throws(FlightError) {
+        if !SQLScanType.needsCasts(schema), ScanHooks.createView(name, of: source, on: connection) {
+            return
+        }
+        try connection.run("CREATE TEMP VIEW \(name.sqlName) AS \(query(source, schema))")
+    }
+
     static func register(
         on connection: SQLConnection, for database: SQLDatabase
     ) throws(FlightError) {
@@ -71,9 +81,8 @@ enum SQLScanFunction {
                 info, "\(name) is an internal function and can't be called directly")
         }
         do {
-            let connection = try database.connect()
             for (field, name) in zip(source.schema.fields, columnNames(of: source.schema)) {
-                let type = try database.columnType(field, on: connection)
+                let type = try database.columnType(field)
                 duckdb.bind_add_result_column(info, name, type.logicalType)
             }
         } catch {
@@ -143,7 +152,7 @@ enum SQLScanFunction {
         let running: SQLScan = Unmanaged<SQLScan>.fromOpaque(scan).takeUnretainedValue()
         let slot: ReaderSlot = Unmanaged<ReaderSlot>.fromOpaque(local).takeUnretainedValue()
         do throws(FlightError) {
-            if slot.reader == nil { slot.reader = try SQLScanReader(running) }
+            if slot.reader == nil { slot.reader = SQLScanReader(running) }
             guard let reader = slot.reader else { return }
             let rowCount: Int = try reader.advance()
             for column in running.columns.indices where rowCount > 0 {

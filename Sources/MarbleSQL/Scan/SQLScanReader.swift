@@ -7,7 +7,6 @@ internal import MarbleStore
 /// once DuckDB asks for it.
 final class SQLScanReader {
     private let scan: SQLScan
-    private let connection: SQLConnection
     /// For each of the plan's columns; nil for those that aren't the table's.
     private let readers: [SQLColumnReader?]
     /// Whether each reader has the current batch.
@@ -20,12 +19,11 @@ final class SQLScanReader {
     private var chunk: Range<Int> = 0..<0
     private let chunkRowCountMax = Int(duckdb.vector_size())
 
-    init(_ scan: SQLScan) throws(FlightError) {
-        let connection: SQLConnection = try scan.database.connect()
-        (self.scan, self.connection) = (scan, connection)
+    init(_ scan: SQLScan) {
+        self.scan = scan
         readers = scan.columns.map { column in
             column.map {
-                SQLColumnReader($0.type, on: connection, repeatedTexts: scan.database.repeatedTexts)
+                SQLColumnReader($0.type, repeatedTexts: scan.database.repeatedTexts)
             }
         }
         hasBegun = readers.map { _ in false }
@@ -95,9 +93,8 @@ final class SQLScanReader {
         guard case .rows(let rows) = batch, position < rows.columns.count else {
             throw FlightError(.internal, "another node has returned too few partial aggregates")
         }
-        return try scan.database.columnType(rows.schema.fields[position], on: connection).chunk(
-            rows.columns[position].slice(offset: chunk.lowerBound, length: chunk.count),
-            on: connection)
+        return try scan.database.columnType(rows.schema.fields[position]).chunk(
+            rows.columns[position].slice(offset: chunk.lowerBound, length: chunk.count))
     }
 
     private func reportingDamage<Result>(_ body: () throws(FlightError) -> Result)

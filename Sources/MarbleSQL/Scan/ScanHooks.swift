@@ -28,6 +28,34 @@ enum ScanHooks {
         return OpaquePointer(library.pointee.fetch_chunk(&result))
     }
 
+    /// Creates a temporary view of a source without binding its scan. Returns false if that needs a statement.
+    static func createView(_ name: String, of source: Int64, on connection: SQLConnection) -> Bool {
+        guard let library, !name.utf8.contains(0) else { return false }
+        return library.pointee.create_view(
+            UnsafeMutableRawPointer(connection.handle), name, SQLScanFunction.name, source)
+    }
+
+    /// Returns false if that needs a statement.
+    static func beginReadOnly(on connection: SQLConnection) -> Bool {
+        library?.pointee.begin_read_only(UnsafeMutableRawPointer(connection.handle)) ?? false
+    }
+
+    /// The kind of a parsed statement that `execute` accepts; nil if it must be prepared.
+    static func executableKind(of parsed: duckdb_extracted_statements?) -> Int32? {
+        let kind = library?.pointee.executable_type(UnsafeMutableRawPointer(parsed))
+        return kind == 0 ? nil : kind
+    }
+
+    /// Plans and starts a parsed statement. Returns false if the result has an error.
+    static func execute(
+        _ parsed: duckdb_extracted_statements?, on connection: SQLConnection,
+        into result: inout duckdb_result
+    ) -> Bool {
+        guard let library else { preconditionFailure("without hooks, all statements are prepared") }
+        return library.pointee.execute(
+            UnsafeMutableRawPointer(connection.handle), UnsafeMutableRawPointer(parsed), &result)
+    }
+
     /// Returns whether that has succeeded.
     static func install(_ function: duckdb_table_function?, on connection: SQLConnection) -> Bool {
         var callbacks = marble_scan_callbacks()
@@ -49,9 +77,7 @@ enum ScanHooks {
             }
         }
         callbacks.join = { scan, error in
-            ScanHooks.retained(error) { () throws(FlightError) in
-                try SQLScanReader(ScanHooks.object(scan))
-            }
+            ScanHooks.retained(error) { SQLScanReader(ScanHooks.object(scan)) }
         }
         callbacks.advance = { reader, error in
             ScanHooks.reporting(to: error) { () throws(FlightError) in

@@ -49,6 +49,10 @@ struct SQLScanType {
         }
     }
 
+    static func needsCasts(_ schema: ArrowSchema) -> Bool {
+        schema.fields.contains { $0.declaresType(where: needsCast) }
+    }
+
     private static func needsCast(_ type: DeclaredType) -> Bool {
         switch type {
         case .uuid, .enumeration, .timeWithZone, .tuple: true

@@ -87,10 +87,8 @@ package final class SQLTables: FlightService {
             do { reply = try await open(request) } catch let error as DatabaseError {
                 throw error.status
             }
-            try await writer.write(FlightResult(body: try ByteBuffer(json: reply)))
-        case SQLScanRequest.extentAction:
-            let rowCount: Int = try scan(action.body.decoded(SQLScanRequest.self))?.extent() ?? 0
-            try await writer.write(FlightResult(body: try ByteBuffer(json: rowCount)))
+            let estimated = try request.estimatingScans(of: reply) { try scan($0)?.extent() ?? 0 }
+            try await writer.write(FlightResult(body: try ByteBuffer(json: estimated)))
         case SQLBoundsRequest.action:
             let request = try action.body.decoded(SQLBoundsRequest.self)
             let bounds: [SQLColumnBounds?]? = try scan(request.scan).map(ColumnSummaries.init)?

@@ -1,0 +1,124 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleQuery
+
+/// The connection of one statement, with the temporary views, macros, types and tables that its names refer to.
+///
+/// The connection is never reused, so nothing that a statement leaves on it can reach another one.
+final class StatementWorkspace {
+    let connection: SQLConnection
+    private let request: SQLRequest
+    private let inputs: StatementInputs
+    private let database: SQLDatabase
+    private var sources: [Int64] = []
+    private var macros: CatalogMacros?
+
+    init(for request: SQLRequest, reading inputs: StatementInputs, in database: SQLDatabase)
+        throws(FlightError)
+    {
+        connection = try database.connect(timeZone: request.timeZone)
+        (self.request, self.inputs, self.database) = (request, inputs, database)
+    }
+
+    deinit { for source in sources { database.remove(source) } }
+
+    /// The original error of a callback, of which DuckDB keeps only the message.
+    var callbackFailure: FlightError? {
+        inputs.scanned.lazy.compactMap(\.failure).first ?? macros?.failure
+            ?? inputs.sequences?.failure
+    }
+
+    /// Stops the running statement and its scans. Any thread may call it.
+    func interrupt() {
+        connection.interrupt()
+        for table in inputs.scanned { table.cancel() }
+    }
+
+    /// Creates the temporary objects, and returns the statement with the results of its nested `DESCRIBE`s.
+    func defineNames(for sql: String) throws(FlightError) -> String {
+        for type in request.types ?? [] { try connection.run(type.creation) }
+        try defineSequences()
+        for text in [sql] + (request.names?.views.map(\.query) ?? []) {
+            for table in inputs.tables { try Self.checkNames(text, table) }
+        }
+        let emptyTables = try defineTables()
+        if let catalog = inputs.catalog {
+            macros = try CatalogMacros(
+                CatalogDetails(catalog, database: database),
+                hidesShow: inputs.catalogText?.mayShowSetting != true, on: connection)
+        }
+        try request.names?.defineCurrentSchema(for: sql, on: connection)
+        try request.names?.defineViews(catalog: inputs.catalog, on: connection)
+        let evaluated =
+            inputs.readsRows && !emptyTables.isEmpty
+            ? NestedDescriptions.evaluate(in: sql, on: connection) : sql
+        let changed = request.change?.tables.map(\.sqlKey) ?? []
+        for table in emptyTables where inputs.readsRows || changed.contains(table.name.sqlKey) {
+            try connection.run("DROP TABLE temp.main.\(table.name.sqlName)")
+            try show(table, as: table.name)
+        }
+        for preparation in request.change?.preparations ?? [] { try connection.run(preparation) }
+        return evaluated
+    }
+
+    private func defineSequences() throws(FlightError) {
+        if let sequences = inputs.sequences {
+            try connection.run(sequences.macro(source: add(.sequences(sequences))))
+        } else if inputs.tables.contains(where: { $0.definition != nil }) {
+            // `DESCRIBE` binds the defaults of tables, and doesn't evaluate them.
+            try connection.run(
+                "CREATE TEMP MACRO nextval(marble_name) AS error(\(SequenceReferences.needsLiteral.message.sqlText))::BIGINT"
+            )
+        }
+    }
+
+    /// Returns the tables that it has created without rows, for a `DESCRIBE`.
+    private func defineTables() throws(FlightError) -> [NodeTable] {
+        var emptyTables: [NodeTable] = []
+        for table in inputs.tables {
+            // DuckDB may refuse a key that a table has; the view then still has the names and types.
+            if (try? table.definition?.createEmpty(as: table.name, on: connection, in: database))
+                != nil
+            {
+                emptyTables.append(table)
+                continue
+            }
+            do throws(FlightError) { try show(table, as: table.name) } catch {
+                // If the statement needs the table, DuckDB reports it as missing.
+                guard inputs.tables.count > 1 else { throw error }
+            }
+        }
+        for (rows, table) in inputs.existing { try show(table, as: rows.view) }
+        if let numbered = inputs.numbered { try show(numbered, as: numbered.name) }
+        return emptyTables
+    }
+
+    private func show(_ table: NodeTable, as name: String) throws(FlightError) {
+        // Another node writes its query for the types of `marble_scan`, instead of the declared ones.
+        let declared = request.holderQuery == nil ? table.schema : ArrowSchema([])
+        try SQLScanFunction.createView(name, of: add(.table(table)), declared, on: connection)
+    }
+
+    private func add(_ source: SQLDatabase.Source) -> Int64 {
+        let number = database.add(source: source)
+        sources.append(number)
+        return number
+    }
+
+    /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
+    private static func checkNames(_ sql: String, _ table: NodeTable) throws(FlightError) {
+        let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.sqlKey }
+            .filter { $0.value.count > 1 }
+        guard !alike.isEmpty else { return }
+        let tokens = SQLTokens(sql)
+        for position in tokens.tokens.indices {
+            guard let name = tokens.name(position), let names = alike[name.sqlKey], name != names[0]
+            else { continue }
+            let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
+            throw FlightError(
+                .invalidArgument,
+                "SQL can't distinguish the columns \(list) of table \"\(table.name)\", and would resolve \(name) to \"\(names[0])\"; rename one with the action alter_table, or read the table with a ticket and its \"where\""
+            )
+        }
+    }
+}
