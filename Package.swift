@@ -207,10 +207,14 @@ let package = Package(
             ], swiftSettings: settings),
         .target(name: "CMarbleDuckDB"),
         .target(
+            name: "MarbleSQLSyntax", dependencies: ["MarbleArrow", "MarbleQuery"],
+            swiftSettings: settings),
+        .target(
             name: "MarbleSQL",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
-                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleStore", locks,
+                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleSQLSyntax",
+                "MarbleStore", locks,
                 nioCore, nioPosix,
             ],
             swiftSettings: settings),
@@ -236,7 +240,8 @@ let package = Package(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleStore",
+                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleSQLSyntax",
+                "MarbleStore",
                 "MarbleViews", locks, nioCore,
             ],
             swiftSettings: settings),
@@ -253,7 +258,8 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB", "MarbleEngine",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleRaft",
-                "MarbleIngest", "MarbleSQL", "MarbleSQLService", "MarbleStore",
+                "MarbleIngest", "MarbleQuery", "MarbleSQL", "MarbleSQLService", "MarbleSQLSyntax",
+                "MarbleStore",
                 configuration,
                 coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
             ],
@@ -311,7 +317,7 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", auth, "MarbleBackup", "MarbleClient", "MarbleCluster", "MarbleDB",
                 "MarbleFiles", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
-                "MarbleSQL",
+                "MarbleSQL", "MarbleSQLSyntax",
                 "MarbleIngest", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
                 argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,
@@ -412,9 +418,13 @@ let package = Package(
             ],
             swiftSettings: testSettings),
         .testTarget(
+            name: "MarbleSQLSyntaxTests", dependencies: ["MarbleArrow", "MarbleSQLSyntax"],
+            swiftSettings: testSettings),
+        .testTarget(
             name: "MarbleSQLTests",
             dependencies: [
-                "MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleSQL", nioCore,
+                "MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleSQL",
+                "MarbleSQLService", "MarbleSQLSyntax", nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(
@@ -475,6 +485,7 @@ let fuzzed: [Target.Dependency] =
     [
         "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
         "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleNetwork", "MarbleProtobuf",
+        "MarbleSQLSyntax",
         "MarbleReplication",
         "MarbleStore", embedded, http1, locks, logging, nioCore,
     ] + http2

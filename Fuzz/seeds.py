@@ -822,6 +822,27 @@ def rdma():
         write("rdma", each)
 
 
+def sql():
+    for statement in [
+        "with u as ( select ? ) update s . t as x set ( a , b ) = ( 1 , default ) from u where a = any ( ? ) returning *",
+        "update t set a = a + $1 , b = 'x' where id = $2 and n = - 1.5",
+        "explain ( format json ) delete from t using u where a in ( ? , ? , ? ) returning columns ( * )",
+        "insert into t ( a ) values ( ? ) , ( ? ) , ( ? ) on conflict ( a ) do update set a = excluded . a where true",
+        "insert or ignore into t by name select ? as a , nextval ( 's' ) as b from query ( 'from s.u' )",
+        "merge into t using ( from u ) v on a = ? when matched and b then update set a = 1 when not matched then insert values ( 1 )",
+        "create table t ( a int generated always as identity primary key , b int references u ( a ) ) partitioned by ( a )",
+        "alter table t add column c struct ( a e [ ] ) not null default cast ( 1 as e )",
+        "create or replace materialized view v with ( refresh = 'manual' ) as from t join s . t using ( a )",
+        "create unique index i on t ( a , b )",
+        "create sequence s start with 1 increment by - 1",
+        "from ( show tables from s ) , system . main . duckdb_tables ( )",
+        "begin isolation level serializable , read only",
+        "set search_path = 'a,b'",
+        "drop type if exists e cascade ; pragma version $$ \" /* -- E'\\",
+    ]:
+        write("sql", statement.encode())
+
+
 if __name__ == "__main__":
     arrow()
     text()
@@ -838,3 +859,4 @@ if __name__ == "__main__":
     database()
     table_files()
     tickets()
+    sql()

@@ -42,6 +42,7 @@ struct FuzzTarget: Sendable, CustomStringConvertible {
         FuzzTarget(name: "snapshots", run: SnapshotsTarget.run),
         FuzzTarget(name: "table-file", run: TableFileTarget.run),
         FuzzTarget(name: "tickets", run: TicketsTarget.run),
+        FuzzTarget(name: "sql", run: StatementTarget.run),
     ]
 
     static func named(_ name: String) -> FuzzTarget? {

@@ -10,7 +10,7 @@ MarbleServer MarbleSQLService MarbleViews \
 marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
 # These also leave rows to other modules, but the tests' many requests and simulations would cost more than optimizing does.
 # shellcheck disable=SC2034
-demo_unoptimized="MarbleCluster MarbleDB MarbleSQL"
+demo_unoptimized="MarbleCluster MarbleDB MarbleSQL MarbleSQLSyntax"
 
 # quick_build SCRATCH [ARGUMENT OF swift build]…: builds in that absolute folder, with the compilers of this folder.
 quick_build() (

@@ -2,6 +2,7 @@ package import Foundation
 package import MarbleArrow
 internal import MarbleArrowNIO
 package import MarbleFlight
+internal import MarbleSQLSyntax
 package import NIOCore
 
 // What a node and its SQL process say to each other, over Flight on two sockets of the machine: JSON in actions and

@@ -4,6 +4,7 @@ internal import MarbleEnvironment
 package import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// The process that runs a node's SQL.

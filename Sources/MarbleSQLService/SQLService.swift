@@ -3,6 +3,7 @@ package import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// What the parts of a statement share. Each `SQLSession` has a copy with its caller's permissions and session.
 package struct SQLService: Sendable {

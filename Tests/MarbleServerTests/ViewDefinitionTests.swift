@@ -1,5 +1,6 @@
 import Foundation
 import MarbleSQL
+import MarbleSQLSyntax
 import Testing
 
 @testable import MarbleSQLService

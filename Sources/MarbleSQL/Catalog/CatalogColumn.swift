@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// A column of a table or view, as DuckDB's catalog describes it.
 struct CatalogColumn: Sendable {

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// The parts of the catalog's contents that depend on DuckDB's version. Each is looked up once.

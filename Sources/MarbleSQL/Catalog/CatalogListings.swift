@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import MarbleStore
 
 /// The rows that a catalog adds to each of DuckDB's catalog functions.

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Shows a catalog to the statements of one connection.
 ///

@@ -1,73 +1,38 @@
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Rewrites the parts of a statement with which DuckDB would consult its own catalog instead of `CatalogMacros`.
 struct CatalogQueryText {
-    let text: String
+    let text: SQLText
     /// Whether it has a `SHOW name` for a name that is no table or view. DuckDB then looks for a setting.
-    private(set) var mayShowSetting: Bool = false
+    let mayShowSetting: Bool
 
-    init(_ sql: String, catalog: SQLCatalog) throws(FlightError) {
-        let tokens = SQLTokens(InformationSchemaViews.substitute(in: sql, catalog: catalog))
-        var replacements: [(range: Range<Int>, text: String)] = []
-        var position: Int = 0
-        while position < tokens.tokens.count {
-            defer { position += 1 }
-            if tokens.beginsTableListing(position), tokens.isWord(position + 2, "FROM") {
-                let (parts, end) = Self.name(in: tokens, at: position + 3)
-                guard (1...2).contains(parts.count) else { continue }
-                replacements.append((position..<end, try Self.listing(parts, in: catalog)))
-                position = end - 1
-            } else if !catalog.searchPath.isEmpty,
-                tokens.beginsTableListing(position)
-                    || tokens.areWords(position, ["PRAGMA", "SHOW_TABLES"])
-            {
+    init(_ sql: SQLText, catalog: SQLCatalog) throws(FlightError) {
+        var shown: [String] = []
+        let sql = InformationSchemaViews.substitute(in: sql, catalog: catalog)
+        text = try CatalogReference.replace(in: sql) { reference throws(FlightError) -> String? in
+            switch reference {
+            case .tables([]):
                 // DuckDB 2.0 doesn't call the macro that hides this function by itself.
-                replacements.append(
-                    (
-                        position..<position + 2,
-                        Self.listing(where: "in_search_path(database_name, schema_name)")
-                    ))
-                position += 1
-            } else if let current = catalog.searchPath.first,
-                tokens.areWords(position, ["SHOW", "SCHEMAS"])
-            {
-                let query: String = """
+                return catalog.searchPath.isEmpty
+                    ? nil : Self.listing(where: "in_search_path(database_name, schema_name)")
+            case .tables(let parts): return try Self.listing(parts, in: catalog)
+            case .schemas:
+                guard let current = catalog.searchPath.first else { return nil }
+                return """
                     SELECT database_name, schema_name, schema_name = \(current.sqlText) AS "current" \
                     FROM duckdb_schemas() WHERE database_name = \(SQLCatalog.name.sqlText) ORDER BY ALL
                     """
-                replacements.append((position..<position + 2, query))
-                position += 1
-            } else if tokens.isWord(position, "SHOW") {
-                let (parts, end) = Self.name(in: tokens, at: position + 1)
-                if parts.count == 1, end == tokens.tokens.count || tokens.isSymbol(end, ")"),
-                    !tokens.isWord(position + 1, "TABLES", "DATABASES", "SCHEMAS", "ALL"),
-                    catalog.relation(named: parts) == nil, catalog.systemTable(named: parts) == nil
-                {
-                    mayShowSetting = true
-                }
-            } else if tokens.name(position)?.sqlKey == "system".sqlKey {
-                let (parts, end) = Self.name(in: tokens, at: position)
-                guard parts.count > 1, tokens.isSymbol(end, "("),
-                    let function = parts.last?.lowercased(),
-                    CatalogMacros.functions.contains(function)
-                else { continue }
-                replacements.append((position..<end, function))
-                position = end - 1
+            case .shown(let name):
+                shown.append(name)
+                return nil
+            case .systemFunction(let name):
+                return CatalogMacros.functions.contains(name) ? name : nil
             }
         }
-        text = tokens.text(replacing: replacements)
-    }
-
-    /// The parts of the dotted name at a position, and the position after it.
-    private static func name(in tokens: SQLTokens, at start: Int) -> (parts: [String], end: Int) {
-        var parts: [String] = []
-        var position: Int = start
-        while let part = tokens.name(position) {
-            parts.append(part)
-            guard tokens.isSymbol(position + 1, ".") else { return (parts, position + 1) }
-            position += 2
+        mayShowSetting = shown.contains {
+            catalog.relation(named: [$0]) == nil && catalog.systemTable(named: [$0]) == nil
         }
-        return ([], start)
     }
 
     /// The query for `SHOW TABLES FROM` a catalog, a schema, or a catalog's schema.

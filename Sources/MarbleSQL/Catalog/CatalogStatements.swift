@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// Prints the `CREATE` statements of the catalog's objects, in DuckDB's format.
 struct CatalogStatements: Sendable {
@@ -99,9 +100,10 @@ extension SQLCatalog.Table {
         do throws(FlightError) {
             // Clients can store any text as a default.
             for value in columns.compactMap(\.defaultValue) {
-                let tokens = SQLTokens(value)
-                guard !tokens.isUnbalanced else { throw .syntax("a default is no expression") }
-                try SQLAllowList.checkFunctions(in: tokens)
+                guard let text = SQLText(expression: value) else {
+                    throw .syntax("a default is no expression")
+                }
+                try SQLAllowList.checkFunctions(in: text)
             }
             try create(columns)
         } catch {

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// Stands in for the views of `information_schema` that can't describe a catalog: DuckDB's `tables` has no materialized views, its
 /// `columns` has no identity columns, and neither can be replaced.
@@ -66,35 +67,10 @@ enum InformationSchemaViews {
     }
 
     /// A statement that reads the substitute instead of the original.
-    static func substitute(in sql: String, catalog: SQLCatalog) -> String {
-        let text: String = catalog.hasMaterializedViews ? substitute("tables", in: sql) : sql
-        return catalog.tables.contains(where: \.generatesValues)
-            ? substitute("columns", in: text) : text
+    static func substitute(in sql: SQLText, catalog: SQLCatalog) -> SQLText {
+        let views =
+            (catalog.hasMaterializedViews ? ["tables"] : [])
+            + (catalog.tables.contains(where: \.generatesValues) ? ["columns"] : [])
+        return views.reduce(sql) { CatalogReference.replace(view: $1, by: name(for: $1), in: $0) }
     }
-
-    private static func substitute(_ view: String, in sql: String) -> String {
-        func isOriginal(_ parts: [String]) -> Bool {
-            [["information_schema", view], ["system", "information_schema", view]].contains(
-                parts.map { $0.lowercased() })
-        }
-        guard case let tokens = SQLTokens(sql), !tokens.isUnbalanced
-        else { return sql }
-        var replacements: [(range: Range<Int>, text: String)] =
-            TableReferences(tokens, from: 0).references.filter { isOriginal($0.parts) }.map {
-                ($0.range, name(for: view) + ($0.takesAlias ? " AS \(view.sqlName) " : " "))
-            }
-        guard !replacements.isEmpty else { return sql }
-        let taken: Set<Int> = Set(replacements.flatMap(\.range))
-        // The qualifiers of columns.
-        for start in tokens.tokens.indices where !tokens.isSymbol(start - 1, ".") {
-            guard !taken.contains(start), let parts = tokens.dottedName(at: start)?.0,
-                let count = [2, 3].first(where: { isOriginal(Array(parts.prefix($0))) }),
-                case let end = start + 2 * count - 1, tokens.isSymbol(end, ".")
-            else { continue }
-            replacements.append((start..<end, view.sqlName))
-        }
-        return tokens.text(
-            replacing: replacements.sorted { $0.range.lowerBound < $1.range.lowerBound })
-    }
-
 }

@@ -2,14 +2,15 @@ internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 package import NIOCore
 
 /// The objects that one caller may see. Catalog queries, `DESCRIBE` and Flight SQL's metadata are all answered from it.
 package struct SQLCatalog: Sendable {
     /// The catalog of all objects that aren't temporary.
-    package static let name: String = "memory"
-    package static let temporaryName: String = "temp"
-    package static let defaultSchema: String = "main"
+    package static let name: String = SQLSearchPath.catalogName
+    package static let temporaryName: String = SQLSearchPath.temporaryName
+    package static let defaultSchema: String = SQLSearchPath.defaultSchema
 
     /// An object's full name.
     package struct Name: Sendable, Equatable {

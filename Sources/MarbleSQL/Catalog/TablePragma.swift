@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 
 /// One of DuckDB's table functions that take a table's name and list its columns.

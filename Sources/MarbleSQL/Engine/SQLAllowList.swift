@@ -1,4 +1,5 @@
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// What a client's SQL may contain. All clients share one DuckDB, so nothing may change its catalog or settings, reach a file,
 /// or read another statement's data. Whatever isn't listed is refused, including what a later DuckDB adds.
@@ -51,10 +52,8 @@ enum SQLAllowList {
     }
 
     /// Checks the scalar functions in a text for which DuckDB returns no syntax tree, such as a default or `RETURNING`.
-    static func checkFunctions(in text: SQLTokens) throws(FlightError) {
-        for position in text.tokens.indices where text.isSymbol(position + 1, "(") {
-            guard let name = text.name(position)?.lowercased(), refusedFunctions.contains(name)
-            else { continue }
+    static func checkFunctions(in text: SQLText) throws(FlightError) {
+        if let name = text.calledFunctions.first(where: refusedFunctions.contains) {
             throw refusal(of: name)
         }
     }
@@ -69,37 +68,13 @@ enum SQLAllowList {
     /// The checked words of an `EXPLAIN`, to put before a statement of our own.
     static func explanation(_ words: String) throws(FlightError) -> String {
         let query: String = "SELECT 1"
-        let reading: Reading = try Reading("\(words) \(query)")
-        guard reading.query == query else { throw UnsupportedStatement.error(words) }
-        return String(reading.text.dropLast(query.count))
+        let reading = try reading("\(words) \(query)")
+        guard reading.query == query else { throw UnsupportedStatement.error(reading.text).status }
+        return String(reading.text.description.dropLast(query.count))
     }
 
-    /// A statement that is claimed to only read.
-    struct Reading {
-        /// What DuckDB is to run. It is put together from the checked parts, so DuckDB can't read it in another way.
-        var text: String
-        /// The query in it, which remains to be checked; nil for a `PRAGMA`.
-        var query: String?
-
-        init(_ sql: String) throws(FlightError) {
-            let tokens = SQLTokens(sql)
-            try UnsupportedStatement.check(tokens)
-            let end = tokens.tokens.count
-            let start: Int = SQLExplanation.start(ofStatementIn: tokens)
-            let isPragma = tokens.isWord(start, "PRAGMA")
-            if isPragma, !pragmas.contains(tokens.name(start + 1)?.lowercased() ?? "") {
-                throw UnsupportedStatement.error(sql)
-            }
-            var words: [String] = []
-            for position in 0..<(isPragma ? end : start) {
-                guard
-                    tokens.name(position) != nil || tokens.string(position) != nil
-                        || "(),.".contains(where: { tokens.isSymbol(position, $0) })
-                else { throw UnsupportedStatement.error(sql) }
-                words.append(tokens.text(position..<position + 1))
-            }
-            query = isPragma ? nil : start == 0 ? sql : tokens.text(start..<end)
-            text = (words + (query.map { [$0] } ?? [])).joined(separator: " ")
-        }
+    /// Reads a statement that is claimed to only read.
+    static func reading(_ sql: String) throws(FlightError) -> ReadingStatement {
+        try parsing { () throws(SQLError) in try ReadingStatement(SQLText(sql), pragmas: pragmas) }
     }
 }

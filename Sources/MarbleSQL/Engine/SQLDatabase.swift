@@ -2,6 +2,7 @@ internal import CMarbleDuckDB
 internal import MarbleArrow
 package import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// The functions of DuckDB's library.

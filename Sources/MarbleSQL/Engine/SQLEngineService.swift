@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleArrow
 package import MarbleFlight
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -140,7 +141,8 @@ package final class SQLEngineService: FlightService {
             throw FlightError(.unimplemented, "the query was written for another version of DuckDB")
         }
         let (threads, parser): Lane = request.holderQuery == nil ? clients : holderQueries
-        let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
+        let (texts, syntax) = try await parser.check(
+            request, parameters: Self.constants(parameters))
         let conditions: [String: [ScanComparison]] = try await ZonedComparisons(
             database: database, threads: threads
         ).resolve(syntax.conditions, in: request.timeZone)
@@ -157,12 +159,11 @@ package final class SQLEngineService: FlightService {
         let database = state.isLarge ? parallelDatabase : database
         do {
             let query = try await threads.run { [node] in
-                var checked = request
-                checked.sql = sql
                 let inputs = try StatementInputs(
-                    of: checked, naming: names, readsRows: syntax.catalogUse.readsRows, in: state,
+                    of: request, texts, naming: names, readsRows: syntax.catalogUse.readsRows,
+                    in: state,
                     of: node)
-                return try SQLQuery(checked, reading: inputs, in: database, isOnlyRun: isOnlyRun)
+                return try SQLQuery(request, reading: inputs, in: database, isOnlyRun: isOnlyRun)
             }
             return try await body(query, state)
         } catch let error as FlightError {

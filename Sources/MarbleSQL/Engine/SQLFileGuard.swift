@@ -1,4 +1,5 @@
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Keeps DuckDB from reading a file in place of a table.
 ///

@@ -1,6 +1,7 @@
 package import MarbleArrow
 package import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Reads and writes this machine's files through DuckDB, for the command line. Blocking; used by one thread.

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Runs an `INSERT … VALUES` for many rows of parameters, as statements that repeat its rows. Blocking.
 ///
@@ -36,11 +37,9 @@ final class SQLParameterRows {
     private var needsForms: Bool = false
 
     /// Nil for another kind of statement.
-    ///
-    /// - Parameter single: `sql`, prepared on the connection.
-    init?(_ sql: String, _ single: SQLStatement, on connection: SQLConnection) {
+    init?(_ single: SQLStatement, on connection: SQLConnection) {
         let names: [String] = single.parameterNames
-        guard !names.isEmpty, let insert = SQLValuesInsert(sql) else { return nil }
+        guard !names.isEmpty, let insert = SQLValuesInsert(single.text) else { return nil }
         (self.insert, self.single, self.connection) = (insert, single, connection)
         positions = Dictionary(zip(names.map { $0.lowercased() }, 0...)) { first, _ in first }
         runCountMax = min(

@@ -1,6 +1,10 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
+
+/// A request's statement, and for a change the one that reads its rows.
+typealias CheckedTexts = (statement: SQLText, result: SQLText?)
 
 /// Parses what clients send and checks it against the allow list, before DuckDB binds any of it.
 final class SQLParser: Sendable {
@@ -20,48 +24,50 @@ final class SQLParser: Sendable {
         self.threads = threads
     }
 
-    /// The text to run for a request, and the tables that it reads.
+    /// The texts to run for a request, which are tokenized only here, and the tables that it reads.
     ///
     /// - Parameter parameters: the values that conditions may use.
     func check(
         _ request: SQLRequest, parameters: [SQLConstant?]
-    ) async throws -> (sql: String, syntax: SQLSyntax) {
+    ) async throws -> (texts: CheckedTexts, syntax: SQLSyntax) {
         var views: [[SQLSyntaxTree]] = []
         for view in request.names?.views ?? [] {
             views.append(try await requiredTrees(of: view.query))
         }
         guard let change = request.change else {
-            let reading = try SQLAllowList.Reading(request.sql)
-            guard let query = reading.query else { return (reading.text, .pragma) }
+            let reading = try SQLAllowList.reading(request.sql)
+            guard let query = reading.query else { return ((reading.text, nil), .pragma) }
             guard let trees = try await trees(of: query) else {
-                throw UnsupportedStatement.error(request.sql)
+                throw UnsupportedStatement.error(reading.text).status
             }
-            return (reading.text, SQLSyntax(trees, views: views, parameters: parameters))
+            return ((reading.text, nil), SQLSyntax(trees, views: views, parameters: parameters))
         }
         // DuckDB serializes only queries. Outside the main one, a client's SQL can read only in subqueries, as of RETURNING.
-        let texts =
-            (change.reads == nil ? [request.sql] : []) + change.preparations + change.steps + [
-                change.result
-            ]
-        let tokens = texts.map { SQLTokens($0) }
-        for text in tokens { try SQLAllowList.checkFunctions(in: text) }
-        let subqueries = tokens.flatMap { $0.subqueries.map($0.text) }
+        let texts = ([request.sql] + change.preparations + change.steps + [change.result]).map {
+            SQLText($0)
+        }
+        let unparsed = texts.dropFirst(change.reads == nil ? 0 : 1)
+        for text in unparsed { try SQLAllowList.checkFunctions(in: text) }
+        let subqueries = unparsed.flatMap(\.subqueries).map(\.description)
         var main: [SQLSyntaxTree] = []
         if let reads = change.reads { main = try await requiredTrees(of: reads) }
         var others: [SQLSyntaxTree] = []
         for query in subqueries { others += try await requiredTrees(of: query) }
-        return (request.sql, SQLSyntax(main, others: others, views: views, parameters: parameters))
+        return (
+            (texts[0], texts.last),
+            SQLSyntax(main, others: others, views: views, parameters: parameters)
+        )
     }
 
     /// The checked tree of a query; nil for any other statement, such as `EXPLAIN`.
     func tree(ofQuery sql: String) async throws -> SQLSyntaxTree? {
-        guard try SQLAllowList.Reading(sql).query?.exact == sql.exact else { return nil }
+        guard try SQLAllowList.reading(sql).query?.exact == sql.exact else { return nil }
         return try await trees(of: sql)?.first
     }
 
     private func requiredTrees(of query: String) async throws -> [SQLSyntaxTree] {
         guard let trees = try await trees(of: query) else {
-            throw UnsupportedStatement.error(query)
+            throw UnsupportedStatement.error(SQLText(query)).status
         }
         return trees
     }

@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 
 /// A statement over tables as they were at one moment. Blocking; used by one thread at a time, but for `cancel()`.
@@ -10,7 +11,8 @@ final class SQLQuery: @unchecked Sendable {
 
     private var statement: SQLStatement
     private let workspace: StatementWorkspace
-    private let sql: String
+    /// The statement that reads the rows of a change.
+    private let result: SQLText
     private let change: SQLRowChange?
     /// Of parameters with numbers, which a change may have in both of its statements, those of each.
     private let numbers: [[Int]]?
@@ -24,8 +26,7 @@ final class SQLQuery: @unchecked Sendable {
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
     private var resultParameters: ArrowRecordBatch?
-    private lazy var parameterRows: SQLParameterRows? = SQLParameterRows(
-        sql, statement, on: connection)
+    private lazy var parameterRows: SQLParameterRows? = SQLParameterRows(statement, on: connection)
     private static let batchCountAtOnce = 8
 
     private var connection: SQLConnection { workspace.connection }
@@ -38,17 +39,13 @@ final class SQLQuery: @unchecked Sendable {
         _ request: SQLRequest, reading inputs: StatementInputs, in database: SQLDatabase,
         isOnlyRun: Bool
     ) throws(FlightError) {
-        var (sql, change) = (inputs.catalogText?.text ?? request.sql, request.change)
-        let texts = change.map { [sql, $0.result] } ?? []
-        let renumbered = texts.map { SQLTokens($0).numberingParameters() }
-        if renumbered.contains(where: { !$0.numbers.isEmpty }) {
-            numbers = renumbered.map(\.numbers)
-            sql = renumbered[0].text
-            change?.result = renumbered[1].text
-        } else {
-            numbers = nil
+        var sql = inputs.catalogText?.text ?? inputs.texts.statement
+        let change = request.change
+        let renumbered = (inputs.texts.result.map { [sql, $0] } ?? []).map {
+            $0.numberingParameters()
         }
-        self.sql = sql
+        numbers = renumbered.allSatisfy(\.numbers.isEmpty) ? nil : renumbered.map(\.numbers)
+        (sql, result) = (renumbered.first?.text ?? sql, renumbered.last?.text ?? .empty)
         self.change = change
         existing = inputs.existing
         readsEnums = inputs.hasEnums
@@ -60,7 +57,7 @@ final class SQLQuery: @unchecked Sendable {
         do throws(FlightError) {
             sql = try workspace.defineNames(for: sql)
             statement = try SQLStatement(
-                try (change?.explanation.map(SQLAllowList.explanation) ?? "") + sql,
+                sql, after: try change?.explanation.map(SQLAllowList.explanation) ?? "",
                 on: workspace.connection, form: form, isOnlyRun: isOnlyRun)
         } catch {
             throw workspace.callbackFailure ?? error
@@ -68,7 +65,7 @@ final class SQLQuery: @unchecked Sendable {
         let kinds =
             change == nil || change?.explanation != nil
             ? SQLStatement.readingKinds : SQLStatement.fillingKinds
-        guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
+        guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql).status }
         if change != nil { statement.inferAssignedTypes(from: SQLChange.target) }
     }
 
@@ -79,7 +76,7 @@ final class SQLQuery: @unchecked Sendable {
         var columns: ArrowSchema? = change == nil ? try statement.expectedSchema() : ArrowSchema([])
         let dependsOnValues: Bool =
             columns == nil
-            || parameterCount > 0 && ParameterSites(sql).all.contains(where: \.mayShapeResult)
+            || statement.sites.all.contains(where: \.mayShapeResult)
         var parameters = ArrowSchema([])
         if let values, values.rowCount > 0 {
             if dependsOnValues {
@@ -88,7 +85,7 @@ final class SQLQuery: @unchecked Sendable {
             }
         } else {
             let inference = try ParameterInference(
-                sql, statement, isChange: change != nil, on: connection)
+                statement, isChange: change != nil, on: connection)
             columns =
                 columns ?? inference.resultSchema(form: SQLResultForm(hasEnumStrings: readsEnums))
             parameters = try addingResultParameters(to: inference.parameterSchema)
@@ -105,7 +102,7 @@ final class SQLQuery: @unchecked Sendable {
             return schema
         }
         let others: [ArrowField] = try ParameterInference(
-            change.result, SQLStatement(change.result, on: connection), isChange: true,
+            SQLStatement(result, on: connection), isChange: true,
             on: connection
         ).parameterSchema.fields
         guard let numbers else { return ArrowSchema(schema.fields + others) }
@@ -172,7 +169,7 @@ final class SQLQuery: @unchecked Sendable {
             try naming { () throws(FlightError) in try connection.run(step) }
         }
         statement = try SQLStatement(
-            change.result, on: connection,
+            result, on: connection,
             form: SQLResultForm(isStored: true, hasEnumStrings: readsEnums), isOnlyRun: true)
         try statement.bind(0, of: resultParameters ?? ArrowRecordBatch.empty(ArrowSchema([])))
         try naming { () throws(FlightError) in try statement.start() }

@@ -1,6 +1,7 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// A statement, and its result while it runs. Blocking; used by one thread at a time.
 final class SQLStatement {
@@ -15,7 +16,9 @@ final class SQLStatement {
     private static let binderError: Int32 = 24
 
     private let connection: SQLConnection
-    private let sql: String
+    /// Empty for a statement without a client's parameters.
+    private(set) var text: SQLText = .empty
+    private(set) lazy var sites: ParameterSites = ParameterSites(parameterCount > 0 ? text : .empty)
     private var parsed: duckdb_extracted_statements?
     /// Nil if the statement runs without being prepared.
     private var handle: duckdb_prepared_statement?
@@ -39,7 +42,7 @@ final class SQLStatement {
 
     /// By position. DuckDB infers no type for these, and would round their nanoseconds, possibly into the next year.
     private lazy var calendarArguments: Set<Int> = {
-        let names: Set<String> = ParameterSites(sql).calendarArguments
+        let names: Set<String> = sites.calendarArguments
         let fields: [ArrowField] = (try? parameterSchema())?.fields ?? []
         return Set(fields.indices.filter { names.contains(fields[$0].name.lowercased()) })
     }()
@@ -54,7 +57,6 @@ final class SQLStatement {
         _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm(),
         isOnlyRun: Bool = false
     ) throws(FlightError) {
-        self.sql = sql
         self.form = form
         self.connection = connection
         let count = try Self.extract(sql, into: &parsed, on: connection)
@@ -69,6 +71,15 @@ final class SQLStatement {
         guard duckdb.prepare_extracted_statement(connection.handle, parsed, 0, &handle) == 0 else {
             throw SQLFailure.error(duckdb.prepare_error(handle))
         }
+    }
+
+    /// A client's statement, possibly after the words of an `EXPLAIN`.
+    convenience init(
+        _ text: SQLText, after prefix: String = "", on connection: SQLConnection,
+        form: SQLResultForm = SQLResultForm(), isOnlyRun: Bool = false
+    ) throws(FlightError) {
+        try self.init(prefix + text.description, on: connection, form: form, isOnlyRun: isOnlyRun)
+        self.text = text
     }
 
     /// Throws DuckDB's error for a text that it can't parse. Nothing is bound or run.
@@ -138,18 +149,7 @@ final class SQLStatement {
     /// Gives each parameter in the form `(?) AS column` the type of that column: DuckDB infers none in a select list.
     func inferAssignedTypes(from table: String) {
         guard targets.contains(where: { $0.kind == nil }) else { return }
-        let sites = ParameterSites(sql)
-        let uses = Dictionary(grouping: sites.all, by: \.identifier)
-        var assigned: [(position: Int, column: String)] = []
-        for site in sites.all where uses[site.identifier]?.count == 1 {
-            let (start, end): (Int, Int) = (site.tokens.lowerBound, site.tokens.upperBound)
-            guard sites.text.isSymbol(start - 1, "("), sites.text.isSymbol(end, ")"),
-                sites.text.name(start - 2) == nil || sites.text.isWord(start - 2, "SELECT"),
-                sites.text.isWord(end + 1, "AS"), sites.text.name(end + 2) != nil,
-                let number = Int(site.identifier), targets.indices.contains(number - 1)
-            else { continue }
-            assigned.append((number - 1, sites.text.text(end + 2..<end + 3)))
-        }
+        let assigned = sites.assigned.filter { targets.indices.contains($0.position) }
         inferTypes(of: assigned[...], from: table)
     }
 

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleJSON
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// A value that a statement compares a column with.
 enum SQLConstant: Codable, Sendable, Equatable {

@@ -1,9 +1,11 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// What one statement reads from the node: tables, sequences and the catalog.
 struct StatementInputs {
+    let texts: CheckedTexts
     let tables: [NodeTable]
     /// The tables for `SQLRowChange.existing`.
     let existing: [(SQLExistingRows, NodeTable)]
@@ -19,7 +21,8 @@ struct StatementInputs {
 
     /// - Parameter names: of the tables that the statement names.
     init(
-        of request: SQLRequest, naming names: [String], readsRows: Bool, in state: SQLState,
+        of request: SQLRequest, _ texts: CheckedTexts, naming names: [String], readsRows: Bool,
+        in state: SQLState,
         of node: NodeTables
     ) throws {
         let change = request.change
@@ -48,10 +51,10 @@ struct StatementInputs {
         numbered =
             tables.first { $0.name.lowercased() == change?.numberedTable?.lowercased() }?.numbered
         if change?.repeatsNumberedScan == true { numbered?.fix() }
-        self.readsRows = readsRows
+        (self.texts, self.readsRows) = (texts, readsRows)
         sequences = StatementSequences(request, node: node)
         catalog = state.catalog
-        catalogText = try catalog.map { try CatalogQueryText(request.sql, catalog: $0) }
+        catalogText = try catalog.map { try CatalogQueryText(texts.statement, catalog: $0) }
     }
 
     /// Every table that DuckDB can scan.

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// The connection of one statement, with the temporary views, macros, types and tables that its names refer to.
 ///
@@ -35,12 +36,10 @@ final class StatementWorkspace {
     }
 
     /// Creates the temporary objects, and returns the statement with the results of its nested `DESCRIBE`s.
-    func defineNames(for sql: String) throws(FlightError) -> String {
+    func defineNames(for sql: SQLText) throws(FlightError) -> SQLText {
         for type in request.types ?? [] { try connection.run(type.creation) }
         try defineSequences()
-        for text in [sql] + (request.names?.views.map(\.query) ?? []) {
-            for table in inputs.tables { try Self.checkNames(text, table) }
-        }
+        for table in inputs.tables { try checkNames(sql, table) }
         let emptyTables = try defineTables()
         if let catalog = inputs.catalog {
             macros = try CatalogMacros(
@@ -51,7 +50,7 @@ final class StatementWorkspace {
         try request.names?.defineViews(catalog: inputs.catalog, on: connection)
         let evaluated =
             inputs.readsRows && !emptyTables.isEmpty
-            ? NestedDescriptions.evaluate(in: sql, on: connection) : sql
+            ? NestedDescriptions.evaluate(in: sql, by: { (try? connection.run($0)) != nil }) : sql
         let changed = request.change?.tables.map(\.sqlKey) ?? []
         for table in emptyTables where inputs.readsRows || changed.contains(table.name.sqlKey) {
             try connection.run("DROP TABLE temp.main.\(table.name.sqlName)")
@@ -106,14 +105,12 @@ final class StatementWorkspace {
     }
 
     /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
-    private static func checkNames(_ sql: String, _ table: NodeTable) throws(FlightError) {
+    private func checkNames(_ sql: SQLText, _ table: NodeTable) throws(FlightError) {
         let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.sqlKey }
             .filter { $0.value.count > 1 }
         guard !alike.isEmpty else { return }
-        let tokens = SQLTokens(sql)
-        for position in tokens.tokens.indices {
-            guard let name = tokens.name(position), let names = alike[name.sqlKey], name != names[0]
-            else { continue }
+        for name in sql.names + (request.names?.views.flatMap(\.text.names) ?? []) {
+            guard let names = alike[name.sqlKey], name != names[0] else { continue }
             let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
             throw FlightError(
                 .invalidArgument,

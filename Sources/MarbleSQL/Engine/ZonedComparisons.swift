@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Converts the times in a statement's comparisons from its session's zone to UTC, so that scans can use them.
 ///

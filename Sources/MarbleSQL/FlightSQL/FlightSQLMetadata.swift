@@ -1,5 +1,6 @@
 package import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Questions about what there is. Columns, their types and whether they may hold nulls are those of
 /// `format/FlightSql.proto`: drivers check them.

@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Chooses the types to announce for a statement's parameters, to which drivers convert their values.
 ///
@@ -68,16 +69,15 @@ struct ParameterInference {
         "HOUR", "MINUTE", "SECOND",
     ]
 
-    /// - Parameter statement: `sql`, prepared on the connection.
-    init(_ sql: String, _ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
+    init(_ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
         throws(FlightError)
     {
-        original = ParameterSites(statement.parameterCount > 0 ? sql : "")
+        original = statement.sites
         repeated = RepeatedParameters(original)
         reported = try statement.parameterSchema()
         self.connection = connection
         self.isChange = isChange
-        remainingVariantCount = 8 + Self.boundTokenCountMax / (repeated.sites.text.tokens.count + 1)
+        remainingVariantCount = 8 + Self.boundTokenCountMax / (repeated.sites.tokenCount + 1)
         choose()
     }
 
@@ -205,7 +205,7 @@ struct ParameterInference {
         guard precision <= NumberParameter.digitCountMax else {
             let isComputed: Bool =
                 site.role == .compared
-                && sites.text.followsCall(of: Self.measures, site.tokens.lowerBound)
+                && sites.site(site, followsCallOf: Self.measures)
             return isComputed && scale <= Self.numberScaleMax
                 ? .number(exactScale: scale) : .type(type)
         }
@@ -217,7 +217,7 @@ struct ParameterInference {
     private mutating func choice(ofArithmetic index: Int) -> Choice {
         let site: ParameterSite = sites.all[index]
         let operand: ArrowType? =
-            site.operand == nil ? nil : bind([index], usesGuesses: false)[index]
+            sites.operand(of: site) == nil ? nil : bind([index], usesGuesses: false)[index]
         let times: [Candidate] = operand == .date32 ? [.date] : [.timestamp, .date]
         let guess: Candidate = guess(index, among: [.number, .integer] + times + [.interval])
         guard guess == .number, let operand else { return guess.choice }
@@ -234,11 +234,7 @@ struct ParameterInference {
 
     /// In `? IS NULL OR id = ?` and `id = ? OR ? IS NULL`, both parameters get the same value.
     private func choice(beside index: Int) -> Choice? {
-        let range: Range<Int> = sites.all[index].tokens
-        let isLast: Bool =
-            sites.text.isWord(range.lowerBound - 1, "OR")
-            && !sites.text.isWord(range.upperBound + 2, "OR")
-        let step: Int = isLast ? -1 : 1
+        let step = sites.isLastAlternative(sites.all[index]) ? -1 : 1
         return choices[index + step] ?? choices[index - step]
     }
 
@@ -262,10 +258,8 @@ struct ParameterInference {
 
     /// DuckDB rejects `NULL - INTERVAL 1 DAY` as ambiguous, so each such site would fail the variants of the others.
     private mutating func guessTimesBesideIntervals() {
-        for site in sites.all where site.role == .term {
-            if sites.text.isWord(site.tokens.upperBound + 1, "INTERVAL") {
-                guesses[site.identifier] = .timestamp
-            }
+        for site in sites.all where sites.precedesInterval(site) {
+            guesses[site.identifier] = .timestamp
         }
     }
 
@@ -321,8 +315,7 @@ struct ParameterInference {
             guard let number = numbers[index] else {
                 return guesses[site.identifier]?.sample ?? "NULL"
             }
-            guard let operand = site.operand else { return "$\(number)" }
-            let other: String = ParameterSites(sites.text.text(operand)).statement { _ in "NULL" }
+            guard let other = sites.operand(of: site) else { return "$\(number)" }
             let typed: String = "CASE WHEN true THEN $\(number) ELSE \(other) END"
             return site.role == .comparedList ? "[\(typed)]" : typed
         }
@@ -335,16 +328,6 @@ struct ParameterInference {
         guard remainingVariantCount > 0 else { return nil }
         remainingVariantCount -= 1
         return try? SQLStatement(sites.statement(replacing: expression), on: connection)
-    }
-}
-
-extension SQLTokens {
-    /// Whether a call of one of the functions and one operator precede a position.
-    fileprivate func followsCall(of functions: [String], _ position: Int) -> Bool {
-        guard let end = [position - 2, position - 3].first(where: { isSymbol($0, ")") }),
-            let opening = tokens[..<end].lastIndex(where: { $0.closing == end })
-        else { return false }
-        return functions.contains { isWord(opening - 1, $0) }
     }
 }
 

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Composes the queries that the holders of a table's remote shards run for one scan.

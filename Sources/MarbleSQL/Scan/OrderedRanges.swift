@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Divides a scan for a top-N into ranges of its first sort column, best first, and stops once the top-N needs no further range.
 ///

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// What a scan in a statement's plan reads.

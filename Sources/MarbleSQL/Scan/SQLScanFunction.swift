@@ -1,6 +1,7 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// DuckDB's table function `marble_scan(number)`: reads a source of the database. `marble_lookup(number, name)` reads the table
 /// that a lookup finds for a name.

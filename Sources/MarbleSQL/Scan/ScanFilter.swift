@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Translates a predicate into what the node's scans accept: a condition with parameters, and a batch of keys.

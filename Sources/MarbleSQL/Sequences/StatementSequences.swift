@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// The SQL process's request for values of a sequence. The reply has them as 64-bit integers.
@@ -43,7 +44,9 @@ final class StatementSequences: Sendable {
 
     /// Blocks until the node has answered.
     func next(_ count: Int, of position: Int) throws(FlightError) -> [UInt8] {
-        guard arguments.indices.contains(position) else { throw SequenceReferences.needsLiteral }
+        guard arguments.indices.contains(position) else {
+            throw SequenceReferences.needsLiteral.status
+        }
         let request: SQLSequenceRequest = SQLSequenceRequest(
             token: token, name: SequenceCall.storedName(arguments[position]), count: count)
         do throws(FlightError) {

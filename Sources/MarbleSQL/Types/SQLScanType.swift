@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 
 /// How DuckDB gets the declared types of a table's column: as its own extension types, or by a cast of the stored values.
 struct SQLScanType {

@@ -2,6 +2,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Applies a caller's permissions to statements, whose names stand for tables in any case.
 struct StatementAccess: Sendable {

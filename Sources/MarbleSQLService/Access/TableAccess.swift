@@ -4,6 +4,7 @@ package import MarbleFlight
 internal import MarbleJSON
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Decides what a caller may do with schemas, tables, views and types.
 ///

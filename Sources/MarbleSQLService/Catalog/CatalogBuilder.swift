@@ -4,6 +4,7 @@ internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import NIOCore
 

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Runs an `ALTER TABLE` that changes a column or a constraint.
 struct AlterTableRun: Sendable {

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 extension ArrowField {
     /// Makes it an identity column with a new counter, as a statement declares.

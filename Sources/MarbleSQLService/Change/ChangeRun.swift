@@ -1,8 +1,8 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Runs a statement that changes rows or the catalog: checks the caller's role, and repeats it until it has taken effect.
 struct ChangeRun: Sendable {
@@ -62,20 +62,8 @@ struct ChangeRun: Sendable {
             default:
                 return try await write(in: ticket.transaction) { scope in
                     let (sql, statement) = try rebind(statement, ticket, in: scope)
-                    if !host.database.catalog.views.isEmpty,
-                        let table = try statement.change.table.map(scope.table)
-                    {
-                        try withStatus { () throws(DatabaseError) in
-                            try host.database.catalog.views.checkWritable(table.name)
-                        }
-                    }
-                    if sql.session?.timeZone != nil {
-                        try Self.checkZonedReturning(of: statement.change, in: scope)
-                    }
-                    var result: SQLChangeResult = try await RowChangeRun(
-                        sql: sql, statement: statement, parameters: ticket.parameters,
-                        scope: scope
-                    ).perform()
+                    var result = try await ChangeRun(sql: sql).attempt(
+                        statement.change, ticket.parameters, in: scope)
                     result.rows = try result.rows.map(SQLResultForm.returned)
                     if let rows = result.rows, let zone = sql.session?.timeZone {
                         result.rows = try SQLTimeZone.applying(zone, to: rows)
@@ -88,33 +76,28 @@ struct ChangeRun: Sendable {
         }
     }
 
-    /// Generated columns are stored as UTC computes them, but `RETURNING` would compute them in the session's time zone.
-    private static func checkZonedReturning(of change: SQLChange, in scope: StatementScope) throws {
-        var (text, alias): (String, String?) = (
-            change.returning?.list ?? "", change.returning?.alias
-        )
-        if case .insert(let insert) = change, let conflict = insert.conflict {
-            (text, alias) = (text + " " + conflict.action, insert.alias)
+    /// Plans and runs a change of rows for the table as a scope sees it.
+    private func attempt(
+        _ change: SQLChange, _ parameters: ArrowRecordBatch?, in scope: StatementScope
+    ) async throws -> SQLChangeResult {
+        let table = try scope.table(change.table ?? "")
+        try withStatus { () throws(DatabaseError) in
+            try host.database.catalog.views.checkWritable(table.name)
         }
-        guard !text.isEmpty, let name = change.table else { return }
-        let schema: ArrowSchema = try scope.table(name).schema
-        for field in schema.generatedFields
-        where SQLColumnUse(by: text, alias: alias ?? name.sqlName).mayRead(field.name) {
-            let words: SQLColumnUse = SQLColumnUse(
-                by: field.generation?.expression, alias: name.sqlName)
-            var isZoned: Bool = [
-                "timestamptz", "timetz", "make_timestamptz", "to_timestamp", "timezone", "zone",
-                "strptime", "try_strptime",
-            ].contains(where: words.mayRead)
-            for case .timestamp(_, .some) in ArrowSchema([field]).generationColumns.compactMap(
-                schema.index(of:)
-            ).map({ schema.fields[$0].type }) { isZoned = true }
-            guard isZoned else { continue }
-            throw FlightError(
-                .unimplemented,
-                "RETURNING and ON CONFLICT can read the generated column \"\(field.name)\" only in the time zone UTC; query the row afterwards"
-            )
+        let rows: RowChange
+        switch change {
+        case .rows(let written): rows = written
+        case .truncate where !scope.isInTransaction:
+            return SQLChangeResult(rowCount: try await host.apply(.truncate(table: table.name)))
+        case .truncate where table.primaryKey.isEmpty:
+            return SQLChangeResult(rowCount: Int64(try await scope.empty(table)))
+        case .truncate: rows = .edit(SQLEdit(table: table.name, [.delete]))
+        default: throw FlightError(.internal, "the statement changes no rows")
         }
+        let plan = try RowChangePlan(rows, of: table)
+        if host.timeZone != nil { try plan.checkZonedReads() }
+        return try await RowChangeRun(sql: sql, plan: plan, parameters: parameters, scope: scope)
+            .perform()
     }
 
     /// Runs an attempt to change rows until its writes are committed, or are part of the transaction.

@@ -14,6 +14,11 @@ struct ChangeTally {
     mutating func add(_ part: SQLChangeResult) throws(FlightError) {
         rowCount = part.rowCount.map { $0 + (rowCount ?? 0) }
         guard let rows = part.rows else { return }
+        guard !rows.columns.isEmpty else {
+            throw FlightError(
+                .invalidArgument,
+                "RETURNING selects no column; keep at least one, or omit the clause")
+        }
         returned.append(rows)
         byteCount += rows.byteCount
         guard byteCount > byteCountMax else { return }

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Derives a table's next definition from an `ALTER TABLE` that changes a default or a constraint.
 struct ConstraintAlteration {

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleEnvironment
 package import MarbleFlight
 package import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Bulk ingestion: creates a table from an Arrow stream, appends the stream to a table, or replaces a table by it.
@@ -23,7 +24,7 @@ package struct IngestRun: Sendable {
         let path: SQLSearchPath = sql.resolver.path
         let parts: [String] = ingest.qualifiers + [ingest.table]
         var resolved: FlightSQLIngest = ingest
-        resolved.table =
+        resolved.table = try parsing { () throws(SQLError) in
             if !ingest.isTemporary,
                 ingest.qualifiers.first?.sqlKey == SQLCatalog.temporaryName.sqlKey
             {
@@ -31,6 +32,7 @@ package struct IngestRun: Sendable {
             } else {
                 try path.created(parts, isTemporary: ingest.isTemporary, acceptsStored: true)
             }
+        }
         (self.sql, self.ingest, self.driverTransaction) = (sql, resolved, driverTransaction)
     }
 

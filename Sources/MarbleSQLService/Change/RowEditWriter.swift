@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleStore
 
 /// Writes the changes of a `SQLEditSearch`: deletes the rows that they update or delete, and inserts the new ones.

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// How an `INSERT` resolves conflicts with existing rows: by `ON CONFLICT`, `OR IGNORE` or `OR REPLACE`.
 ///
@@ -52,7 +53,7 @@ struct SQLConflictPlan {
         constraints = try Self.constraints(for: insert, of: table, spelled)
         if !generated.isEmpty {
             let returned: SQLColumnUse = SQLColumnUse(
-                by: insert.isIgnoring ? nil : insert.returning,
+                by: insert.isIgnoring ? [] : [insert.returning],
                 alias: insert.alias ?? table.name.sqlName)
             if let column = generated.first(where: returned.mayRead)
                 ?? constraints.joined().first(where: generated.contains)
@@ -208,13 +209,13 @@ struct SQLConflictPlan {
             INSERT INTO \(Self.rows) AS \(alias) (\(own), \(Self.clauseColumn), \(Self.nullColumn)) \
             SELECT \(own), 1, CASE WHEN \(Self.isComplete(constraints[0])) THEN 0 ELSE rowid + 1 END \
             FROM \(target) \(filter) ON CONFLICT (\(unique), \(Self.nullColumn)) \
-            \(insert.conflict?.action ?? "DO UPDATE SET \(replacing)") \
+            \(insert.conflict?.action.description ?? "DO UPDATE SET \(replacing)") \
             RETURNING \(own), \(Self.clauseColumn), \(identityNames.joined(separator: ", "))\(returning)
             """
     }
 
     private var use: SQLColumnUse {
-        SQLColumnUse(by: (insert.conflict?.action ?? "") + returning, alias: alias)
+        SQLColumnUse(by: [insert.conflict?.action, insert.returning], alias: alias)
     }
 
     /// Unused columns lose their types: DuckDB can't resolve conflicts beside some, such as arrays of size 0.

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// The query with which DuckDB finds the changes of a `SQLEdit`.
 ///
@@ -45,7 +46,8 @@ struct SQLEditSearch {
         let copied: [String?] = (sourceColumns ?? []).indices.map { "#\($0 + 1)" }
         let (names, expressions): ([String]?, [String?])
         switch action.values {
-        case .listed(let columns, let listed): (names, expressions) = (columns, listed)
+        case .listed(let columns, let listed):
+            (names, expressions) = (columns, listed.map { $0?.description })
         case .byName where sourceColumns != nil: (names, expressions) = (sourceColumns, copied)
         case .byPosition where sourceColumns != nil: (names, expressions) = (nil, copied)
         default: return []
@@ -68,7 +70,7 @@ struct SQLEditSearch {
         }
     }
 
-    private static func positions(of names: [String], in table: DatabaseState.TableOutline)
+    static func positions(of names: [String], in table: DatabaseState.TableOutline)
         throws(FlightError) -> [Int]
     {
         let known = Dictionary(zip(table.schema.fields.map(\.name.sqlKey), 0...)) { first, _ in
@@ -147,7 +149,7 @@ struct SQLEditSearch {
 
     /// A large join scatters the rows. In the table's order, each batch of them touches few files.
     private var order: String {
-        if case .filter(_, false) = edit.selection { return "" }
+        guard edit.isJoined else { return "" }
         // New rows have no identity, and without a key they keep their order.
         let isAppended: Bool = table.primaryKey.isEmpty
         if isAppended, table.schema.fields.contains(where: { $0.name.sqlKey == "rowid".sqlKey }) {
@@ -204,7 +206,7 @@ struct SQLEditSearch {
     /// The columns that a clause keeps are read only for `RETURNING`.
     private func values(ofClause clause: Int) -> [Assignment] {
         guard edit.returning != nil else { return assignments[clause] }
-        let use = SQLColumnUse(by: edit.returning, alias: edit.alias)
+        let use = SQLColumnUse(by: [edit.returning], alias: edit.alias)
         let unread = Set<String>(table.inexactColumns.filter { !use.mayRead($0) }).subtracting(
             table.schema.generationColumns)
         let assigned = Set<Int>(assignments[clause].map(\.column))
@@ -221,7 +223,7 @@ struct SQLEditSearch {
     private func query(_ purpose: Purpose) -> String {
         switch edit.selection {
         case .merge(let source): return query(purpose, merging: source)
-        case .filter(let filter, let isJoined):
+        case .filter:
             let values: [String] = filterValues.map { column, value in
                 // Alone, a parameter has no type; but to give it one would change how its value is cast.
                 value == "?" && purpose == .description
@@ -230,10 +232,8 @@ struct SQLEditSearch {
                         ? "(\(value)) AS \(name(of: column))" : "(\(value))"
             }
             let row: String = identityValues(purpose).joined(separator: ", ")
-            // Of several rows that one is joined with, the first counts.
             return
-                "\(edit.prefix)SELECT \((values + ["0", row]).joined(separator: ", ")) FROM \(target(purpose)) \(filter)"
-                + (isJoined ? " QUALIFY row_number() OVER (PARTITION BY \(row)) = 1" : "")
+                "\(edit.prefix)SELECT \((values + ["0", row]).joined(separator: ", ")) FROM \(target(purpose))\(edit.filter(identity: row))"
         }
     }
 

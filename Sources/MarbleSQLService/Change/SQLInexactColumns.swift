@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// The stored rows that some rows replace, and the ascending positions of those that replace one.
 typealias ReplacedRows = (rows: ArrowRecordBatch, found: [Int])

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// What a `CREATE TABLE` says beyond names and types, as DuckDB has understood it.
 struct SQLTableDefinition {

@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Creates or replaces a table atomically: fills a hidden staging table, and then has one log entry give it its name. Readers
 /// see the old rows or the new ones, and a failure leaves the old table.
@@ -57,7 +58,7 @@ struct TablePublication: Sendable {
         guard schema != QualifiedName.defaultSchema else { return }
         try await host.linearize()
         guard host.database.catalog.objects.object(.schema, named: schema) != nil else {
-            throw SQLSearchPath.noSchema(schema)
+            throw SQLSearchPath.noSchema(schema).status
         }
     }
 

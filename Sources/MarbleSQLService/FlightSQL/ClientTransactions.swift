@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleEnvironment
 package import MarbleFlight
 package import MarbleSQL
+package import MarbleSQLSyntax
 internal import NIOCore
 
 /// Arrow Flight SQL: what drivers such as ADBC's and JDBC's call.
@@ -264,7 +265,7 @@ package struct FlightSQLService: SQLTransactionControl {
         try await session.track(ticket) {
             let statement = try await session.prepare(ticket)
             guard !statement.isQuery else {
-                try UnsupportedStatement.check(ticket.sql)
+                try statement.checkIsSupported()
                 throw FlightError(
                     .invalidArgument,
                     "the statement was sent as an update, but it is a query or isn't supported; execute it as a query"

@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Flight's session options `catalog`, `schema` and `timezone`, by which drivers read and change a session's settings.
 struct SessionOptions: Sendable {

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 package import MarbleFlight
-package import MarbleSQL
+internal import MarbleSQL
+package import MarbleSQLSyntax
 internal import NIOCore
 
 /// Serves a call with a statement in a ticket. Every statement has a result, and names its transaction itself.

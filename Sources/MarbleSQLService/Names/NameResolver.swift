@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Resolves the names of a session's statements in one catalog, and expands the views among them.
@@ -19,8 +20,10 @@ struct NameResolver: Sendable {
             access.shows(schema: name) ? objects.object(.schema, named: name)?.name : nil
         }
 
-        func checkAccess(toSchema name: String) throws(FlightError) {
-            try access.requireShown(schema: name)
+        func checkAccess(toSchema name: String) throws(SQLError) {
+            do { try access.requireShown(schema: name) } catch {
+                throw SQLError(.permissionDenied, error.message)
+            }
         }
 
         func hasRelation(_ stored: String) -> Bool {
@@ -168,7 +171,9 @@ struct NameResolver: Sendable {
         }
         guard level <= Self.viewDepthMax else { throw Self.tooDeep }
         expansion.depths[name.sqlKey] = 0
-        let text = try SQLResolvedText(view.query, path: path(inDefinitionOf: view.name))
+        let text = try parsing { () throws(SQLError) in
+            try SQLResolvedText(view.text, path: path(inDefinitionOf: view.name))
+        }
         var depth: Int = 1
         var reads = Set<String>(text.relations)
         for read in text.relations {

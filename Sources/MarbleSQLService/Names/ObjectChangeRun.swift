@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Runs a statement about schemas or views. Like other DDL, it commits the client's transaction just before it changes the catalog.
 struct ObjectChangeRun: Sendable {
@@ -93,7 +94,7 @@ struct ObjectChangeRun: Sendable {
             guard !Self.isMain(name) else { return QualifiedName.defaultSchema }
             guard sql.host.access.shows(schema: name),
                 let schema = objects.object(.schema, named: name)
-            else { throw SQLSearchPath.noSchema(name) }
+            else { throw SQLSearchPath.noSchema(name).status }
             return schema.name
         }
         let isDefault: Bool = schemas.allSatisfy(Self.isMain)

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// What the SQL process needs to know about the names in a statement, and what its answers need to show the client's.
 struct StatementNames: Sendable {

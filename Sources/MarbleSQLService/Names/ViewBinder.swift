@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleStore
 internal import NIOCore
 
@@ -52,7 +53,10 @@ struct ViewBinder: Sendable {
         let database: Database = sql.host.database
         var tables: [String: DatabaseState.TableOutline] = [:]
         for read in names.views {
-            for name in try SQLResolvedText(read.query, path: SQLSearchPath()).relations {
+            let text = try parsing { () throws(SQLError) in
+                try SQLResolvedText(read.text, path: SQLSearchPath())
+            }
+            for name in text.relations {
                 if let table = try? database.catalog.outline(of: name) {
                     tables[table.name] = table
                 }

@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// What the catalog stores of a view, as JSON (`docs/formats/commands.md`).
@@ -46,9 +47,11 @@ struct ViewDefinition: Codable, Sendable {
         let hasExpressions: Bool = !names.joined().allSatisfy {
             $0.isLetter || $0.isNumber || $0 == "_"
         }
-        let keepsNames: Bool =
-            hasExpressions && (SQLColumnUse.listsAllColumns(query) || hasSameSources())
-        return SQLView(name: name, aliases: keepsNames ? names : aliases, query: query)
+        var view = SQLView(name: name, aliases: aliases, query: query)
+        if hasExpressions, SQLColumnUse.listsAllColumns(view.text) || hasSameSources() {
+            view.aliases = names
+        }
+        return view
     }
 
     /// The view with this definition and a stored name.

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Runs an `EXPLAIN`. It never writes: for a change, it explains or runs only the search for the rows.
@@ -27,9 +28,12 @@ struct ExplainRun {
         var sql: SQLService = try sql.bound(to: statement.names)
         var request: SQLRequest = try SQLRequest(sql: statement.text, parameters: parameters)
         var source: StatementSource = StatementSource(scope)
-        // With a scope, the search has the plan of the real change.
-        let changing: StatementScope = scope ?? StatementScope(sql.host)
-        if var search = try await search(for: change, sql, in: changing) {
+        if case .rows(let rows) = change {
+            // With a scope, the search has the plan of the real change.
+            let changing = scope ?? StatementScope(sql.host)
+            let plan = try RowChangePlan(rows, of: changing.table(rows.table))
+            var search = try await plan.search(
+                sourceColumns: plan.sourceColumns(sql, parameters, in: changing))
             search.change.explanation = explanation.words
             request = try SQLRequest(
                 sql: search.text, change: search.change, parameters: parameters)
@@ -62,26 +66,21 @@ struct ExplainRun {
             try await take(data)
         }
     }
-
-    /// Nil if the statement's own text has the plan.
-    private func search(for change: SQLChange, _ sql: SQLService, in scope: StatementScope)
-        async throws -> SQLRowSearch?
-    {
-        switch change {
-        case .insert(let insert): try SQLRowSearch(insert, of: scope.table(insert.table))
-        case .update(let rows), .delete(let rows):
-            SQLRowSearch(rows, of: try scope.table(rows.table))
-        case .edit(let edit):
-            try await RowEditRun(
-                sql: sql, edit: edit, table: scope.table(edit.table), parameters: parameters,
-                scope: scope
-            ).request()
-        default: nil
-        }
-    }
 }
 
 extension SQLExplanation {
+    /// DuckDB's plan with a report about its scans, unless the format has no place for text.
+    fileprivate func adding(_ scans: String, to plan: String) -> String {
+        switch format {
+        case .text: return "\(plan)\n\(scans)"
+        case .json:
+            guard let end = plan.lastIndex(of: "}"), let value = try? ByteBuffer(json: scans)
+            else { return plan }
+            return "\(plan[..<end]), \"scans\": \(String(buffer: value))\n\(plan[end...])"
+        case .other: return plan
+        }
+    }
+
     /// The `EXPLAIN` of a statement, as a query with the same parameters and result columns.
     ///
     /// - Throws: `unimplemented` unless the statement is a query, or has one that finds its rows.
@@ -91,13 +90,10 @@ extension SQLExplanation {
         let query: String?
         switch statement.change {
         case .query: query = statement.text
-        case .insert(let insert): query = insert.reads ?? "SELECT 1"
-        case .update(let rows), .delete(let rows): query = rows.query
-        case .edit(let edit):
-            query = try SQLEditSearch(edit, of: sql.table(edit.table)).search(
-                rowCountMax: nil, isDescribed: true
-            )
-            .change.reads
+        case .rows(.insert(let insert)): query = insert.reads ?? "SELECT 1"
+        case .rows(let rows):
+            query = try RowChangePlan(rows, of: sql.table(rows.table)).search(isDescribed: true)
+                .change.reads
         case .truncate(let table, isDelete: true): query = "SELECT count(*) FROM \(table.sqlName)"
         case .create(let creation): query = creation.reads
         case .object(.createMaterializedView), .object(.refreshMaterializedView):

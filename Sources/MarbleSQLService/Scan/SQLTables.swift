@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleDB
 package import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 

@@ -1,5 +1,6 @@
 internal import MarbleDB
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleStore
 internal import Synchronization
 

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Answers a statement's calls of `nextval`, as far as its caller may use the sequences.
 struct SequenceUse {

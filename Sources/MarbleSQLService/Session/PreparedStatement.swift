@@ -1,5 +1,6 @@
 package import MarbleArrow
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// A statement as a client has sent it.
 package struct SQLTicket: Sendable {
@@ -25,5 +26,10 @@ package struct PreparedStatement: Sendable {
     package var changedTable: String? { parsed.change.table }
     package var setsUpSession: Bool { parsed.change.setsUpSession }
     package var controlsTransaction: Bool { parsed.change.controlsTransaction }
-    package var isBegin: Bool { if case .begin = parsed.change { true } else { false } }
+    package var isBegin: Bool { parsed.change.isBegin }
+
+    /// Throws for a statement that counts as a query only because it is none of the supported changes.
+    package func checkIsSupported() throws {
+        if let refusal = parsed.refusal { throw refusal.status }
+    }
 }

@@ -1,5 +1,6 @@
 package import MarbleFlight
-package import MarbleSQL
+internal import MarbleSQL
+package import MarbleSQLSyntax
 package import NIOCore
 
 /// A client, as the adapter of its protocol knows it. The adapter decides how the client's state is found again.

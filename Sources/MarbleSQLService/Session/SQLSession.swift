@@ -1,6 +1,7 @@
 package import MarbleDB
 internal import MarbleFlight
 package import MarbleSQL
+package import MarbleSQLSyntax
 
 /// Runs a client's statements, whichever protocol they come by.
 ///
@@ -41,8 +42,7 @@ package struct SQLSession: Sendable {
             case .query:
                 try await QueryRun(sql: sql, ticket: ticket).read(parsed, take)
                 return SQLOutcome()
-            case .begin:
-                let mode = try SQLTransactionMode(begin: ticket.sql)
+            case .begin(let mode):
                 return SQLOutcome(transaction: try control.begin(mode, in: ticket.transaction))
             case .commit, .rollback:
                 let commits = parsed.change == .commit

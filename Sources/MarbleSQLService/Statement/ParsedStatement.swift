@@ -1,39 +1,39 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// What a statement does, and the ways in which it may run without the SQL process.
 struct ParsedStatement: Sendable {
     /// With stored names.
     let text: String
     let names: StatementNames
+    /// See `SQLResolvedText.isQualified`.
+    let isQualified: Bool
     /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
     let catalogVersion: Int?
     let change: SQLChange
     /// For an `EXPLAIN`, which counts as a query: its words, and what the explained statement does.
     private(set) var explained: (explanation: SQLExplanation, change: SQLChange)?
-    private(set) var pointChange: SQLPointChange?
+    /// Set if its first words rule it out.
+    private(set) var refusal: SQLError?
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
 
     init(_ sql: SQLResolvedText, change: SQLChange, names: StatementNames, catalogVersion: Int?) {
-        text = sql.text
+        (text, isQualified) = (sql.text, sql.isQualified)
         self.names = names
         self.catalogVersion = catalogVersion
         self.change = change
-        switch change {
-        case .update, .delete: pointChange = SQLPointChange(sql)
-        case .query where names.views.isEmpty:
-            pointQuery = SQLPointQuery(sql)
-            guard pointQuery == nil else { return }
-            countedTable = SQLPointQuery.countedTable(sql)
-        default: break
-        }
+        guard change == .query, names.views.isEmpty else { return }
+        refusal = UnsupportedStatement.refusal(of: sql)
+        (pointQuery, countedTable) = (SQLPointQuery(sql), SQLPointQuery.countedTable(sql))
     }
 
     /// - Parameter text: the `EXPLAIN` of the query that finds the statement's rows.
     init(text: String, explaining statement: ParsedStatement, by explanation: SQLExplanation) {
         (self.text, names, catalogVersion) = (text, statement.names, statement.catalogVersion)
+        isQualified = statement.isQualified
         (change, explained) = (.query, (explanation, statement.change))
     }
 }
@@ -51,7 +51,7 @@ extension SQLChange {
             .object(.createView(_, let ifExists)):
             ifExists == .replace ? .admin : .writer
         case .object(.dropSchema), .object(.dropView), .object(.renameView): .admin
-        case .insert, .update, .delete, .edit, .commit: .writer
+        case .rows, .commit: .writer
         case .type(let change): change.onlyCreates ? .writer : .admin
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
@@ -81,7 +81,7 @@ extension SQLChange {
     /// Whether it is a statement that changes rows, even if it finds none.
     var changesRows: Bool {
         switch self {
-        case .insert, .update, .delete, .edit, .truncate: true
+        case .rows, .truncate: true
         default: false
         }
     }
@@ -97,5 +97,5 @@ extension SQLChange {
     }
 
     /// Whether it begins or ends a transaction.
-    var controlsTransaction: Bool { self == .begin || self == .commit || self == .rollback }
+    var controlsTransaction: Bool { isBegin || self == .commit || self == .rollback }
 }

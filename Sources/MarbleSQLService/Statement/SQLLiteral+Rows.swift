@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 // Single rows are read and written without DuckDB, which would take longer to begin than they take. Whatever its rules of
 // conversion could matter for, is left to it.
@@ -210,7 +211,7 @@ extension SQLPointChange {
     func keys(
         of table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
-        guard ((assignments ?? []).map(\.value) + values.map(\.value)).takes(parameters) else {
+        guard (assignments.map(\.value) + values.map(\.value)).takes(parameters) else {
             return nil
         }
         return Self.keys(with: values, of: table, parameters)
@@ -235,7 +236,7 @@ extension SQLPointChange {
     }
 
     /// Whether a new value depends on the row's old one.
-    var readsRow: Bool { assignments?.contains { $0.operation != .set } ?? false }
+    var readsRow: Bool { assignments.contains { $0.operation != .set } }
 
     /// The rows after the update; nil if DuckDB has to compute them, or has to report why it can't.
     ///
@@ -244,10 +245,8 @@ extension SQLPointChange {
         _ rows: ArrowRecordBatch, found: [Int], of table: DatabaseState.TableOutline,
         _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
-        let assignments = assignments ?? []
         let positions = assignments.compactMap { table.schema.index(of: $0.column) }
         guard positions.count == assignments.count, Set(positions).count == positions.count,
-            !assignments.contains(where: { table.primaryKey.contains($0.column) }),
             let operands = Self.rows(
                 table.schema.select(positions), assignments.map(\.value), parameters),
             let values = try? operands.take(rows: found)

@@ -2,6 +2,7 @@ package import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// The columns of a statement's result, and its parameters.
 package struct StatementDescription: Sendable {
@@ -36,13 +37,13 @@ struct StatementDescriber: Sendable {
         try await host.linearize()
         if let transaction, transaction.hasOlderCatalog {
             let scope = try await StatementScope(host, in: transaction)
-            do { return try await describe(ticket, in: scope) } catch {
+            do { return try await describe(statement, ticket, in: scope) } catch {
                 throw await scope.diagnose(error)
             }
         }
         let version = database.catalog.version
         if let known = known(version) { return known }
-        let found = try await describe(ticket, in: nil)
+        let found = try await describe(statement, ticket, in: nil)
         if !hasResult || ticket.parameters == nil {
             sql.resources.descriptions.remember(
                 found, of: ticket.sql, for: host.access, catalogVersion: version)
@@ -50,11 +51,13 @@ struct StatementDescriber: Sendable {
         return found
     }
 
-    private func describe(_ ticket: SQLTicket, in scope: StatementScope?) async throws
+    private func describe(
+        _ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
+    ) async throws
         -> StatementDescription
     {
-        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).described(
-            ticket.sql, in: scope)
+        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
+            statement, ticket, in: scope)
         return try await StatementDescriber(sql: sql.bound(to: statement.names)).describe(
             statement, parameters: ticket.parameters, in: scope)
     }
@@ -68,20 +71,20 @@ struct StatementDescriber: Sendable {
             return try await describe(
                 SQLRequest(sql: statement.text, parameters: values), in: scope)
         }
-        let parameterSchema = try await parameters(of: change, in: scope) ?? ArrowSchema([])
-        guard let returning = change.returning else {
-            return StatementDescription(parameterSchema: parameterSchema)
+        var description = StatementDescription()
+        guard case .rows(let rows) = change else { return description }
+        let plan = try RowChangePlan(rows, of: scope?.table(rows.table) ?? sql.table(rows.table))
+        let search = try plan.search(isDescribed: true)
+        do {
+            let request = try SQLRequest(sql: search.text, change: search.change)
+            description.parameterSchema = try await describe(request, in: scope).parameterSchema
+        } catch let error as FlightError {
+            throw error.about(change)
         }
-        // The table's own columns, as they would be written.
-        let table = try scope?.table(returning.table) ?? sql.table(returning.table)
-        let name = returning.alias ?? table.name.sqlName
-        var source: String = "\(table.name.sqlName) AS \(name)"
-        if case .edit(let edit) = change, edit.hasMergeAction(in: table) {
-            source += ", (SELECT '' AS merge_action)"
+        if let query = plan.returningQuery {
+            description.schema = try await describe(SQLRequest(sql: query), in: scope).schema
         }
-        let request = try SQLRequest(sql: "SELECT \(returning.list) FROM \(source)")
-        return StatementDescription(
-            schema: try await describe(request, in: scope).schema, parameterSchema: parameterSchema)
+        return description
     }
 
     private func describe(_ request: SQLRequest, in scope: StatementScope?) async throws
@@ -91,31 +94,5 @@ struct StatementDescriber: Sendable {
         let mayScan = scope != nil || request.parameters != nil
         return try await sql.engine.describe(
             request, from: mayScan ? StatementSource(scope) : .definitions)
-    }
-
-    /// What the parameters of a change are, as far as DuckDB knows; nil if it can't have any.
-    private func parameters(of change: SQLChange, in scope: StatementScope?) async throws
-        -> ArrowSchema?
-    {
-        let search: SQLRowSearch
-        switch change {
-        case .insert(let insert):
-            search = try SQLRowSearch(
-                insert, of: scope?.table(insert.table) ?? sql.table(insert.table))
-        case .update(let rows), .delete(let rows):
-            search = try SQLRowSearch(rows, of: scope?.table(rows.table) ?? sql.table(rows.table))
-        case .edit(let edit):
-            search = try SQLEditSearch(edit, of: scope?.table(edit.table) ?? sql.table(edit.table))
-                .search(rowCountMax: nil, isDescribed: true)
-        default: return nil
-        }
-        do {
-            return try await describe(
-                SQLRequest(sql: search.text, change: search.change), in: scope
-            )
-            .parameterSchema
-        } catch let error as FlightError {
-            throw error.about(change)
-        }
     }
 }

@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 extension FlightError {
     /// The error with the remedy for a statement in a transaction, whose snapshot can't move to other replicas.
@@ -46,7 +47,13 @@ extension FlightError {
     /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
     func about(_ change: SQLChange) -> FlightError {
         var error: FlightError = withoutExcerpt
-        error.message.replace(" in REPLACE list", with: "")
+        // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
+        error.message.replace(
+            #/"[^"\n]*marble:row", |(?:, |\nCandidate bindings: )"[^"\n]*marble:row"/#, with: "")
+        // An aggregate turns the search into a grouped query, and DuckDB then blames that column.
+        error.message.replace(
+            #/column "marble:row" must appear in the GROUP BY (?s:.*)/#,
+            with: "a new value can't be an aggregate function; compute it in a subquery")
         for name in [SQLChange.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")
         }

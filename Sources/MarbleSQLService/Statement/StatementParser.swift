@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Resolves the names in a caller's statements, and reads what they do.
 struct StatementParser: Sendable {
@@ -15,11 +16,12 @@ struct StatementParser: Sendable {
     /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
     func statement(_ text: String) async throws -> ParsedStatement {
         if sql.hasLostSession {
-            let change: SQLChange? = (try? parse(text))?.change
+            let parsed = try? parse(text)
+            let change = parsed?.change
             if change?.controlsTransaction != true {
                 let isQualified: Bool =
                     (change == .query || change?.changesRows == true)
-                    && (try? SQLResolvedText(text, path: sql.resolver.path))?.isQualified == true
+                    && parsed?.isQualified == true
                 try host.caller?.checkSession(
                     isSettingUp: change?.setsUpSession == true, isQualified: isQualified)
             }
@@ -58,12 +60,6 @@ struct StatementParser: Sendable {
             ? statement : try parse(ticket.sql)
     }
 
-    /// A statement in the form that gives its parameters types.
-    func described(_ text: String, in scope: StatementScope?) throws(FlightError) -> ParsedStatement
-    {
-        try resolve(text, in: olderSnapshot(of: scope), catalogVersion: nil, isDescribed: true)
-    }
-
     /// The snapshot of a transaction if it may have other names than the catalog; nil for any other scope.
     private func olderSnapshot(of scope: StatementScope?) -> DatabaseState? {
         guard let snapshot = scope?.olderSnapshot,
@@ -73,8 +69,8 @@ struct StatementParser: Sendable {
     }
 
     /// Throws a conflict for a table that has been dropped or renamed since the transaction's snapshot.
-    private func primaryKey(of name: String) throws(FlightError) -> [String] {
-        do { return try sql.table(name).primaryKey } catch {
+    private func checkExists(_ name: String) throws(FlightError) {
+        do { _ = try sql.table(name) } catch {
             guard error.code == .notFound, let transaction,
                 let snapshot = try? sql.resources.transactions.find(transaction).snapshot,
                 (try? snapshot.outline(of: name)) != nil
@@ -85,23 +81,21 @@ struct StatementParser: Sendable {
 
     /// - Parameter snapshot: nil for the catalog as it is now.
     private func resolve(
-        _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?,
-        isDescribed: Bool = false
+        _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?
     ) throws(FlightError) -> ParsedStatement {
         let resolver: NameResolver =
             snapshot.map { NameResolver($0, access: host.access) } ?? sql.resolver
-        let path: SQLSearchPath = resolver.path
-        let text = try SQLResolvedText(written, path: path)
-        if let explanation = SQLExplanation(written, resolved: text) {
-            return try explanation.explaining(
-                resolve(explanation.statement, in: snapshot, catalogVersion: catalogVersion), sql)
+        let (path, whole) = (resolver.path, SQLText(written))
+        let explanation = SQLExplanation(whole)
+        let (text, change) = try parsing { () throws(SQLError) in
+            let text = try SQLResolvedText(explanation?.statement ?? whole, path: path)
+            return (text, try SQLChange(text, path: path))
         }
-        let change = try SQLChange(
-            text, path: path, isDescribed: isDescribed,
-            columns: { (try? sql.table($0))?.schema.fields ?? [] }, keys: primaryKey)
+        if case .rows(.edit(let edit)) = change, !edit.isMerge { try checkExists(edit.table) }
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
-        return ParsedStatement(
+        let statement = ParsedStatement(
             text, change: change, names: names, catalogVersion: catalogVersion)
+        return try explanation?.explaining(statement, sql) ?? statement
     }
 }

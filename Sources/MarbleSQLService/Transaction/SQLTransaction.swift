@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 
 /// A transaction that a client has begun. Its snapshot is taken by its first statement.

@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleDB
 package import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 

@@ -1,5 +1,6 @@
 internal import MarbleDB
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// What DDL on a temporary object means for the rows that a transaction has changed. Tables have their exact stored names.
 struct TemporaryDefinition: Sendable {

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Gives a column another type.
@@ -117,7 +118,7 @@ struct ColumnTypeRun: Sendable {
             preparations: [], steps: isAltered ? [statement(for: table)] : [],
             result: "SELECT \(retyping.column.sqlName) FROM \(own)", reads: nil, tables: [input])
         let query: String = table.pruned(
-            "FROM \(input)", for: SQLColumnUse(by: retyping.action, alias: own))
+            "FROM \(input)", for: SQLColumnUse(by: [retyping.action], alias: own))
         let state = try DatabaseState(rows: rows.with(schema: table.schema), named: input)
         return try await sql.resources.tables.exposing(rows: state) { token in
             var request = try SQLRequest(

@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleJSON
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// The types of `CREATE TYPE` that a caller may use.

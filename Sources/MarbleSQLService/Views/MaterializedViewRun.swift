@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Runs `CREATE`, `DROP` and `REFRESH MATERIALIZED VIEW`. The caller has linearized.

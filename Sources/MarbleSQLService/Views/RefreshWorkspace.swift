@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Runs the queries of one refresh in the SQL process, and keeps their results on the node.

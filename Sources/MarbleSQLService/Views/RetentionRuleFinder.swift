@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Derives what a rollup on a materialized view requires of the retention of the tables behind that view.

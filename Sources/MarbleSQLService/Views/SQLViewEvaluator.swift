@@ -2,6 +2,7 @@ internal import MarbleArrow
 package import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import Synchronization
 

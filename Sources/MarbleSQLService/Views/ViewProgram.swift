@@ -1,6 +1,7 @@
 package import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import NIOCore
 

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Creates the tables of a materialized view, and keeps the indexes that its refreshes need on its sources.

@@ -6,6 +6,7 @@ internal import MarbleJSON
 internal import MarbleQuery
 internal import MarbleSQL
 internal import MarbleSQLService
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// Serves the system flights as the SQL tables of the schema `marble`.

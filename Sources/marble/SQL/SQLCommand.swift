@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import MarbleFlight
 import MarbleSQL
+internal import MarbleSQLSyntax
 import MarbleServer
 
 /// Runs statements at a cluster: one, a file of them, or what a person types.

@@ -1,6 +1,7 @@
 import Foundation
 import MarbleArrow
 import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Prints the rows of one result.
 struct SQLOutput {

@@ -3,6 +3,7 @@ import MarbleArrow
 import MarbleClient
 import MarbleFlight
 import MarbleSQL
+internal import MarbleSQLSyntax
 
 /// Statements that come one after the other: remembers their transaction, from BEGIN to COMMIT or ROLLBACK.
 final class SQLSession {

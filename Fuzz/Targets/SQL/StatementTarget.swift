@@ -1,0 +1,37 @@
+import MarbleSQLSyntax
+
+/// The text of a statement, through the parser, the printer and every reader of opaque text.
+enum StatementTarget {
+    static func run(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome {
+        let sql = String(decoding: bytes, as: UTF8.self)
+        let text = SQLText(sql)
+        let sites = RepeatedParameters(ParameterSites(text)).sites
+        _ = (sites.insertions, sites.assigned, sites.all.map(sites.operand))
+        _ = (
+            SQLScript(sql), SQLValuesInsert(text), SQLTypeReferences(sql),
+            text.numberingParameters()
+        )
+        _ = SQLColumnUse(by: text.subqueries, alias: "t")
+        _ = try? ReadingStatement(text, pragmas: ["version"])
+        _ = CatalogReference.replace(in: text) { _ in "x" }
+        guard let statement = parse(SQLExplanation(text)?.statement ?? text) else {
+            return .refused
+        }
+        guard case .rows(let change) = statement else { return .accepted }
+        switch change {
+        case .insert(let insert): _ = (insert.independentRowCount, insert.hasOnlyDefaults(at: 1))
+        case .edit(var edit):
+            _ = (SQLPointChange(edit), SQLKeyedUpdate(edit))
+            try? edit.hideRowIdentity()
+        }
+        // The opaque parts may be no SQL, and can then be refused in their printed places.
+        if let again = parse(SQLText(change.description)) {
+            precondition(again.table == change.table, "printing has changed the table: \(change)")
+        }
+        return .accepted
+    }
+
+    private static func parse(_ text: SQLText) -> SQLChange? {
+        try? SQLChange(SQLResolvedText(text, path: SQLSearchPath()), path: SQLSearchPath())
+    }
+}

@@ -1,0 +1,29 @@
+package import MarbleFlight
+package import MarbleSQLSyntax
+
+extension SQLError {
+    /// The error as clients receive it.
+    package var status: FlightError {
+        switch code {
+        case .syntax: FlightError(.invalidArgument, message, reason: .syntaxError)
+        case .unsupported: FlightError(.unimplemented, message)
+        case .invalid: FlightError(.invalidArgument, message)
+        case .tableNotFound: FlightError(.notFound, message, reason: .tableNotFound)
+        case .objectNotFound: FlightError(.notFound, message, reason: .objectNotFound)
+        case .permissionDenied: FlightError(.permissionDenied, message)
+        }
+    }
+}
+
+extension FlightError {
+    package static func unsupported(_ what: String, _ remedy: String) -> FlightError {
+        SQLError.unsupported(what, remedy).status
+    }
+
+    static func syntax(_ message: String) -> FlightError { SQLError(.syntax, message).status }
+}
+
+/// Calls the syntax module, and throws its error as clients receive it.
+package func parsing<Result>(_ body: () throws(SQLError) -> Result) throws(FlightError) -> Result {
+    do throws(SQLError) { return try body() } catch { throw error.status }
+}

@@ -1,0 +1,61 @@
+/// A statement about schemas, views, sequences or the session's settings. Views have their stored names.
+package enum SQLObjectChange: Sendable, Equatable {
+    /// What `CREATE` does if the name is taken.
+    package enum IfExists: Sendable { case fail, keep, replace }
+
+    case createSchema(String, IfExists)
+    case dropSchema(String, ifExists: Bool, isCascading: Bool)
+    case createView(SQLView, IfExists)
+    case dropView(String, ifExists: Bool, isCascading: Bool)
+    case renameView(String, to: String, ifExists: Bool)
+    case createMaterializedView(SQLMaterializedView, IfExists)
+    case dropMaterializedView(String, ifExists: Bool, isCascading: Bool)
+    case refreshMaterializedView(String)
+    case sequence(SQLSequenceChange)
+    /// Sets the schemas that the session searches before `main`.
+    case use([String])
+    /// Sets the session's time zone to the value of an expression; nil for UTC.
+    case setTimeZone(expression: String?)
+
+    /// The view that changes; nil for any other statement.
+    package var view: String? {
+        switch self {
+        case .createView(let view, _): view.name
+        case .createMaterializedView(let created, _): created.view.name
+        case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
+        case .dropView(let name, _, _), .renameView(let name, _, _): name
+        case .createSchema, .dropSchema, .sequence, .use, .setTimeZone: nil
+        }
+    }
+}
+
+/// A view's definition.
+package struct SQLView: Codable, Sendable, Equatable {
+    private enum CodingKeys: String, CodingKey {
+        case name = "name"
+        case aliases = "aliases"
+        case query = "query"
+    }
+
+    /// Its stored name.
+    package var name: String
+    /// The names that it gives to its first columns.
+    package var aliases: [String]
+    package var query: String
+
+    package init(name: String, aliases: [String], query: String) {
+        self.name = name
+        self.aliases = aliases
+        self.query = query
+    }
+
+    /// Tokenizes its query, which the catalog stores as it was written.
+    package var text: SQLText { SQLText(query) }
+
+    /// The statement that shows the view to one connection.
+    package var creation: String {
+        let list: String =
+            aliases.isEmpty ? "" : " (\(aliases.map(\.sqlName).joined(separator: ", ")))"
+        return "CREATE TEMP VIEW \(name.sqlName)\(list) AS \(query)"
+    }
+}

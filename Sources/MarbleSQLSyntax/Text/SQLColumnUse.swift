@@ -1,0 +1,46 @@
+/// The columns of a table that some clauses may read, judged by their tokens.
+package struct SQLColumnUse {
+    /// Nil if they may read columns without naming them.
+    private let names: Set<[UInt8]>?
+
+    /// - Parameter alias: what the clauses call the table, as it is written. Alone, it stands for the whole row.
+    package init(by clauses: [SQLText?], alias: String) {
+        let (clauses, row) = (clauses.compactMap(\.self), alias.unquotedName.sqlKey)
+        let readsAll = clauses.map(\.tokens).contains { text in
+            text.tokens.indices.contains { position in
+                // `t.to_json()` is a call with the row.
+                let isQualifier =
+                    text.isSymbol(position + 1, ".") && !text.isSymbol(position + 3, "(")
+                return text.selectsUnnamedColumns(position)
+                    || text.name(position)?.sqlKey == row && !isQualifier
+            }
+        }
+        names = readsAll ? nil : Set(clauses.flatMap(\.names).map(\.sqlKey))
+    }
+
+    package func mayRead(_ column: String) -> Bool { names?.contains(column.sqlKey) ?? true }
+
+    /// Whether a query has one column for each item of its select list, whatever columns its tables have.
+    package static func listsAllColumns(_ query: SQLText) -> Bool {
+        let text = query.tokens
+        let words: [String] = ["SELECT", "FROM", "UNION", "EXCEPT", "INTERSECT"]
+        guard let start = text.first(words), text.isWord(start, "SELECT"),
+            !text.tokens.indices.contains(where: {
+                text.areWords($0, ["BY", "NAME"]) && text.isWord($0 - 1, "UNION", "ALL", "DISTINCT")
+            })
+        else { return false }
+        return !(start..<(text.first(words, from: start + 1) ?? text.tokens.count)).contains {
+            text.selectsUnnamedColumns($0) || text.isWord($0, "UNNEST", "UNLIST", "ON")
+        }
+    }
+}
+
+extension SQLTokens {
+    fileprivate func selectsUnnamedColumns(_ position: Int) -> Bool {
+        guard isSymbol(position, "*") else {
+            return isWord(position, "COLUMNS") || isSymbol(position, "#")
+        }
+        return position == 0 || isSymbol(position - 1, ",") || isSymbol(position - 1, ".")
+            || isWord(position - 1, "SELECT", "DISTINCT", "ALL")
+    }
+}

@@ -1,0 +1,153 @@
+/// A value as it stands in a statement.
+package enum SQLLiteral: Sendable, Equatable {
+    case null
+    case bool(Bool)
+    case integer(Int64)
+    /// With a point.
+    case number(Double)
+    case text(String)
+    /// By its position among the parameters.
+    case parameter(Int)
+}
+
+/// Reads what is so simple that its meaning needs no parser.
+struct SQLLiteralReader {
+    private let tokens: SQLTokens
+    private var position: Int
+    private var end: Int
+    /// How many `?` precede the position.
+    var parameterCount: Int = 0
+    /// How `?` and `$1` combine is left to DuckDB.
+    private var hasNumberedParameter = false
+
+    init(_ tokens: SQLTokens, _ range: Range<Int>? = nil) {
+        self.tokens = tokens
+        position = range?.lowerBound ?? 0
+        end = range?.upperBound ?? tokens.tokens.count
+    }
+
+    /// Words that are no names, though they stand where one may.
+    private static let keywords: Set = [
+        "ALL", "AND", "ANY", "AS", "CASE", "CAST", "CURRENT_DATE", "CURRENT_TIMESTAMP", "DISTINCT",
+        "FALSE", "FROM", "NOT", "NULL", "SELECT", "TRUE", "WHERE",
+    ]
+
+    var isAtEnd: Bool { position == end && !tokens.isUnbalanced }
+
+    private var kind: SQLTokens.Kind? { position < end ? tokens.tokens[position].kind : nil }
+
+    /// Continues with a later part of the statement.
+    mutating func move(to part: SQLText) {
+        (position, end) = (part.range.lowerBound, part.range.upperBound)
+    }
+
+    /// Steps over a word or a symbol.
+    mutating func take(_ text: String) -> Bool {
+        guard let kind, kind == .word(text) || text.count == 1 && kind == .symbol(Character(text))
+        else { return false }
+        position += 1
+        return true
+    }
+
+    mutating func takeName() -> String? {
+        switch kind {
+        case .name(let name):
+            position += 1
+            return name
+        case .word(let word)
+        where !Self.keywords.contains(word) && word.first?.isNumber == false:
+            position += 1
+            return tokens.text(position - 1..<position)
+        default: return nil
+        }
+    }
+
+    /// A table's name, and steps over the alias that `SQLResolvedText` gives it.
+    mutating func takeTable() -> String? {
+        guard let table = takeName() else { return nil }
+        guard take("AS") else { return table }
+        guard case .name? = kind else { return nil }
+        position += 1
+        return table
+    }
+
+    mutating func takeLiteral() -> SQLLiteral? {
+        if take("?") {
+            parameterCount += 1
+            return hasNumberedParameter ? nil : .parameter(parameterCount - 1)
+        }
+        if let number = takeParameterNumber() {
+            hasNumberedParameter = true
+            return parameterCount > 0 ? nil : .parameter(number - 1)
+        }
+        let start = position
+        let isNegative = take("-")
+        defer { if position == start + (isNegative ? 1 : 0) { position = start } }
+        guard let kind else { return nil }
+        switch kind {
+        case .word("NULL") where !isNegative:
+            position += 1
+            return .null
+        case .word("TRUE") where !isNegative, .word("FALSE") where !isNegative:
+            position += 1
+            return .bool(kind == .word("TRUE"))
+        case .word(let digits) where Self.isNumber(digits):
+            position += 1
+            let sign = isNegative ? "-" : ""
+            guard take(".") else { return Int64(sign + digits).map { .integer($0) } }
+            guard case .word(let fraction)? = self.kind, Self.isNumber(fraction),
+                digits.count + fraction.count <= 15,
+                tokens.text(position - 2..<position + 1) == "\(digits).\(fraction)"
+            else { return nil }
+            position += 1
+            // It is a decimal, which has no negative zero.
+            return Double("\(sign)\(digits).\(fraction)").map { .number($0 == 0 ? 0 : $0) }
+        case .text where !isNegative:
+            guard let text = tokens.string(position) else { return nil }
+            position += 1
+            return .text(text)
+        default: return nil
+        }
+    }
+
+    /// The number of a parameter such as `$1`.
+    private mutating func takeParameterNumber() -> Int? {
+        guard kind == .text, let number = tokens.parameter(position).flatMap({ Int($0) }),
+            number > 0
+        else { return nil }
+        position += 1
+        return number
+    }
+
+    private static func isNumber(_ word: String) -> Bool {
+        !word.isEmpty
+            && word.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+    }
+
+    /// A whole condition of the form `name = literal AND …`.
+    mutating func takeCondition() -> [(column: String, value: SQLLiteral)]? {
+        var values: [(column: String, value: SQLLiteral)] = []
+        repeat {
+            guard let column = takeName(), take("="), let value = takeLiteral() else { return nil }
+            values.append((column, value))
+        } while take("AND")
+        return isAtEnd ? values : nil
+    }
+
+    /// The rows behind `VALUES`, if each value is a literal.
+    mutating func takeRows() -> [[SQLLiteral]]? {
+        guard take("VALUES") else { return nil }
+        var rows: [[SQLLiteral]] = []
+        repeat {
+            guard take("(") else { return nil }
+            var row: [SQLLiteral] = []
+            repeat {
+                guard let value = takeLiteral() else { return nil }
+                row.append(value)
+            } while take(",")
+            guard take(")") else { return nil }
+            rows.append(row)
+        } while take(",")
+        return isAtEnd ? rows : nil
+    }
+}

@@ -1,0 +1,96 @@
+/// Refuses the statements that MarbleDB doesn't have, by their names.
+package enum UnsupportedStatement {
+    private static let supported: String = """
+        the statements are SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, CREATE, ALTER and DROP of tables, views, \
+        schemas, indexes, sequences and types, USE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query or a change of rows
+        """
+
+    /// What to do instead, by a statement's first word.
+    private static let statementRemedies: [String: String] = byWord([
+        (["COPY"], "load files with marble import, and write them with marble export"),
+        (["EXPORT", "IMPORT"], "use marble backup and marble restore"),
+        (["ATTACH", "DETACH"], oneCatalog),
+        (
+            ["SET", "RESET"],
+            "statements can't change variables, or settings other than schema, search_path and TimeZone"
+        ),
+        (["INSTALL", "LOAD"], "statements can't load extensions"),
+        (["CHECKPOINT", "VACUUM", "ANALYZE"], "nodes maintain their files automatically"),
+        (["SAVEPOINT", "RELEASE"], "roll back the whole transaction instead"),
+        (["GRANT", "REVOKE"], accessList),
+        (["CALL"], "use SELECT * FROM the table function"),
+        (["COMMENT"], "comments on objects aren't stored"),
+        (
+            ["PREPARE", "EXECUTE", "DEALLOCATE"],
+            "pass parameters with the statement, or use a driver's prepared statements"
+        ),
+    ])
+
+    /// The same by the kind of object after `CREATE`, `ALTER` or `DROP`.
+    private static let objectRemedies: [String: String] = byWord([
+
+        (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
+        (["TRIGGER"], "subscribe to the table's changes instead"),
+        (["MATERIALIZED"], "use CREATE OR REPLACE MATERIALIZED VIEW"),
+        (["DATABASE"], oneCatalog),
+        (["SECRET"], "statements can't access files or other services"),
+        (["USER", "ROLE"], accessList),
+    ])
+
+    private static let oneCatalog: String = "a cluster has one catalog, which schemas can divide"
+    private static let accessList: String = "permissions are set in the access list and in tokens"
+
+    private static func byWord(_ remedies: [([String], String)]) -> [String: String] {
+        Dictionary(
+            uniqueKeysWithValues: remedies.flatMap { words, text in words.map { ($0, text) } })
+    }
+
+    /// Refuses a statement that its first words rule out, whether or not this version of DuckDB can parse it.
+    package static func refusal(of sql: SQLResolvedText) -> SQLError? { refusal(of: sql.tokens) }
+
+    static func refusal(of tokens: SQLTokens) -> SQLError? {
+        let (name, remedy) = identify(tokens)
+        return remedy.map { .unsupported(name, $0) }
+    }
+
+    /// The refusal of a statement that is neither a query nor a supported change.
+    package static func error(_ sql: SQLText) -> SQLError {
+        let tokens = sql.tokens
+        let isQuery: Bool = tokens.beginsQuery(0) || tokens.isSymbol(0, "(")
+        if isQuery,
+            tokens.tokens.indices.contains(where: { tokens.isWord($0, "PIVOT", "PIVOT_WIDER") })
+        {
+            return .unsupported("PIVOT without IN", "list the values with ON column IN (…)")
+        }
+        let (name, remedy) = identify(tokens)
+        return .unsupported(name, remedy ?? supported)
+    }
+
+    /// The words that name a statement, and the specific remedy if there is one.
+    private static func identify(_ tokens: SQLTokens) -> (name: String, remedy: String?) {
+        func word(_ position: Int) -> String {
+            guard position < tokens.tokens.count,
+                case .word(let word) = tokens.tokens[position].kind
+            else { return "" }
+            return word
+        }
+        func name(_ count: Int) -> String {
+            tokens.text(0..<min(count, tokens.tokens.count)).uppercased()
+        }
+        guard tokens.isWord(0, "CREATE", "DROP", "ALTER", "PRAGMA", "EXPLAIN") else {
+            return (name(1), statementRemedies[word(0)])
+        }
+        var kind: Int = 1
+        while tokens.isWord(
+            kind, "OR", "REPLACE", "TEMP", "TEMPORARY", "PERSISTENT", "UNIQUE", "MATERIALIZED",
+            "UNLOGGED", "ANALYZE")
+        {
+            kind += 1
+        }
+        let isDefinition: Bool = !tokens.isWord(0, "PRAGMA", "EXPLAIN")
+        return (
+            name(kind + 1),
+            isDefinition ? objectRemedies[word(kind)] ?? objectRemedies[word(kind - 1)] : nil
+        )
+    }
+}
