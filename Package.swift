@@ -210,7 +210,7 @@ let package = Package(
             name: "MarbleSQLSyntax", dependencies: ["MarbleArrow", "MarbleQuery"],
             swiftSettings: settings),
         .target(
-            name: "MarbleSQL",
+            name: "MarbleSQLProcess",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
                 "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleSQLSyntax",
@@ -240,9 +240,18 @@ let package = Package(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleSQLSyntax",
+                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQLProcess",
+                "MarbleSQLSyntax",
                 "MarbleStore",
                 "MarbleViews", locks, nioCore,
+            ],
+            swiftSettings: settings),
+        .target(
+            name: "MarbleFlightSQL",
+            dependencies: [
+                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
+                "MarbleJSON", "MarbleProtobuf", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleSQLSyntax", locks, nioCore,
             ],
             swiftSettings: settings),
         .target(
@@ -257,8 +266,10 @@ let package = Package(
             name: "MarbleServer",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB", "MarbleEngine",
-                "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleRaft",
-                "MarbleIngest", "MarbleQuery", "MarbleSQL", "MarbleSQLService", "MarbleSQLSyntax",
+                "MarbleEnvironment", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON",
+                "MarbleMetrics", "MarbleRaft",
+                "MarbleIngest", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleSQLSyntax",
                 "MarbleStore",
                 configuration,
                 coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
@@ -317,7 +328,7 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", auth, "MarbleBackup", "MarbleClient", "MarbleCluster", "MarbleDB",
                 "MarbleFiles", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
-                "MarbleSQL", "MarbleSQLSyntax",
+                "MarbleSQLProcess", "MarbleSQLSyntax",
                 "MarbleIngest", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
                 argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,
@@ -423,7 +434,8 @@ let package = Package(
         .testTarget(
             name: "MarbleSQLTests",
             dependencies: [
-                "MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleSQL",
+                "MarbleArrow", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON", "MarbleProtobuf",
+                "MarbleSQLProcess",
                 "MarbleSQLService", "MarbleSQLSyntax", nioCore,
             ],
             swiftSettings: testSettings),
@@ -467,8 +479,9 @@ let package = Package(
         .testTarget(
             name: "MarbleServerTests",
             dependencies: [
-                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleRaft", "MarbleSQL", "MarbleSQLService", "MarbleServer", "MarbleViews",
+                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleFlightSQL",
+                "MarbleJSON",
+                "MarbleRaft", "MarbleSQLProcess", "MarbleSQLService", "MarbleServer", "MarbleViews",
                 "TestPorts", locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),

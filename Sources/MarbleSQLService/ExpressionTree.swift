@@ -1,6 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// The syntax tree of one expression, as DuckDB's parser reports it. DuckDB flattens it to rows, so it may have any depth.

@@ -12,7 +12,7 @@ package protocol SQLHost: Sendable {
     /// What the caller that is being served may do.
     var access: TableAccess { get set }
     /// Evaluates the checks and defaults of writes.
-    var expressions: any ExpressionEngine { get }
+    var expressions: any ExpressionEvaluator { get }
     var sequences: any SequenceSource { get }
     var systemTables: any SystemTableSource { get }
     /// The release, as drivers show it.
@@ -40,7 +40,7 @@ package protocol SQLHost: Sendable {
     func logWarning(_ message: String)
 
     /// Runs `body` with a client of the SQL process.
-    func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
+    func callProcess<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
 
     /// Has the leader validate and apply a commit, and returns how many rows it changed.
     ///

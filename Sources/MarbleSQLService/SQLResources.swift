@@ -1,5 +1,5 @@
 package import MarbleDB
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleViews
 internal import NIOConcurrencyHelpers
 

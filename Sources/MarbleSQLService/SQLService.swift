@@ -2,7 +2,7 @@ internal import Foundation
 package import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What the parts of a statement share. Each `SQLSession` has a copy with its caller's permissions and session.
@@ -90,7 +90,7 @@ package struct SQLService: Sendable {
         StatementParser(sql: self, transaction: transaction)
     }
     var describer: StatementDescriber { StatementDescriber(sql: self) }
-    var engine: EngineClient { EngineClient(sql: self) }
+    var process: SQLProcessClient { SQLProcessClient(sql: self) }
 
     /// The table that a statement means by a name. Throws `permissionDenied` if the caller may not read it.
     func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {

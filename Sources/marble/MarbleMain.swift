@@ -55,7 +55,7 @@ struct MarbleCommand: ParsableCommand {
         groupedSubcommands: [
             CommandGroup(
                 name: "Server",
-                subcommands: [ServeCommand.self, DemoCommand.self, SQLEngineCommand.self]),
+                subcommands: [ServeCommand.self, DemoCommand.self, SQLProcessCommand.self]),
             CommandGroup(
                 name: "Data",
                 subcommands: [

@@ -6,7 +6,7 @@ import Testing
 /// `PARTITIONED BY` and `WITH (partition_by = …)`: how they are parsed.
 @Suite struct PartitionClauseTests {
     private func creation(_ sql: String) throws -> SQLCreation? {
-        guard case .create(let creation) = try SQLChange(sql) else {
+        guard case .create(let creation) = try StatementTree(sql) else {
             return nil
         }
         return creation
@@ -105,7 +105,7 @@ import Testing
     ])
     func `an existing table gets a partition key`(action: String, key: SQLPartitionKey) throws {
         #expect(
-            try SQLChange("alter table if exists t \(action)")
+            try StatementTree("alter table if exists t \(action)")
                 == .partition(table: "t", by: key, ifExists: true))
     }
 

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct RowChangeTests {
     private func edit(_ sql: String) throws -> SQLEdit {
-        guard case .rows(.edit(let edit)) = try SQLChange(sql) else {
+        guard case .rows(.edit(let edit)) = try StatementTree(sql) else {
             throw SQLError.syntax("no edit")
         }
         return edit
@@ -34,7 +34,9 @@ import Testing
     ])
     func `the tree has every clause`(sql: String, printed: String) throws {
         for text in [sql, printed] {
-            guard case .rows(let rows) = try SQLChange(text) else { return #expect(Bool(false)) }
+            guard case .rows(let rows) = try StatementTree(text) else {
+                return #expect(Bool(false))
+            }
             #expect(rows.description == printed)
         }
     }

@@ -4,8 +4,8 @@ import Testing
 
 /// What a statement is taken for by its text.
 @Suite struct StatementTests {
-    private func change(_ sql: String) throws -> SQLChange {
-        try SQLChange(sql)
+    private func change(_ sql: String) throws -> StatementTree {
+        try StatementTree(sql)
     }
 
     @Test(arguments: [
@@ -157,7 +157,7 @@ import Testing
     }
 }
 
-extension SQLChange {
+extension StatementTree {
     /// Reads a statement of a database without schemas.
     init(_ sql: String) throws(SQLError) {
         try self.init(SQLResolvedText(SQLText(sql), path: SQLSearchPath()), path: SQLSearchPath())

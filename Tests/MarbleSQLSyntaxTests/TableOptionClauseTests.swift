@@ -5,8 +5,8 @@ import Testing
 
 /// The options in `WITH (…)`, `SET (…)` and `RESET (…)`.
 @Suite struct TableOptionClauseTests {
-    private func change(_ sql: String) throws -> SQLChange {
-        try SQLChange(sql)
+    private func change(_ sql: String) throws -> StatementTree {
+        try StatementTree(sql)
     }
 
     @Test func `a new table's options become metadata, and DuckDB doesn't receive them`() throws {

@@ -4,7 +4,8 @@ import MarbleProtobuf
 import NIOCore
 import Testing
 
-@testable import MarbleSQL
+@testable import MarbleFlightSQL
+@testable import MarbleSQLProcess
 
 /// The messages of Flight SQL, and what is answered about tables.
 @Suite struct FlightSQLTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import MarbleSQL
+@testable import MarbleSQLProcess
 
 /// When the SQL process ends itself, by what the kernel reports.
 @Suite struct MemoryGuardTests {

@@ -1,7 +1,7 @@
 import Dispatch
 import MarbleArrow
 import MarbleFlight
-import MarbleSQL
+import MarbleSQLProcess
 import NIOCore
 import Testing
 

@@ -1,7 +1,7 @@
 import MarbleArrow
 import Testing
 
-@testable import MarbleSQL
+@testable import MarbleSQLProcess
 
 /// What a scan may leave out, by a statement's syntax tree.
 @Suite struct ScanConditionTests {

@@ -1,5 +1,5 @@
 import Foundation
-import MarbleSQL
+import MarbleSQLProcess
 import MarbleSQLSyntax
 import Testing
 

@@ -31,7 +31,7 @@ enum StatementTarget {
         return .accepted
     }
 
-    private static func parse(_ text: SQLText) -> SQLChange? {
-        try? SQLChange(SQLResolvedText(text, path: SQLSearchPath()), path: SQLSearchPath())
+    private static func parse(_ text: SQLText) -> StatementTree? {
+        try? StatementTree(SQLResolvedText(text, path: SQLSearchPath()), path: SQLSearchPath())
     }
 }

@@ -35,7 +35,8 @@ struct AtomicWrite: Sendable {
                 let table: DatabaseState.TableOutline = try database.catalog.outline(
                     of: write.table)
                 enforced[position] = try await write.enforcingConstraints(
-                    of: table, in: database, engine: node.expressions, sequences: pipeline.sequences
+                    of: table, in: database, evaluator: node.expressions,
+                    sequences: pipeline.sequences
                 )
                 if write.operation == .upsert,
                     table.options.versionColumn != nil || !enforced[position].drawnColumns.isEmpty
@@ -97,7 +98,7 @@ struct AtomicWrite: Sendable {
             let own: [Int] = writes.indices.filter { writes[$0].table == name }
             for position in own {
                 let write: TableWrite = try await transaction.keepingIdentities(
-                    writes[position], engine: node.expressions, sequences: pipeline.sequences)
+                    writes[position], evaluator: node.expressions, sequences: pipeline.sequences)
                 timely[position] = try await transaction.withoutLateRows(write)
                 guard position != own.last, timely[position].rows.rowCount > 0 else { continue }
                 _ = try transaction.apply(await transaction.prepare(timely[position]))

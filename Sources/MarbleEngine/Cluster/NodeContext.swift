@@ -15,7 +15,7 @@ package final class NodeContext: Sendable {
     let shardQueries: (any ShardQueryPort)?
     package let electionTimeout: Duration
     package let messageByteCountMax: Int
-    package let expressions: any ExpressionEngine
+    package let expressions: any ExpressionEvaluator
     package let logger: Logger
     package let leader: LeaderLocator
     package let barrier: ReadBarrier

@@ -6,7 +6,7 @@ package struct EnginePorts: Sendable {
     let raft: any RaftPort
     let peers: any PeerPort
     let replicas: any ReplicaPort
-    let expressions: any ExpressionEngine
+    let expressions: any ExpressionEvaluator
     /// Nil on a node without SQL.
     let sessions: (any SessionPort)?
     /// Nil on a node without SQL.
@@ -14,7 +14,7 @@ package struct EnginePorts: Sendable {
 
     package init(
         runtime: any EngineRuntime, raft: any RaftPort, peers: any PeerPort,
-        replicas: any ReplicaPort, expressions: any ExpressionEngine,
+        replicas: any ReplicaPort, expressions: any ExpressionEvaluator,
         sessions: (any SessionPort)? = nil, shardQueries: (any ShardQueryPort)? = nil
     ) {
         self.shardQueries = shardQueries

@@ -11,7 +11,7 @@ final class BatchValidator: @unchecked Sendable {
     let preparedAt: RaftIndex
     /// Names the stream to the state machine, which refuses what follows a refused batch of the same stream.
     let streamID: UInt64
-    let needsEngine: Bool
+    let needsDuckDB: Bool
     /// The error of the message after the last valid one.
     var failure: EngineError?
 
@@ -27,14 +27,14 @@ final class BatchValidator: @unchecked Sendable {
 
     init(_ stream: WriteStream, writer: TableWriter, preparedAt: RaftIndex) {
         (self.stream, self.writer, self.preparedAt) = (stream, writer, preparedAt)
-        (streamID, needsEngine) = (stream.node.runtime.random(), writer.needsEngine)
-        stepCountMax = needsEngine && stream.request.tableID != nil ? 1 : .max
+        (streamID, needsDuckDB) = (stream.node.runtime.random(), writer.needsDuckDB)
+        stepCountMax = needsDuckDB && stream.request.tableID != nil ? 1 : .max
         evaluator = StreamEvaluator(
-            writer, engine: stream.node.expressions.inTimeZone(stream.request.timeZone),
+            writer, evaluator: stream.node.expressions.inTimeZone(stream.request.timeZone),
             sequences: stream.pipeline.sequences)
     }
 
-    var stepByteCountMax: Int { needsEngine ? 4 << 20 : 1 << 20 }
+    var stepByteCountMax: Int { needsDuckDB ? 4 << 20 : 1 << 20 }
 
     /// Whether this node has applied a later definition.
     var isOutdated: Bool {
@@ -73,7 +73,7 @@ final class BatchValidator: @unchecked Sendable {
             messages.append(next)
             byteCount += next.byteCount
         } while byteCount < stepByteCountMax && messages.count < countMax
-        guard needsEngine || isLarge || byteCount > Self.promptByteCountMax else {
+        guard needsDuckDB || isLarge || byteCount > Self.promptByteCountMax else {
             let output: StreamEvaluator.Output = evaluator.validate(messages)
             finishStep(output)
             return accept(encode(output.batches))
@@ -88,7 +88,7 @@ final class BatchValidator: @unchecked Sendable {
             }
         }
         let runtime: any EngineRuntime = stream.node.runtime
-        if needsEngine {
+        if needsDuckDB {
             task = runtime.spawn { [evaluator, messages] in
                 complete(await evaluator.evaluate(messages))
             }

@@ -92,7 +92,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
     private func encodeWaiting(_ streamID: UInt64?) throws(DatabaseError) -> ByteBuffer? {
         while validator.canStep {
             let message: StreamMessage = stream.buffer[waiting: 0]
-            if !validator.needsEngine,
+            if !validator.needsDuckDB,
                 streamID == nil || message.body.readableBytes <= WriteStream.largeByteCountMin
             {
                 do throws(DatabaseError) {
@@ -107,8 +107,8 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
                 }
             }
             // The turn comes first, so that the node decodes only one large batch at a time.
-            guard validator.needsEngine || takeTurn() else { break }
-            validator.step(isLarge: !validator.needsEngine) {
+            guard validator.needsDuckDB || takeTurn() else { break }
+            validator.step(isLarge: !validator.needsDuckDB) {
                 $0
             } accept: { [self] in
                 validated.append(contentsOf: $0)

@@ -1,7 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Applies a caller's permissions to statements, whose names stand for tables in any case.
@@ -70,7 +70,7 @@ struct StatementAccess: Sendable {
     }
 
     /// Throws unless the caller may make a change. The tables that the statement reads are checked when they are opened.
-    func check(_ change: SQLChange) throws(FlightError) {
+    func check(_ change: StatementTree) throws(FlightError) {
         switch change {
         case .object(.setTimeZone): return
         case .object(.use(let schemas)):

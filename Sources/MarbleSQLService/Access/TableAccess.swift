@@ -3,7 +3,7 @@ package import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Decides what a caller may do with schemas, tables, views and types.

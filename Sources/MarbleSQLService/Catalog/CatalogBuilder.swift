@@ -3,7 +3,7 @@ internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import NIOCore

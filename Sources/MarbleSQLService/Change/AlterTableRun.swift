@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Runs an `ALTER TABLE` that changes a column or a constraint.
@@ -194,7 +194,7 @@ struct AlterTableRun: Sendable {
         {
             defaultValue = try await altered.storedDefault(after: alteration.steps)
         }
-        let query: String = "SELECT * FROM \(SQLChange.target)"
+        let query: String = "SELECT * FROM \(StatementTree.target)"
         let before = try await altered.queryCopy(query, after: [], changes.parameters)
         let after = try await altered.queryCopy(query, after: alteration.steps, changes.parameters)
         guard try sql.table(table.name).id == table.id else {

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Runs a statement that changes rows or the catalog: checks the caller's role, and repeats it until it has taken effect.
@@ -37,7 +37,7 @@ struct ChangeRun: Sendable {
     private func change(
         by statement: ParsedStatement, _ ticket: SQLTicket
     ) async throws -> SQLChangeResult {
-        let change: SQLChange = statement.change
+        let change: StatementTree = statement.change
         try await sql.authorize {
             try $0.check(
                 sql.parser(in: ticket.transaction).current(statement, ticket, in: nil).change)
@@ -78,7 +78,7 @@ struct ChangeRun: Sendable {
 
     /// Plans and runs a change of rows for the table as a scope sees it.
     private func attempt(
-        _ change: SQLChange, _ parameters: ArrowRecordBatch?, in scope: StatementScope
+        _ change: StatementTree, _ parameters: ArrowRecordBatch?, in scope: StatementScope
     ) async throws -> SQLChangeResult {
         let table = try scope.table(change.table ?? "")
         try withStatus { () throws(DatabaseError) in

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Derives a table's next definition from an `ALTER TABLE` that changes a default or a constraint.
@@ -24,7 +24,7 @@ struct ConstraintAlteration {
         if let expression {
             fields[position].sqlDefault = try await storedDefault(
                 after: [
-                    "ALTER TABLE \(SQLChange.target) ALTER \(fields[position].name.sqlName) SET DEFAULT \(expression)"
+                    "ALTER TABLE \(StatementTree.target) ALTER \(fields[position].name.sqlName) SET DEFAULT \(expression)"
                 ])
             try sql.host.access.requireSequences(of: fields, after: table.schema)
         }
@@ -111,7 +111,7 @@ struct ConstraintAlteration {
         var isUnique: Bool = false
         switch change {
         case .addCheck(let expression):
-            let violations: [[String?]] = try await sql.engine.texts(
+            let violations: [[String?]] = try await sql.process.texts(
                 of:
                     "SELECT '' FROM \(table.name.sqlName) WHERE CAST((\(expression)) AS INTEGER) = 0 LIMIT 1",
                 from: .scope(StatementScope(sql.host, in: transaction)))
@@ -135,7 +135,7 @@ struct ConstraintAlteration {
             sql: "SELECT \(isNull) FROM \(table.name.sqlName) \(filter) \(isNull) LIMIT 1")
         let scope: StatementScope = try await StatementScope(sql.host, in: transaction)
         var decoder = FlightBatchDecoder(validation: .structure)
-        try await sql.engine.read(request, from: .scope(scope)) { data in
+        try await sql.process.read(request, from: .scope(scope)) { data in
             guard let found = try decoder.decode(data), found.rowCount > 0 else { return }
             let subject: String = "table \"\(table.name)\" can't get the constraint"
             guard found.columns[0].value(at: 0) == .bool(true) else {
@@ -163,17 +163,17 @@ struct ConstraintAlteration {
     func queryCopy(_ query: String, after steps: [String], _ parameters: ArrowRecordBatch?)
         async throws -> ArrowRecordBatch
     {
-        let change = SQLRowChange(
+        let change = SQLSearchSteps(
             preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
             result: query, reads: nil, tables: [table.name])
-        return try await sql.engine.findRows(
-            "INSERT INTO \(SQLChange.target) DEFAULT VALUES", change, parameters, in: nil)
+        return try await sql.process.findRows(
+            "INSERT INTO \(StatementTree.target) DEFAULT VALUES", change, parameters, in: nil)
     }
 
     /// The only default that some statements give a copy of the table, as DuckDB prints it.
     func storedDefault(after steps: [String]) async throws -> String? {
         let rows: ArrowRecordBatch = try await queryCopy(
-            "SELECT column_default FROM system.main.duckdb_columns() WHERE table_name = '\(SQLChange.target)' AND column_default IS NOT NULL",
+            "SELECT column_default FROM system.main.duckdb_columns() WHERE table_name = '\(StatementTree.target)' AND column_default IS NOT NULL",
             after: steps, nil)
         guard rows.rowCount > 0, case .text(let text) = rows.columns[0].value(at: 0) else {
             return nil

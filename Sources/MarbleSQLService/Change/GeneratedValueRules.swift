@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Refuses the statements that specify values for `GENERATED ALWAYS` columns.

@@ -1,6 +1,6 @@
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Runs a `CREATE INDEX`, a `DROP INDEX` or an `ALTER TABLE … ADD UNIQUE`.

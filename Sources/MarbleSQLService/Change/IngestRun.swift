@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
 package import MarbleFlight
-package import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 
@@ -10,20 +10,20 @@ internal import NIOCore
 package struct IngestRun: Sendable {
     let sql: SQLService
     /// Has the table's stored name.
-    let ingest: FlightSQLIngest
+    let ingest: IngestRequest
     /// The transaction that ADBC's driver has open, and doesn't name in an ingestion.
     let driverTransaction: String?
 
     /// Finds the table that an ingestion names. Only a temporary ingestion, or the catalog `temp`, reaches a temporary table.
     package init(
-        _ session: SQLSession, ingest: FlightSQLIngest, driverTransaction: String?
+        _ session: SQLSession, ingest: IngestRequest, driverTransaction: String?
     ) async throws {
         try session.caller.checkSession(isSettingUp: ingest.isTemporary, isQualified: false)
         try await session.sql.host.linearize()
         let sql = ingest.isTemporary ? try session.sql.withSession() : session.sql
         let path: SQLSearchPath = sql.resolver.path
         let parts: [String] = ingest.qualifiers + [ingest.table]
-        var resolved: FlightSQLIngest = ingest
+        var resolved: IngestRequest = ingest
         resolved.table = try parsing { () throws(SQLError) in
             if !ingest.isTemporary,
                 ingest.qualifiers.first?.sqlKey == SQLCatalog.temporaryName.sqlKey

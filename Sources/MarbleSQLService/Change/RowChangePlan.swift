@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// An `INSERT`, `UPDATE`, `DELETE` or `MERGE` that is bound to its table. Running, describing and explaining all begin with it.
@@ -78,7 +78,7 @@ struct RowChangePlan {
             source.parameterCount == 0
             ? nil
             : parameters.map { $0.select(Array($0.columns.indices.prefix(source.parameterCount))) }
-        return try await sql.engine.findRows(request.text, request.change, used, in: scope).schema
+        return try await sql.process.findRows(request.text, request.change, used, in: scope).schema
             .fields.map(\.name)
     }
 

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What a statement has changed.
@@ -100,7 +100,7 @@ struct RowChangeRun {
         switch search.effect {
         case .edit(let edit, let edits):
             let writer = RowEditWriter(edit, edits, table: table, scope: scope, host: sql.host)
-            try await sql.engine.findRows(search, parameters, in: scope) { found, isWhole in
+            try await sql.process.findRows(search, parameters, in: scope) { found, isWhole in
                 try limit?.check(found)
                 var returned = returned(of: found, from: edits.identityColumns.upperBound)
                 if search.conflicts != nil {
@@ -112,7 +112,7 @@ struct RowChangeRun {
             try await writer.finish()
         case .write(let write):
             let isDelete = write.operation == .delete
-            try await sql.engine.findRows(search, parameters, in: scope, deletesKeys: isDelete) {
+            try await sql.process.findRows(search, parameters, in: scope, deletesKeys: isDelete) {
                 found, isWhole in
                 // Each run must see the rows of the runs before it.
                 if runCount > 1, search.conflicts == nil, scope.hasScanned(table) {

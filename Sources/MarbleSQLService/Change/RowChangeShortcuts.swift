@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Matches the plans whose rows need no search. Without a match, the search finds the same rows or reports the error.
@@ -99,14 +99,14 @@ struct RowChangeShortcuts {
         if used.isEmpty {
             (columns, row, used) = (columns + ", '' AS \"marble:run\"", row + ", $1", [0])
         }
-        let target: String = SQLChange.target
-        let change = SQLRowChange(
+        let target: String = StatementTree.target
+        let change = SQLSearchSteps(
             preparations: [
                 "CREATE TEMP TABLE \(target) AS SELECT \(columns) FROM \(table.name.sqlName) LIMIT 0"
             ],
             result: "FROM \(target)", reads: nil, tables: [table.name])
         do {
-            let values: ArrowRecordBatch = try await run.sql.engine.findRows(
+            let values: ArrowRecordBatch = try await run.sql.process.findRows(
                 "INSERT INTO \(target) VALUES (\(row))", change, parameters.select(used),
                 in: run.scope)
             return try zip(positions, values.columns).map {

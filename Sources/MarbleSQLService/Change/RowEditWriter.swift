@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleStore
 

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleSQL
+internal import MarbleSQLProcess
 
 /// Which columns a table gets, by what DuckDB has made of its own.
 struct SQLColumnChanges {

@@ -2,12 +2,12 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// How an `INSERT` resolves conflicts with existing rows: by `ON CONFLICT`, `OR IGNORE` or `OR REPLACE`.
 ///
-/// Its steps begin with the new rows in `SQLChange.target`. A conflict with a constraint that the statement doesn't resolve is left
+/// Its steps begin with the new rows in `StatementTree.target`. A conflict with a constraint that the statement doesn't resolve is left
 /// to the write, which fails.
 struct SQLConflictPlan {
     enum Kind: Equatable {
@@ -114,7 +114,7 @@ struct SQLConflictPlan {
     }
 
     /// Sets the table for the new rows, and what follows the statement that finds them.
-    func complete(_ change: inout SQLRowChange) {
+    func complete(_ change: inout SQLSearchSteps) {
         let isNumbered: Bool = table.primaryKey.isEmpty && kind != .ignore
         change.existing = constraints.enumerated().map { number, columns in
             var existing = SQLExistingRows(table: table.name, keys: columns, number: number)
@@ -140,7 +140,7 @@ struct SQLConflictPlan {
 
     // MARK: Steps
 
-    private var target: String { SQLChange.target }
+    private var target: String { StatementTree.target }
 
     private static func list(_ columns: [String]) -> String {
         columns.map(\.sqlName).joined(separator: ", ")
@@ -161,7 +161,7 @@ struct SQLConflictPlan {
     }
 
     /// In a table of only the rows with these keys, DuckDB decides what becomes of them.
-    private func upsert(_ change: inout SQLRowChange, _ view: String) {
+    private func upsert(_ change: inout SQLSearchSteps, _ view: String) {
         let key: String = Self.list(constraints[0])
         change.preparations +=
             table.schema.creating(Self.rows, like: pruned("FROM \(view)")) + [
@@ -183,7 +183,7 @@ struct SQLConflictPlan {
     }
 
     /// The same in a table whose rows remember which stored rows they were.
-    private func edit(_ change: inout SQLRowChange, _ view: String) {
+    private func edit(_ change: inout SQLSearchSteps, _ view: String) {
         let unique: String = Self.list(constraints[0])
         let identity: [String] =
             table.primaryKey.isEmpty ? [SQLNumberedRows.column] : table.primaryKey

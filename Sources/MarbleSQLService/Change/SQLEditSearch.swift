@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// The query with which DuckDB finds the changes of a `SQLEdit`.
@@ -108,12 +108,12 @@ struct SQLEditSearch {
 
     /// - Parameter rowCountMax: the search ends once it has found one change more; nil for no limit.
     func search(rowCountMax: Int?, isDescribed: Bool = false) -> SQLRowSearch {
-        let target: String = SQLChange.target
+        let target: String = StatementTree.target
         let results: String = identity.map(\.result).joined(separator: ", ")
         let types: [String] = identity.map {
             "\(table.primaryKey.isEmpty ? "0::BIGINT" : $0.source) AS \($0.result)"
         }
-        var change = SQLRowChange(
+        var change = SQLSearchSteps(
             preparations: [
                 "CREATE TEMP TABLE \(target) AS SELECT *, 0 AS \(Self.clauseColumn), \(types.joined(separator: ", ")) FROM \(table.name.sqlName) LIMIT 0"
             ], result: result, reads: query(.reads), tables: [table.name])
@@ -140,10 +140,10 @@ struct SQLEditSearch {
     func search(forColumnsOf source: SQLEdit.Source) -> SQLRowSearch {
         SQLRowSearch(
             text:
-                "CREATE TEMP TABLE \(SQLChange.target) AS \(edit.prefix)SELECT * FROM \(source.text) LIMIT 0",
+                "CREATE TEMP TABLE \(StatementTree.target) AS \(edit.prefix)SELECT * FROM \(source.text) LIMIT 0",
             // The statement's snapshot is taken of these tables.
-            change: SQLRowChange(
-                preparations: [], result: "FROM \(SQLChange.target)", reads: query(.reads),
+            change: SQLSearchSteps(
+                preparations: [], result: "FROM \(StatementTree.target)", reads: query(.reads),
                 tables: [table.name]))
     }
 
@@ -161,7 +161,7 @@ struct SQLEditSearch {
     }
 
     private var result: String {
-        let target: String = SQLChange.target
+        let target: String = StatementTree.target
         guard let returning = edit.returning else { return "FROM \(target)\(order)" }
         let hidden: String = ([Self.clauseColumn] + identity.map(\.result)).joined(separator: ", ")
         let actions: [String] = edit.clauses.map {
@@ -293,7 +293,7 @@ struct SQLEditSearch {
     }
 
     private func cast(_ value: String, to column: Int) -> String {
-        "cast_to_type((\(value)), (SELECT #\(column + 1) FROM \(SQLChange.target)))"
+        "cast_to_type((\(value)), (SELECT #\(column + 1) FROM \(StatementTree.target)))"
     }
 
     private func typedNulls(_ purpose: Purpose) -> [Int: String] {

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// How DuckDB finds the rows of a change: a statement that fills a temporary table, and what is read of that.
@@ -27,7 +27,7 @@ struct SQLRowSearch {
     private static let starredCountMax: Int = 32
 
     var text: String
-    var change: SQLRowChange
+    var change: SQLSearchSteps
     var effect: Effect = .write(Write(operation: .insert))
     /// Nil unless an `INSERT` has to look for conflicting rows.
     var conflicts: SQLConflictPlan?
@@ -35,10 +35,10 @@ struct SQLRowSearch {
 
 extension SQLRowSearch {
     init(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
-        let target: String = SQLChange.target
+        let target: String = StatementTree.target
         let name = insert.alias ?? table.name.sqlName
         text = insert.text(into: target)
-        change = SQLRowChange(
+        change = SQLSearchSteps(
             preparations: table.schema.creating(target, like: "FROM \(table.name.sqlName)"),
             result: "SELECT \(name).*\(Self.list(insert.returning)) FROM \(target) AS \(name)",
             reads: insert.reads, tables: [table.name])
@@ -71,7 +71,7 @@ extension SQLRowSearch {
         isDescribed: Bool
     ) throws(FlightError) {
         let (target, name, assigned) = (
-            SQLChange.target, edit.alias, edit.assignments.map(\.column)
+            StatementTree.target, edit.alias, edit.assignments.map(\.column)
         )
         let key = table.primaryKey.map { "\(name).\($0.sqlName)" }.joined(separator: ", ")
         func select(_ list: String) -> String {
@@ -108,7 +108,7 @@ extension SQLRowSearch {
         }
         if let rowCountMax { query = "SELECT * FROM (\(query)) LIMIT \(rowCountMax + 1)" }
         text = "INSERT INTO \(target) \(query)"
-        change = SQLRowChange(
+        change = SQLSearchSteps(
             preparations: [Self.target(like: table, columns: isKeyOnly ? table.primaryKey : nil)],
             result: "SELECT \(name).*\(Self.list(edit.returning)) FROM \(target) AS \(name)",
             reads: reads, tables: [table.name])
@@ -129,6 +129,6 @@ extension SQLRowSearch {
     static func target(like table: DatabaseState.TableOutline, columns: [String]?) -> String {
         let columns = columns?.map(\.sqlName).joined(separator: ", ") ?? "*"
         return
-            "CREATE TEMP TABLE \(SQLChange.target) AS SELECT \(columns) FROM \(table.name.sqlName) LIMIT 0"
+            "CREATE TEMP TABLE \(StatementTree.target) AS SELECT \(columns) FROM \(table.name.sqlName) LIMIT 0"
     }
 }

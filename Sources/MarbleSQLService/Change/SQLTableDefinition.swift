@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What a `CREATE TABLE` says beyond names and types, as DuckDB has understood it.
@@ -19,9 +19,9 @@ struct SQLTableDefinition {
         SELECT constraint_type AS kind, \
         unnest(CASE WHEN constraint_type = 'CHECK' THEN [''] ELSE constraint_column_names END) AS name, \
         CASE WHEN constraint_type = 'CHECK' THEN expression ELSE constraint_index::VARCHAR END AS detail \
-        FROM system.main.duckdb_constraints() WHERE table_name = '\(SQLChange.target)' \
+        FROM system.main.duckdb_constraints() WHERE table_name = '\(StatementTree.target)' \
         UNION ALL SELECT 'DEFAULT', column_name, column_default FROM system.main.duckdb_columns() \
-        WHERE table_name = '\(SQLChange.target)' AND column_default IS NOT NULL
+        WHERE table_name = '\(StatementTree.target)' AND column_default IS NOT NULL
         """
 
     init(_ rows: ArrowRecordBatch, types: NamedTypes) throws(FlightError) {
@@ -55,7 +55,7 @@ struct SQLTableDefinition {
     }
 
     /// The table's columns with their defaults and constraints.
-    func schema(_ schema: ArrowSchema, of creation: SQLCreation, engine: any ExpressionEngine)
+    func schema(_ schema: ArrowSchema, of creation: SQLCreation, evaluator: any ExpressionEvaluator)
         async throws -> ArrowSchema
     {
         guard checks.count == creation.checkNames.count, unique.count == creation.uniqueNames.count
@@ -72,7 +72,7 @@ struct SQLTableDefinition {
                 field.sqlDefault = defaults[key]
                 return field
             })
-        let resolved: [TableCheck] = try await engine.resolving(
+        let resolved: [TableCheck] = try await evaluator.resolving(
             zip(creation.checkNames, checks).map { TableCheck(name: $0, expression: $1) },
             in: columns, table: creation.table)
         return try withStatus { () throws(DatabaseError) in

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 
 /// Spans of time in rows that DuckDB has made of a table's, as the table has them: DuckDB knows durations as intervals, and
 /// counts their microseconds, where the table may count nanoseconds.

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 
@@ -23,7 +23,7 @@ struct TableChangeRun: Sendable {
     /// The caller has linearized.
     ///
     /// - Returns: how many rows a `CREATE TABLE … AS` has written, or a shorter retention period removes.
-    func perform(_ change: SQLChange) async throws -> Int64 {
+    func perform(_ change: StatementTree) async throws -> Int64 {
         switch change {
         case .create(let creation): return try await perform(creation)
         case .object(let change): try await perform(change)
@@ -148,8 +148,8 @@ struct TableChangeRun: Sendable {
         }
     }
 
-    private func search(_ creation: SQLCreation, result: String) -> SQLRowChange {
-        SQLRowChange(preparations: [], result: result, reads: creation.reads, tables: [])
+    private func search(_ creation: SQLCreation, result: String) -> SQLSearchSteps {
+        SQLSearchSteps(preparations: [], result: result, reads: creation.reads, tables: [])
     }
 
     private func createEmpty(
@@ -157,10 +157,10 @@ struct TableChangeRun: Sendable {
         _ keys: inout [ForeignKey]
     ) async throws -> Int64 {
         func find(_ result: String) async throws -> ArrowRecordBatch {
-            try await sql.engine.findRows(
+            try await sql.process.findRows(
                 creation.text, search(creation, result: result), parameters, in: nil)
         }
-        let found: ArrowSchema = try await find("SELECT * FROM \(SQLChange.target)").schema
+        let found: ArrowSchema = try await find("SELECT * FROM \(StatementTree.target)").schema
         let columns = ArrowSchema(
             sql.namedTypes.noted(
                 in: FlightSQLColumn.removed(from: found).fields, definedBy: creation.text))
@@ -169,7 +169,7 @@ struct TableChangeRun: Sendable {
         let primaryKey = definition.primaryKey(in: columns)
         let schema = try await creation.schema(
             host.declaringTypes(
-                of: definition.schema(columns, of: creation, engine: host.expressions),
+                of: definition.schema(columns, of: creation, evaluator: host.expressions),
                 table: creation.table),
             primaryKey: primaryKey
         ).declaring(creation.declarations, table: creation.table, sql).namingPrimaryKey(
@@ -204,7 +204,7 @@ struct TableChangeRun: Sendable {
     ) async throws -> Int64 {
         if transaction != nil, let query = creation.reads {
             // A query that can't be bound leaves the transaction as it is.
-            _ = try await sql.engine.describe(SQLRequest(sql: query), from: .definitions)
+            _ = try await sql.process.describe(SQLRequest(sql: query), from: .definitions)
         }
         try await sql.commitImplicitly(transaction)
         // The query of a temporary table reads the transaction's snapshot and changes, but takes no snapshot for it.
@@ -212,13 +212,13 @@ struct TableChangeRun: Sendable {
         if let transaction, transaction.hasSnapshot, sql.temporaryDefinition != nil {
             transactionScope = try await sql.scope(in: transaction.name)
         }
-        let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")
+        let search = search(creation, result: "SELECT * FROM \(StatementTree.target)")
         return try await publication.run { stagingTable, scope in
             try await host.load(into: stagingTable, operation: .upsert) { send in
                 var decoder = FlightBatchDecoder(validation: .structure)
                 let request = try SQLRequest(
                     sql: creation.text, change: search, parameters: parameters)
-                try await sql.engine.read(request, from: .scope(transactionScope ?? scope)) {
+                try await sql.process.read(request, from: .scope(transactionScope ?? scope)) {
                     data in
                     if decoder.schema == nil {
                         _ = try decoder.decode(data)

@@ -1,6 +1,6 @@
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Creates or replaces a table atomically: fills a hidden staging table, and then has one log entry give it its name. Readers

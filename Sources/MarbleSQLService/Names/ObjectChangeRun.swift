@@ -1,6 +1,6 @@
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Runs a statement about schemas or views. Like other DDL, it commits the client's transaction just before it changes the catalog.

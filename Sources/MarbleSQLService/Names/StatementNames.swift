@@ -1,6 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What the SQL process needs to know about the names in a statement, and what its answers need to show the client's.

@@ -1,6 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 
 /// Sets the time zone of a client's session. DuckDB decides which names are valid, and how they are spelled.
 struct TimeZoneSetting: Sendable {
@@ -32,7 +32,7 @@ struct TimeZoneSetting: Sendable {
         let refusal = FlightError(
             .invalidArgument, "a time zone must be one name, such as 'Europe/Berlin'")
         var rows = CollectedRows(byteCountMax: 4096)
-        try await sql.engine.read(request, from: .definitions) { data in
+        try await sql.process.read(request, from: .definitions) { data in
             guard try rows.append(data) else { throw refusal }
         }
         let found: ArrowRecordBatch = try rows.batch()

@@ -2,7 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleStore
 internal import NIOCore
@@ -18,13 +18,13 @@ struct ViewBinder: Sendable {
         // Before the binding, so that a concurrent change leaves the definition outdated, not wrong.
         let (sources, digest) = try sources(of: view, names)
         let query: String = "SELECT * FROM \(view.name.sqlName)"
-        let schema: ArrowSchema = try await binder.engine.describe(
+        let schema: ArrowSchema = try await binder.process.describe(
             SQLRequest(sql: query), from: .definitions
         ).schema
         var types: [String] = []
         var decoder = FlightBatchDecoder(validation: .structure)
         let request = try SQLRequest(sql: "SELECT column_type FROM (DESCRIBE \(query))")
-        try await binder.engine.read(request, from: .definitions) { data in
+        try await binder.process.read(request, from: .definitions) { data in
             guard let batch = try decoder.decode(data) else { return }
             for row in 0..<batch.rowCount {
                 if case .text(let type) = batch.columns[0].value(at: row) { types.append(type) }

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleStore
 

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 
@@ -15,12 +15,12 @@ struct ExplainRun {
 
     /// Sends DuckDB's result. With `ANALYZE`, each plan ends with a report about the scans.
     func read(
-        _ explanation: SQLExplanation, of change: SQLChange,
+        _ explanation: SQLExplanation, of change: StatementTree,
         _ take: (FlightData) async throws -> Void
     ) async throws {
         if case .object(let change) = change {
             let text: String = try await ViewCompiler(sql: self.sql).explanation(of: change)
-            return try await self.sql.engine.read(
+            return try await self.sql.process.read(
                 SQLRequest(
                     sql: "SELECT 'maintenance' AS explain_key, \(text.sqlText) AS explain_value"),
                 from: .definitions, take)
@@ -41,11 +41,11 @@ struct ExplainRun {
         }
         sql.scanLog = explanation.isAnalyzed ? ScanLog() : nil
         guard let log = sql.scanLog else {
-            return try await sql.engine.read(request, from: source, take)
+            return try await sql.process.read(request, from: source, take)
         }
         var decoder = FlightBatchDecoder(validation: .structure)
         var plans: [ArrowRecordBatch] = []
-        try await sql.engine.read(request, from: source) { data in
+        try await sql.process.read(request, from: source) { data in
             let batch: ArrowRecordBatch? = try decoder.decode(data)
             // The last message has the summary; only then have all scans ended.
             guard data.appMetadata.readableBytes > 0 else {

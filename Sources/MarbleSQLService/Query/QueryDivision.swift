@@ -1,6 +1,6 @@
 package import MarbleArrow
 package import MarbleDB
-package import MarbleSQL
+package import MarbleSQLProcess
 
 /// A query that only filters and projects a distributed table, and so can run on each shard separately.
 package struct QueryDivision: Sendable {
@@ -21,7 +21,7 @@ package struct QueryDivision: Sendable {
         let statement = try sql.parser(in: nil).current(prepared.parsed, ticket, in: nil)
         request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
         guard statement.names.views.isEmpty,
-            let found = try await sql.engine.rowwiseScan(of: request),
+            let found = try await sql.process.rowwiseScan(of: request),
             let table = try? sql.table(found.table), database.isDistributed(table: table.name),
             // A lookup by key takes less time than pinning a snapshot.
             statement.pointQuery?.request(for: table, ticket.parameters) == nil
@@ -38,6 +38,6 @@ package struct QueryDivision: Sendable {
 
     /// The result's columns in a pinned snapshot. The table may have been altered before it was pinned.
     package func schema(on shards: ScanRequest) async throws -> ArrowSchema {
-        try await sql.engine.describe(request, from: .endpoint(shards)).schema
+        try await sql.process.describe(request, from: .endpoint(shards)).schema
     }
 }

@@ -1,5 +1,5 @@
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 
 /// Runs a query, in its transaction or on the newest rows.
 struct QueryRun: Sendable {
@@ -50,7 +50,7 @@ struct QueryRun: Sendable {
             return
         }
         let request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
-        try await sql.bound(to: statement.names).engine.read(request, from: StatementSource(scope))
+        try await sql.bound(to: statement.names).process.read(request, from: StatementSource(scope))
         {
             try await take(SQLResultPart($0))
         }

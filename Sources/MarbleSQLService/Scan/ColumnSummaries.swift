@@ -4,7 +4,7 @@ internal import MarbleArrowNIO
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleStore
 internal import NIOCore
 

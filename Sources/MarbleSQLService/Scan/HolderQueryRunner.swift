@@ -1,15 +1,15 @@
 package import MarbleDB
 package import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 package import NIOCore
 
 /// Has the SQL process run another node's `SQLHolderQuery`. The query passes the allow list like a client's, and sees only the
 /// rows that it is given.
 package struct HolderQueryRunner: Sendable {
     private let tables: SQLTables
-    private let process: any SQLEngineProcess
+    private let process: any SQLProcessCalling
 
-    package init(tables: SQLTables, process: any SQLEngineProcess) {
+    package init(tables: SQLTables, process: any SQLProcessCalling) {
         (self.tables, self.process) = (tables, process)
     }
 

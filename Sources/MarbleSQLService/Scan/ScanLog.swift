@@ -1,5 +1,5 @@
 internal import MarbleDB
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleStore
 internal import Synchronization

@@ -1,5 +1,5 @@
 package import MarbleFlight
-package import MarbleSQL
+package import MarbleSQLProcess
 
 /// Provides the read-only tables of the schema `marble`, and applies a caller's permissions to them.
 package protocol SystemTableSource: Sendable {

@@ -1,5 +1,5 @@
 package import MarbleArrow
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// A statement as a client has sent it.

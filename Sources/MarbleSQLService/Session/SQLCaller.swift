@@ -1,5 +1,5 @@
 package import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 package import MarbleSQLSyntax
 package import NIOCore
 

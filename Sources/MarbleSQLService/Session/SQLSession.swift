@@ -1,6 +1,6 @@
 package import MarbleDB
 internal import MarbleFlight
-package import MarbleSQL
+package import MarbleSQLProcess
 package import MarbleSQLSyntax
 
 /// Runs a client's statements, whichever protocol they come by.
@@ -61,7 +61,7 @@ package struct SQLSession: Sendable {
     ) async throws {
         try await track(ticket) {
             let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
-            try await sql.engine.read(request, from: .endpoint(shards)) {
+            try await sql.process.read(request, from: .endpoint(shards)) {
                 try await take(SQLResultPart($0))
             }
         }

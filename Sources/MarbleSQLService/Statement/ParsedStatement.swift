@@ -1,6 +1,6 @@
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What a statement does, and the ways in which it may run without the SQL process.
@@ -12,15 +12,16 @@ struct ParsedStatement: Sendable {
     let isQualified: Bool
     /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
     let catalogVersion: Int?
-    let change: SQLChange
+    let change: StatementTree
     /// For an `EXPLAIN`, which counts as a query: its words, and what the explained statement does.
-    private(set) var explained: (explanation: SQLExplanation, change: SQLChange)?
+    private(set) var explained: (explanation: SQLExplanation, change: StatementTree)?
     /// Set if its first words rule it out.
     private(set) var refusal: SQLError?
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
 
-    init(_ sql: SQLResolvedText, change: SQLChange, names: StatementNames, catalogVersion: Int?) {
+    init(_ sql: SQLResolvedText, change: StatementTree, names: StatementNames, catalogVersion: Int?)
+    {
         (text, isQualified) = (sql.text, sql.isQualified)
         self.names = names
         self.catalogVersion = catalogVersion
@@ -38,7 +39,7 @@ struct ParsedStatement: Sendable {
     }
 }
 
-extension SQLChange {
+extension StatementTree {
     /// The role that a caller needs, where nodes ask for credentials.
     var requiredRole: FlightRole {
         switch self {

@@ -1,7 +1,7 @@
 package import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// The columns of a statement's result, and its parameters.
@@ -66,7 +66,7 @@ struct StatementDescriber: Sendable {
         _ statement: ParsedStatement, parameters values: ArrowRecordBatch?,
         in scope: StatementScope?
     ) async throws -> StatementDescription {
-        let change: SQLChange = statement.change
+        let change: StatementTree = statement.change
         guard change != .query else {
             return try await describe(
                 SQLRequest(sql: statement.text, parameters: values), in: scope)
@@ -92,7 +92,7 @@ struct StatementDescriber: Sendable {
     {
         // With the values of parameters, DuckDB may have to start the statement to learn its types.
         let mayScan = scope != nil || request.parameters != nil
-        return try await sql.engine.describe(
+        return try await sql.process.describe(
             request, from: mayScan ? StatementSource(scope) : .definitions)
     }
 }

@@ -1,6 +1,6 @@
 internal import Foundation
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 extension FlightError {
@@ -45,7 +45,7 @@ extension FlightError {
     }
 
     /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
-    func about(_ change: SQLChange) -> FlightError {
+    func about(_ change: StatementTree) -> FlightError {
         var error: FlightError = withoutExcerpt
         // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
         error.message.replace(
@@ -54,7 +54,7 @@ extension FlightError {
         error.message.replace(
             #/column "marble:row" must appear in the GROUP BY (?s:.*)/#,
             with: "a new value can't be an aggregate function; compute it in a subquery")
-        for name in [SQLChange.target, "marble_rows", SQLNumberedRows.view] {
+        for name in [StatementTree.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")
         }
         return error

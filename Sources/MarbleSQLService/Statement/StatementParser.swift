@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Resolves the names in a caller's statements, and reads what they do.
@@ -89,7 +89,7 @@ struct StatementParser: Sendable {
         let explanation = SQLExplanation(whole)
         let (text, change) = try parsing { () throws(SQLError) in
             let text = try SQLResolvedText(explanation?.statement ?? whole, path: path)
-            return (text, try SQLChange(text, path: path))
+            return (text, try StatementTree(text, path: path))
         }
         if case .rows(.edit(let edit)) = change, !edit.isMerge { try checkExists(edit.table) }
         var names: StatementNames = try resolver.names(of: text)

@@ -295,13 +295,13 @@ final class StatementScope: StatementAttempt, Sendable {
             table: table.name, operation: operation, rows: rows
         ).enforcingConstraints(
             of: table, in: database,
-            engine: host.expressions, sequences: host.sequences)
+            evaluator: host.expressions, sequences: host.sequences)
         if !write.drawnColumns.isEmpty {
             bufferWrites()
             _ = try await snapshot(of: [table.name])
             write = try await modify { [write] in
                 try await $0.keepingIdentities(
-                    write, engine: host.expressions, sequences: host.sequences)
+                    write, evaluator: host.expressions, sequences: host.sequences)
             }
         }
         if dropsLateRows, table.options.versionColumn != nil {

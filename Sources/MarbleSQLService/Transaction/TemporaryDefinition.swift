@@ -1,5 +1,5 @@
 internal import MarbleDB
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// What DDL on a temporary object means for the rows that a transaction has changed. Tables have their exact stored names.
@@ -16,7 +16,7 @@ struct TemporaryDefinition: Sendable {
     }
 
     /// Nil unless the statement creates, alters or drops a temporary object.
-    init?(_ change: SQLChange, _ sql: SQLService) {
+    init?(_ change: StatementTree, _ sql: SQLService) {
         let catalog: SharedCatalog = sql.host.database.catalog
         guard let name = Self.subject(of: change, in: catalog),
             let session = QualifiedName(temporary: name)?.session
@@ -35,7 +35,7 @@ struct TemporaryDefinition: Sendable {
     }
 
     /// The stored name of the object that a statement defines; for an index, of its table.
-    private static func subject(of change: SQLChange, in catalog: SharedCatalog) -> String? {
+    private static func subject(of change: StatementTree, in catalog: SharedCatalog) -> String? {
         switch change {
         case .object(.sequence(let sequence)): return sequence.name
         case .index(.drop(let index, let prefixes, _)):

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 
@@ -113,8 +113,8 @@ struct ColumnTypeRun: Sendable {
     private func column(
         of rows: ArrowRecordBatch, _ table: DatabaseState.TableOutline, isAltered: Bool = true
     ) async throws -> ArrowRecordBatch {
-        let (input, own): (String, String) = (SQLChange.target, ownName(of: table))
-        let search = SQLRowChange(
+        let (input, own): (String, String) = (StatementTree.target, ownName(of: table))
+        let search = SQLSearchSteps(
             preparations: [], steps: isAltered ? [statement(for: table)] : [],
             result: "SELECT \(retyping.column.sqlName) FROM \(own)", reads: nil, tables: [input])
         let query: String = table.pruned(
@@ -127,8 +127,8 @@ struct ColumnTypeRun: Sendable {
             request.timeZone = sql.session?.timeZone
             sql.namedTypes.resolve(&request)
             let ticket = FlightTicket(try ByteBuffer(json: request))
-            return try await host.callEngine {
-                try await SQLExpressionEngine.rows(of: ticket, from: $0)
+            return try await host.callProcess {
+                try await SQLExpressionEvaluator.rows(of: ticket, from: $0)
             }
         }.decodingDictionaries()
     }

@@ -2,7 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleJSON
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 

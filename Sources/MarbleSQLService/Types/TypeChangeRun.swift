@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Runs a `SQLTypeChange`.
@@ -54,7 +54,7 @@ struct TypeChangeRun: Sendable {
     /// The type as DuckDB prints it, which names no other type and no table.
     private func expanded(_ definition: String, query: String?) async throws -> String {
         let name: String = host.database.catalog.objects.qualifiedName(ofStored: change.name).name
-        let search = SQLRowChange(
+        let search = SQLSearchSteps(
             preparations: [],
             result: """
                 SELECT typeof(NULL::marble_type), EXISTS (FROM system.main.duckdb_types() \
@@ -62,7 +62,7 @@ struct TypeChangeRun: Sendable {
                 """, reads: query, tables: [])
         var scope: StatementScope?
         if let transaction, query != nil { scope = try await StatementScope(host, in: transaction) }
-        let found: ArrowRecordBatch = try await sql.engine.findRows(
+        let found: ArrowRecordBatch = try await sql.process.findRows(
             "CREATE TEMP TYPE marble_type AS \(definition)", search, parameters, in: scope)
         guard found.rowCount == 1, found.columns[1].value(at: 0) == .bool(false),
             case .text(let text) = found.columns[0].value(at: 0)

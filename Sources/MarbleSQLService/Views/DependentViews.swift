@@ -1,6 +1,6 @@
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Drops the materialized views that depend on what a statement drops with `CASCADE`. The caller has linearized.

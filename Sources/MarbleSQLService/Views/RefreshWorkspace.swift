@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
@@ -48,7 +48,7 @@ final class RefreshWorkspace: Workspace {
     }
 
     func texts(of query: String) async throws -> [[String?]] {
-        try await sql.engine.texts(of: query, from: source, timeZone: timeZone)
+        try await sql.process.texts(of: query, from: source, timeZone: timeZone)
     }
 
     func store(_ query: String) async throws -> ScratchTable {
@@ -95,7 +95,7 @@ final class RefreshWorkspace: Workspace {
         _ take: (ArrowRecordBatch) async throws -> Void
     ) async throws {
         var (batches, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
-        try await sql.engine.readStored(query, from: source, timeZone: timeZone) { batch in
+        try await sql.process.readStored(query, from: source, timeZone: timeZone) { batch in
             if batch.rowCount > 0 || batches.isEmpty { batches.append(batch) }
             byteCount += batch.byteCount
             guard byteCount >= database.drafting.partByteCount else { return }

@@ -1,14 +1,14 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Derives what a rollup on a materialized view requires of the retention of the tables behind that view.
 struct RetentionRuleFinder {
     let catalog: SharedCatalog
-    let engine: EngineClient
+    let process: SQLProcessClient
 
     /// The range of `bucketSeconds` for the buckets from a day to less than a month.
     private static let dayBuckets: Range<Double> = 25 * 3600..<30 * 25 * 3600
@@ -61,7 +61,7 @@ struct RetentionRuleFinder {
         }
         if let plan = program.plan, let position = schema.index(of: column) {
             let zone: String = program.timeZone ?? "UTC"
-            let run: TextQuery = { [engine] in try await engine.texts(of: $0, timeZone: zone) }
+            let run: TextQuery = { [process] in try await process.texts(of: $0, timeZone: zone) }
             return await TimeLineage(plan, timeZone: zone, run: run).shifts(
                 ofColumn: position, continuing: paths)
         }

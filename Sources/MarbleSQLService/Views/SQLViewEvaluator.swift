@@ -1,7 +1,7 @@
 internal import MarbleArrow
 package import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import Synchronization
@@ -19,7 +19,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
 
     package func version() async throws -> String {
         if let known = knownVersion.withLock({ $0 }) { return known }
-        let version: String = try await sql.engine.texts(of: "SELECT version()").joined()
+        let version: String = try await sql.process.texts(of: "SELECT version()").joined()
             .compactMap(\.self).joined()
         knownVersion.withLock { $0 = version }
         return version

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import NIOConcurrencyHelpers
@@ -50,15 +50,15 @@ struct ViewCompiler {
             )
         }
         let all: String = "SELECT * FROM \(statement.view.name.sqlName)"
-        let schema: ArrowSchema = try await sql.bound(to: names).engine.storedSchema(
+        let schema: ArrowSchema = try await sql.bound(to: names).process.storedSchema(
             of: "\(all) LIMIT 0")
         // A named type may be dropped or replaced later.
         names.views = names.views.map(sql.namedTypes.expanded(in:))
-        let bound: EngineClient = try sql.bound(to: names).engine
+        let bound: SQLProcessClient = try sql.bound(to: names).process
         var program: ViewProgram = ViewProgram(views: names.views, timeZone: sql.session?.timeZone)
         (view.query, view.views) = (statement.view.query, names.views.dropLast().map(\.name))
         names.views = []
-        let planner: ViewPlanner = try await planner(sql.bound(to: names).engine)
+        let planner: ViewPlanner = try await planner(sql.bound(to: names).process)
         if view.isIncremental {
             let types: [String] = try await bound.texts(
                 of: "SELECT column_type FROM (DESCRIBE \(all))"
@@ -103,7 +103,7 @@ struct ViewCompiler {
         }
         view.plan = String(buffer: try ByteBuffer(json: program))
         let rules: [RetentionRule] = try await RetentionRuleFinder(
-            catalog: catalog, engine: sql.bound(to: names).engine
+            catalog: catalog, process: sql.bound(to: names).process
         ).rules(of: view, program: program)
         if sql.host.database.membersHave(.rollupRules), let plan = program.plan {
             record(rules, in: &view, isAdditive: plan.isAdditive)
@@ -191,8 +191,8 @@ struct ViewCompiler {
         return age
     }
 
-    private func planner(_ engine: EngineClient) async throws -> ViewPlanner {
-        let run: TextQuery = { try await engine.texts(of: $0) }
+    private func planner(_ process: SQLProcessClient) async throws -> ViewPlanner {
+        let run: TextQuery = { try await process.texts(of: $0) }
         if let known = sql.resources.functions.withLockedValue({ $0 }) {
             return ViewPlanner(functions: known, run: run)
         }
@@ -225,10 +225,10 @@ struct ViewCompiler {
     }
 
     /// Throws if a full refresh would refuse a query too.
-    private func checkFullRefresh(of query: String, by engine: EngineClient) async throws {
+    private func checkFullRefresh(of query: String, by process: SQLProcessClient) async throws {
         let empty: DatabaseState = try sql.host.database.reader.state(of: [])
         do {
-            try await engine.readStored(query, from: .refresh(empty)) { _ in }
+            try await process.readStored(query, from: .refresh(empty)) { _ in }
         } catch let error as FlightError where error.code != .unimplemented {
             // The refusal precedes the search for the query's tables, which this state lacks.
         }

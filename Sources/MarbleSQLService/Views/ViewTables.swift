@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
@@ -42,7 +42,7 @@ struct ViewTables: Sendable {
         let stages: [StageSQL] = program.plan.map { StageSQL.all(of: $0) } ?? []
         for (number, stage) in stages.enumerated() {
             try await create(
-                compiled.view.stageTables[number], sql.engine.storedSchema(of: stage.definition),
+                compiled.view.stageTables[number], sql.process.storedSchema(of: stage.definition),
                 key: stage.primaryKey,
                 indexes: program.lookups(in: .stage(number)) + [stage.primaryKey.dropLast()])
         }

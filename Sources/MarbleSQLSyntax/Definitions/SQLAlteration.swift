@@ -33,10 +33,11 @@ package struct SQLAlteration: Sendable, Equatable {
     package var steps: [String] {
         guard let defaultValue, let column = defaultColumn?.sqlName else { return [text] }
         return [
-            text, "ALTER TABLE \(SQLChange.target) ALTER \(column) SET DEFAULT (\(defaultValue))",
+            text,
+            "ALTER TABLE \(StatementTree.target) ALTER \(column) SET DEFAULT (\(defaultValue))",
         ]
             // A trial must not use up a value of a sequence.
             + (SequenceCall.arguments(in: defaultValue).isEmpty
-                ? ["UPDATE \(SQLChange.target) SET \(column) = DEFAULT"] : [])
+                ? ["UPDATE \(StatementTree.target) SET \(column) = DEFAULT"] : [])
     }
 }

@@ -88,7 +88,7 @@ struct TableStatementReader {
             .filter { !$0.isEmpty }
         return SQLCreation(
             table: table, ifNotExists: ifNotExists, isReplacing: isReplacing,
-            text: "CREATE TEMP TABLE \(SQLChange.target) \(definition.joined(separator: " "))",
+            text: "CREATE TEMP TABLE \(StatementTree.target) \(definition.joined(separator: " "))",
             reads: query, partitionKey: partitionKey, options: options,
             checkNames: columnClauses.names(of: "CHECK", in: columns),
             uniqueNames: columnClauses.names(of: "UNIQUE", in: columns),
@@ -110,7 +110,7 @@ struct TableStatementReader {
     }
 
     /// Nil for what isn't a table.
-    mutating func drop() throws(SQLError) -> SQLChange? {
+    mutating func drop() throws(SQLError) -> StatementTree? {
         position += 1
         guard skip("TABLE") else { return nil }
         let ifExists = skip("IF", "EXISTS")
@@ -121,7 +121,7 @@ struct TableStatementReader {
     }
 
     /// Nil for what isn't a table.
-    mutating func alter() throws(SQLError) -> SQLChange? {
+    mutating func alter() throws(SQLError) -> StatementTree? {
         position += 1
         guard skip("TABLE") else { return nil }
         let ifExists = skip("IF", "EXISTS")
@@ -197,7 +197,7 @@ struct TableStatementReader {
         var alteration = SQLAlteration(
             table: table, ifExists: ifExists,
             text:
-                "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<min(clause ?? end, notNull ?? end)))"
+                "ALTER TABLE \(StatementTree.target) \(tokens.text(action..<min(clause ?? end, notNull ?? end)))"
         )
         alteration.isRequired = notNull != nil
         if let clause {

@@ -133,7 +133,7 @@ struct RowChangeReader {
         return edit(of: target, try filter(from: valuesEnd), [clause])
     }
 
-    mutating func delete() throws(SQLError) -> SQLChange {
+    mutating func delete() throws(SQLError) -> StatementTree {
         guard skip("FROM") else { throw .syntax("expected FROM and a table name after DELETE") }
         if start == 0, tokens.dottedName(at: position)?.end == end {
             return .truncate(table: try name(), isDelete: true)

@@ -5,7 +5,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleMetrics
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 

@@ -1,5 +1,6 @@
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleFlightSQL
+internal import MarbleSQLProcess
 
 extension ServerAction {
     /// What `list_actions` says about an action, and the table in `docs/reference/actions.md`.

@@ -6,7 +6,7 @@ internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleMetrics
 internal import MarbleRaft
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOPosix

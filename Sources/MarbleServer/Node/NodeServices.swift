@@ -3,8 +3,9 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleFlightSQL
 internal import MarbleMetrics
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOConcurrencyHelpers
@@ -54,7 +55,7 @@ final class NodeServices: Sendable {
         let ports = EnginePorts(
             runtime: SystemRuntime(), raft: raft, peers: peers,
             replicas: ServerReplicas(raft: raft, settings: running),
-            expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
+            expressions: SQLExpressionEvaluator(tables: sql.tables, process: sqlProcess),
             sessions: sql.nameSessions,
             shardQueries: ShardQueries(
                 runner: HolderQueryRunner(tables: sql.tables, process: sqlProcess)))

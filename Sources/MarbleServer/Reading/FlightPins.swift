@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleFlightSQL
 internal import MarbleSQLService
 internal import NIOCore
 

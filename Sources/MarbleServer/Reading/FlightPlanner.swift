@@ -4,6 +4,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleFlightSQL
 internal import MarbleSQLService
 internal import NIOCore
 

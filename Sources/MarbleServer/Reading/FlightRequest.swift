@@ -1,8 +1,9 @@
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleFlightSQL
 internal import MarbleJSON
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 

@@ -4,7 +4,7 @@ internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 
@@ -25,7 +25,7 @@ struct NodeSQLHost: SQLHost {
     var version: String { MarbleVersion.current }
     var sequences: any SequenceSource { engine.pipeline.sequences }
 
-    var expressions: any ExpressionEngine { engine.node.expressions.inTimeZone(timeZone) }
+    var expressions: any ExpressionEvaluator { engine.node.expressions.inTimeZone(timeZone) }
 
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
@@ -59,7 +59,7 @@ struct NodeSQLHost: SQLHost {
 
     func logWarning(_ message: String) { engine.node.logger.warning("\(message)") }
 
-    func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
+    func callProcess<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
         try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
     }
 

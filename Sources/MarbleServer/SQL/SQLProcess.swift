@@ -2,14 +2,14 @@ internal import CoreMetrics
 internal import Foundation
 internal import Logging
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The process that runs a node's SQL: started with the first statement, and again after it has ended. A statement that
 /// takes all its memory, or meets a fault of DuckDB's, ends this process and not the node.
-actor SQLProcess: SQLEngineProcess {
+actor SQLProcess: SQLProcessCalling {
     private struct Running {
         var settings: NodeSQL
         var process: Process

@@ -1,5 +1,6 @@
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleFlightSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 internal import Synchronization

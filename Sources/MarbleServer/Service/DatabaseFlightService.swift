@@ -1,6 +1,7 @@
 internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleFlightSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 

@@ -7,7 +7,7 @@ internal import MarbleFlight
 internal import MarbleIngest
 internal import MarbleJSON
 internal import MarbleMetrics
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore

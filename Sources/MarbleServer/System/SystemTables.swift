@@ -4,7 +4,7 @@ internal import MarbleCluster
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleQuery
-internal import MarbleSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import MarbleSQLSyntax
 internal import NIOCore

@@ -1,7 +1,8 @@
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleSQL
+internal import MarbleFlightSQL
+internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import NIOCore
 

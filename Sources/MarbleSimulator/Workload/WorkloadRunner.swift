@@ -32,7 +32,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
         configuration.scanBatchRowCountMax = 16
     }
 
-    func expressions(on runtime: any EngineRuntime) -> any ExpressionEngine {
+    func expressions(on runtime: any EngineRuntime) -> any ExpressionEvaluator {
         ModelExpressions(runtime: runtime) { [weak self] in self?.history.step ?? 0 }
     }
 

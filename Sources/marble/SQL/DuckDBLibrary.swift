@@ -1,7 +1,7 @@
 import Foundation
 import MarbleEnvironment
 import MarbleFlight
-import MarbleSQL
+import MarbleSQLProcess
 
 /// Where DuckDB's library is.
 enum DuckDBLibrary {

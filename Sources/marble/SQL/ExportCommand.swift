@@ -4,7 +4,7 @@ import MarbleArrow
 import MarbleClient
 import MarbleFiles
 import MarbleFlight
-import MarbleSQL
+import MarbleSQLProcess
 import NIOConcurrencyHelpers
 
 /// Writes a table, or a query's result, to a file.

@@ -2,7 +2,7 @@ import MarbleArrow
 import MarbleFiles
 import MarbleFlight
 import MarbleJSON
-import MarbleSQL
+import MarbleSQLProcess
 import NIOCore
 
 /// Reads Arrow files, and runs DuckDB on Parquet files. DuckDB's library is loaded only when it is needed.

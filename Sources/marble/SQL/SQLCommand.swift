@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 import MarbleFlight
-import MarbleSQL
+import MarbleSQLProcess
 internal import MarbleSQLSyntax
 import MarbleServer
 

@@ -1,6 +1,6 @@
 import Foundation
 import MarbleArrow
-import MarbleSQL
+import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Prints the rows of one result.

@@ -2,7 +2,7 @@ import Foundation
 import MarbleArrow
 import MarbleClient
 import MarbleFlight
-import MarbleSQL
+import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// Statements that come one after the other: remembers their transaction, from BEGIN to COMMIT or ROLLBACK.

@@ -20,7 +20,9 @@ import Testing
 
         init(isTrimmedMeanwhile: Bool) { self.isTrimmedMeanwhile = isTrimmedMeanwhile }
 
-        func expressions(on runtime: any EngineRuntime) -> any ExpressionEngine { NoExpressions() }
+        func expressions(on runtime: any EngineRuntime) -> any ExpressionEvaluator {
+            NoExpressions()
+        }
 
         func run(on cluster: SimulatedCluster) async {
             let node: SimulatedCluster.Node = cluster.nodes[0]

@@ -9,6 +9,6 @@ final class Script: ClusterWorkload {
 
     init(_ body: @escaping @Sendable (SimulatedCluster) async -> Void) { self.body = body }
 
-    func expressions(on runtime: any EngineRuntime) -> any ExpressionEngine { NoExpressions() }
+    func expressions(on runtime: any EngineRuntime) -> any ExpressionEvaluator { NoExpressions() }
     func run(on cluster: SimulatedCluster) async { await body(cluster) }
 }

@@ -31,14 +31,15 @@ package struct StreamEvaluator: Sendable {
         .resourceExhausted, "the batches are too large to be evaluated together")
 
     private let writer: TableWriter
-    private let engine: any ExpressionEngine
+    private let evaluator: any ExpressionEvaluator
     private let sequences: any SequenceSource
 
-    package init(_ writer: TableWriter, engine: any ExpressionEngine, sequences: any SequenceSource)
-    {
+    package init(
+        _ writer: TableWriter, evaluator: any ExpressionEvaluator, sequences: any SequenceSource
+    ) {
         self.sequences = sequences
         self.writer = writer
-        self.engine = engine
+        self.evaluator = evaluator
     }
 
     /// Validates the first of some consecutive messages, up to the first that is refused.
@@ -86,7 +87,7 @@ package struct StreamEvaluator: Sendable {
         }
         var defaults: ArrowRecordBatch? = try await evaluateDefaults(counts)
         if let inputs = try generationInputs(messages, rowCounts, defaults) {
-            let generated: ArrowRecordBatch = try await engine.storedGeneratedColumns(
+            let generated: ArrowRecordBatch = try await evaluator.storedGeneratedColumns(
                 of: inputs, table: writer.tableName)
             defaults = try ArrowRecordBatch(
                 schema: ArrowSchema((defaults?.schema.fields ?? []) + generated.schema.fields),
@@ -101,7 +102,7 @@ package struct StreamEvaluator: Sendable {
             offset += rowCount ?? 0
             guard byteCount < Self.byteCountMax else { throw Self.tooLarge }
             let checked: TableWriter.Checked? = try writer.checked(
-                message, hasEngine: true, evaluatedDefaults: own)
+                message, hasDuckDB: true, evaluatedDefaults: own)
             byteCount += checked?.message.body.readableBytes ?? 0
             results.append(checked)
         }
@@ -143,7 +144,7 @@ package struct StreamEvaluator: Sendable {
             values.append(column)
         }
         if !others.isEmpty {
-            values += try await engine.drawing(from: sequences).storedDefaults(
+            values += try await evaluator.drawing(from: sequences).storedDefaults(
                 of: ArrowSchema(others), rowCount: rowCount, table: writer.table.name
             ).columns
         }
@@ -176,7 +177,7 @@ package struct StreamEvaluator: Sendable {
             try enforcer.columns(for: first.untested, of: $0.batch)
         }
         let rows: ArrowRecordBatch = parts.count == 1 ? parts[0] : try .concatenate(parts)
-        guard let violation = try await engine.violation(of: first.untested, in: rows) else {
+        guard let violation = try await evaluator.violation(of: first.untested, in: rows) else {
             return
         }
         throw enforcer.refusal(violation, layout: first.layout)
@@ -188,7 +189,8 @@ extension TableWrite {
     ///
     /// - Parameter table: as the write's author saw it. If it has changed since, the write is returned untested, and can't commit.
     package func enforcingConstraints(
-        of table: DatabaseState.TableOutline, in database: Database, engine: any ExpressionEngine,
+        of table: DatabaseState.TableOutline, in database: Database,
+        evaluator: any ExpressionEvaluator,
         sequences: any SequenceSource
     ) async throws -> TableWrite {
         var write: TableWrite = self
@@ -210,9 +212,10 @@ extension TableWrite {
         }
         let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
         let message = StreamMessage(header: header, body: body)
-        if let checked = try await StreamEvaluator(writer, engine: engine, sequences: sequences)
-            .checked([message])[0]
-        {
+        if let checked = try await StreamEvaluator(
+            writer, evaluator: evaluator, sequences: sequences
+        )
+        .checked([message])[0] {
             // Unlike a stream, a transaction can read the rows that it replaces, so it needs no merge.
             if writer.upserts.generatesKey { write.operation = .insert }
             if write.operation == .upsert { write.drawnColumns = writer.upserts.identities }

@@ -203,7 +203,7 @@ package struct DatabaseTransaction: Sendable {
     /// An upsert whose existing rows keep their values in its `drawnColumns`. Applying it makes the commit depend on
     /// those rows.
     package func keepingIdentities(
-        _ write: TableWrite, engine: any ExpressionEngine, sequences: any SequenceSource
+        _ write: TableWrite, evaluator: any ExpressionEvaluator, sequences: any SequenceSource
     ) async throws -> TableWrite {
         guard !write.drawnColumns.isEmpty, write.rows.rowCount > 0 else { return write }
         let drawn: RowWrite = try converted(write).write
@@ -225,7 +225,8 @@ package struct DatabaseTransaction: Sendable {
             rows: try ArrowRecordBatch(schema: schema, columns: columns))
         // Generated columns and checks may depend on the values that have changed.
         return try await kept.enforcingConstraints(
-            of: state.outline(of: write.table), in: database, engine: engine, sequences: sequences)
+            of: state.outline(of: write.table), in: database, evaluator: evaluator,
+            sequences: sequences)
     }
 
     /// The rows of an upsert that aren't older than those which the transaction sees. The commit depends on those.

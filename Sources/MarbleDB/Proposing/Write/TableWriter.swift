@@ -186,12 +186,12 @@ public final class TableWriter: Sendable {
 
     /// Validates a batch of any size; nil for a dictionary batch.
     package func checked(
-        _ message: StreamMessage, hasEngine: Bool = false,
+        _ message: StreamMessage, hasDuckDB: Bool = false,
         evaluatedDefaults: ArrowRecordBatch? = nil
     ) throws(DatabaseError) -> Checked? {
         try check(
             (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
-            hasEngine: hasEngine, evaluatedDefaults: evaluatedDefaults)
+            hasDuckDB: hasDuckDB, evaluatedDefaults: evaluatedDefaults)
     }
 
     /// The same for a batch that must fit into one entry.
@@ -270,10 +270,10 @@ public final class TableWriter: Sendable {
     /// What a table keeps is not compressed: it is read far more often than it is written.
     ///
     /// - Parameters:
-    ///   - hasEngine: whether the caller has DuckDB evaluate what needs it.
+    ///   - hasDuckDB: whether the caller has DuckDB evaluate what needs it.
     ///   - evaluatedDefaults: the batch's values of `evaluatedColumns`.
     private func check(
-        _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int, hasEngine: Bool = false,
+        _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int, hasDuckDB: Bool = false,
         evaluatedDefaults: ArrowRecordBatch? = nil
     ) throws(DatabaseError) -> Checked? {
         guard try hasBatch(message, appMetadata) else { return nil }
@@ -289,8 +289,8 @@ public final class TableWriter: Sendable {
         let way: StreamColumns.Way = try way(for: options.operation)
         var message = message
         if way.conversion != nil || alwaysConverts {
-            if evaluatedDefaults == nil, let omitted = way.defaults.first(where: \.needsEngine) {
-                throw lacksEngine(for: "the DEFAULT of column \"\(omitted.field.name)\"")
+            if evaluatedDefaults == nil, let omitted = way.defaults.first(where: \.needsDuckDB) {
+                throw lacksDuckDB(for: "the DEFAULT of column \"\(omitted.field.name)\"")
             }
             message = try convert(
                 message, by: way, evaluatedDefaults: evaluatedDefaults, byteCountMax: byteCountMax)
@@ -316,8 +316,8 @@ public final class TableWriter: Sendable {
         }
         let untested: [TableCheck] =
             options.operation == .delete ? [] : try enforcer?.test(batch, layout: way.layout) ?? []
-        if !hasEngine, let check = untested.first {
-            throw lacksEngine(for: "the CHECK constraint \"\(check.name)\"")
+        if !hasDuckDB, let check = untested.first {
+            throw lacksDuckDB(for: "the CHECK constraint \"\(check.name)\"")
         }
         var layout: BatchLayout = way.layout
         if options.operation == .upsert {
@@ -334,7 +334,7 @@ public final class TableWriter: Sendable {
             keepsIdentities: layout != way.layout)
     }
 
-    private func lacksEngine(for subject: String) -> DatabaseError {
+    private func lacksDuckDB(for subject: String) -> DatabaseError {
         DatabaseError(
             .failedPrecondition,
             "table \"\(target.name)\": \(subject) requires DuckDB, which this write doesn't use; write the rows with do_put or SQL"
@@ -454,8 +454,8 @@ public final class TableWriter: Sendable {
 
 extension TableWriter {
     /// Whether a `StreamEvaluator` has to see the batches first.
-    package var needsEngine: Bool {
-        columns.defaults.contains(where: \.needsEngine) || enforcer?.evaluated.isEmpty == false
+    package var needsDuckDB: Bool {
+        columns.defaults.contains(where: \.needsDuckDB) || enforcer?.evaluated.isEmpty == false
             || !advancingColumns.isEmpty
     }
 
@@ -465,7 +465,7 @@ extension TableWriter {
 
     /// The omitted columns whose defaults need DuckDB.
     var evaluatedColumns: ArrowSchema {
-        ArrowSchema(columns.defaults.filter { $0.needsEngine && $0.generation == nil }.map(\.field))
+        ArrowSchema(columns.defaults.filter { $0.needsDuckDB && $0.generation == nil }.map(\.field))
             .allowingNulls
     }
 
@@ -495,7 +495,7 @@ extension TableWriter {
     /// For how many rows a message needs `evaluatedColumns`; nil if it doesn't need them. The batch is validated first, so that
     /// a count that it merely declares costs nothing.
     func rowCountForDefaults(in message: StreamMessage) throws(DatabaseError) -> Int? {
-        guard columns.defaults.contains(where: \.needsEngine),
+        guard columns.defaults.contains(where: \.needsDuckDB),
             case .recordBatch(let header)? = try? ArrowIPC.decodeMessage(
                 header: ArrowBuffer(message.header))
         else { return nil }

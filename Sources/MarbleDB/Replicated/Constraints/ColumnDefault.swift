@@ -32,7 +32,7 @@ package struct ColumnDefault: Sendable {
         }
     }
 
-    var needsEngine: Bool { constant == nil }
+    var needsDuckDB: Bool { constant == nil }
 
     /// Nil if DuckDB has to evaluate the expression.
     package var value: ArrowValue? { constant?.columns[0].value(at: 0) }

@@ -135,7 +135,7 @@ extension DatabaseConfiguration {
 }
 
 /// The `SimulatedTables` have no defaults or checks.
-struct NoExpressions: ExpressionEngine {
+struct NoExpressions: ExpressionEvaluator {
     func defaults(of columns: ArrowSchema, rowCount: Int) -> ArrowRecordBatch { .empty(columns) }
     func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) -> CheckViolation? { nil }
     func generatedColumns(of rows: ArrowRecordBatch) -> ArrowRecordBatch { rows }

@@ -11,7 +11,7 @@ protocol ClusterWorkload: AnyObject, Sendable {
     func configure(_ configuration: inout DatabaseConfiguration)
 
     /// What evaluates defaults and checks on a node, in the place of DuckDB.
-    func expressions(on runtime: any EngineRuntime) -> any ExpressionEngine
+    func expressions(on runtime: any EngineRuntime) -> any ExpressionEvaluator
 
     /// What computes materialized views on a node; nil if the run has none.
     func evaluator(in process: ShardProcess) -> (any ViewEvaluator)?

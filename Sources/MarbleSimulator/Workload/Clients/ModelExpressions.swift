@@ -4,7 +4,7 @@ internal import MarbleEngine
 internal import MarbleQuery
 
 /// Evaluates the workload's defaults and checks in the place of DuckDB. It takes a moment, so that an `ALTER` can intervene.
-struct ModelExpressions: ExpressionEngine {
+struct ModelExpressions: ExpressionEvaluator {
     let runtime: any EngineRuntime
     let step: @Sendable () -> Int
 

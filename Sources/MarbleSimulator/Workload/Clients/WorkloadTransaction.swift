@@ -198,7 +198,7 @@ struct WorkloadTransaction {
         for batch in batches where !batch.rows.isEmpty {
             let write: TableWrite = try await TableWrite(batch, to: table.name)
                 .enforcingConstraints(
-                    of: table.outline, in: engine.node.database, engine: engine.node.expressions,
+                    of: table.outline, in: engine.node.database, evaluator: engine.node.expressions,
                     sequences: engine.pipeline.sequences)
             _ = try transaction.apply(await transaction.prepare(write))
         }

@@ -57,7 +57,7 @@ struct ModelColumn: Equatable, CustomStringConvertible {
     }
 }
 
-/// The database evaluates the literals itself, and passes the others to its `ExpressionEngine`.
+/// The database evaluates the literals itself, and passes the others to its `ExpressionEvaluator`.
 enum ModelDefault: String {
     case two = "2"
     case five = "5"

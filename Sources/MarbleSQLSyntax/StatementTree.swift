@@ -1,0 +1,129 @@
+/// The tree of a statement. Queries and expressions are opaque, so this is no full grammar.
+package enum StatementTree: Sendable, Equatable {
+    /// Reads only, or is for DuckDB to refuse.
+    case query
+    case rows(RowChange)
+    /// All rows go, by `TRUNCATE`, or by a `DELETE` without `WHERE`.
+    case truncate(table: String, isDelete: Bool)
+    case create(SQLCreation)
+    /// With `isCascading`, the foreign keys that refer to the table are dropped too.
+    case drop(table: String, ifExists: Bool, isCascading: Bool = false)
+    case alter(SQLAlteration)
+    case rename(table: String, to: String, ifExists: Bool)
+    /// An ordinary table becomes partitioned.
+    case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
+    /// Options are set or reset.
+    case options(table: String, [SQLTableOption], ifExists: Bool)
+    case index(SQLIndexChange)
+    case object(SQLObjectChange)
+    case type(SQLTypeChange)
+    case begin(SQLTransactionMode)
+    case commit
+    case rollback
+
+    /// The table, view or type that changes; nil if the statement changes none.
+    package var table: String? {
+        switch self {
+        case .query, .begin, .commit, .rollback: nil
+        case .alter(let alteration): alteration.table
+        case .rename(let table, _, _), .partition(let table, _, _), .options(let table, _, _): table
+        case .rows(let change): change.table
+        case .truncate(let table, _), .drop(let table, _, _): table
+        case .create(let creation): creation.table
+        case .index(let change): change.table
+        case .object(let change): change.view
+        case .type(let change): change.name
+        }
+    }
+
+    /// The list after `RETURNING`; nil without one.
+    package var returning: SQLText? {
+        if case .rows(let change) = self { change.returning } else { nil }
+    }
+
+    package var isBegin: Bool { if case .begin = self { true } else { false } }
+
+    /// The temporary table that takes the rows.
+    package static let target = "marble_target"
+
+    /// - Parameter path: resolves the names that `text` hasn't: those of DDL.
+    package init(_ text: SQLResolvedText, path: SQLSearchPath) throws(SQLError) {
+        let tokens: SQLTokens = text.tokens
+        try Self.checkShape(tokens)
+        if !tokens.isUnbalanced, let change = try SQLSequenceChange(tokens, path: path) {
+            self = .object(.sequence(change))
+            return
+        }
+        var objects = ObjectStatementReader(tokens: tokens, path: path)
+        if !tokens.isUnbalanced, let change = try objects.read() {
+            self = .object(change)
+            return
+        }
+        if !tokens.isUnbalanced, let change = try SQLTypeChange(tokens, path: path) {
+            self = .type(change)
+            return
+        }
+        var start = 0
+        if tokens.isWord(0, "WITH") {
+            let words = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FROM", "VALUES"]
+            start = tokens.first(words, from: 1) ?? 0
+        }
+        var reader = TableStatementReader(tokens: tokens, position: start, path: path)
+        var rows = RowChangeReader(tokens, at: start)
+        if start == 0, !tokens.isUnbalanced, let change = try IndexReader.statement(reader) {
+            self = .index(change)
+            return
+        }
+        switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
+        case .word("INSERT"): self = .rows(.insert(try rows.insert()))
+        case .word("UPDATE"): self = .rows(.edit(try rows.update()))
+        case .word("DELETE"): self = try rows.delete()
+        case .word("TRUNCATE"): self = .truncate(table: try reader.truncate(), isDelete: false)
+        case .word("CREATE"): self = try reader.create().map { .create($0) } ?? .query
+        case .word("DROP"): self = try reader.drop() ?? .query
+        case .word("ALTER"): self = try reader.alter() ?? .query
+        case .word("BEGIN"), .word("START"):
+            var reader = TransactionStatementReader(tokens)
+            self = .begin(try reader.begin())
+        case .word("COMMIT"), .word("END"), .word("ROLLBACK"), .word("ABORT"):
+            var reader = TransactionStatementReader(tokens)
+            try reader.end()
+            self = tokens.isWord(0, "COMMIT", "END") ? .commit : .rollback
+        case .word("MERGE"):
+            rows = RowChangeReader(MergeReader.numberingParameters(tokens), at: start)
+            self = .rows(.edit(try rows.merge()))
+        default: self = .query
+        }
+        // DuckDB reports this for a query. A change is cut into pieces, which could hide it.
+        guard self == .query || !tokens.isUnbalanced else {
+            throw .syntax("the statement has an unbalanced quote, comment or parenthesis")
+        }
+    }
+
+    /// Refuses several statements in one text, several actions or objects in one statement, and changes inside `WITH`.
+    private static func checkShape(_ tokens: SQLTokens) throws(SQLError) {
+        for position in tokens.tokens.indices {
+            guard !tokens.isSymbol(position, ";") else {
+                throw .syntax("the text has several statements; run them one by one")
+            }
+            guard tokens.isSymbol(position, "("), tokens.isWord(position - 1, "AS", "MATERIALIZED"),
+                tokens.isWord(position + 1, "INSERT", "UPDATE", "DELETE", "MERGE")
+            else { continue }
+            throw .unsupported(
+                "\(tokens.text(position + 1..<position + 2).uppercased()) inside WITH",
+                "run it as a statement of its own, in a transaction if necessary")
+        }
+        guard tokens.isWord(0, "ALTER", "DROP"), !tokens.isUnbalanced,
+            tokens.items(0..<tokens.tokens.count).count > 1
+        else { return }
+        if tokens.areWords(0, ["ALTER", "TABLE"]) {
+            throw .unsupported(
+                "ALTER TABLE with several actions",
+                "a statement has one action, so run them as separate statements")
+        }
+        // The readers of the other kinds of objects name this reason themselves.
+        if tokens.isWord(0, "DROP"), tokens.isWord(1, "VIEW", "MATERIALIZED", "SCHEMA", "INDEX") {
+            throw .unsupported("DROP of several objects", "specify one object per statement")
+        }
+    }
+}
