@@ -163,10 +163,7 @@ struct SQLConflictPlan {
     /// In a table of only the rows with these keys, DuckDB decides what becomes of them.
     private func upsert(_ change: inout SQLSearchSteps, _ view: String) {
         let key: String = Self.list(constraints[0])
-        change.preparations +=
-            table.schema.creating(Self.rows, like: pruned("FROM \(view)")) + [
-                "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))"
-            ]
+        change.preparations += table.schema.creating(Self.rows, like: pruned("FROM \(view)"))
         change.steps = [copyOfConflicting("SELECT * FROM \(view)")] + refusalOfRepeats
         let mode: String =
             insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
@@ -176,10 +173,36 @@ struct SQLConflictPlan {
             !$0.sequenceNames.isEmpty && (!insert.isReplacing || table.primaryKey.contains($0.name))
         }.map(\.name)
         let columns: [String] = columns + drawn.filter { !self.columns.contains($0) }
+        if let copies {
+            // DuckDB runs ON CONFLICT as such a MERGE too, but requires an index, which costs more than the statement.
+            change.preparations += constraints[0].map {
+                "ALTER TABLE \(Self.rows) ALTER \($0.sqlName) SET NOT NULL"
+            }
+            let values = columns.map { "excluded.\($0.sqlName)" }.joined(separator: ", ")
+            change.result = """
+                MERGE INTO \(Self.rows) USING \(target) AS excluded USING (\(key)) WHEN MATCHED THEN UPDATE SET \(copies) \
+                WHEN NOT MATCHED THEN INSERT (\(Self.list(columns))) VALUES (\(values)) RETURNING *
+                """
+            return
+        }
+        change.preparations.append("ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))")
         change.result = """
             INSERT \(mode)INTO \(Self.rows) AS \(alias) (\(Self.list(columns))) \
             SELECT \(Self.list(columns)) FROM \(target) \(filter) \(clause) RETURNING *\(returning)
             """
+    }
+
+    /// The assignments of a `DO UPDATE` that only copies specified values. Nil if the clause or `RETURNING` has an expression, in
+    /// which a `MERGE` would resolve names differently.
+    private var copies: String? {
+        guard let conflict = insert.conflict, !conflict.copiedColumns.isEmpty,
+            conflict.computedColumns.isEmpty,
+            !conflict.hasCondition, insert.returning == nil, table.inexactColumns.isEmpty,
+            Set(columns).isSuperset(of: conflict.copiedColumns + constraints[0]),
+            !table.schema.fields.contains(where: { $0.name.sqlKey == "merge_action".sqlKey })
+        else { return nil }
+        return conflict.copiedColumns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }.joined(
+            separator: ", ")
     }
 
     /// The same in a table whose rows remember which stored rows they were.

@@ -97,6 +97,7 @@ struct RowChangeReader {
             conflict = try SQLConflictClause(tokens, conflictStart..<end)
             if let set = tokens.first(["SET"], from: conflictStart), set < end {
                 let valuesEnd = tokens.first(["WHERE"], from: set) ?? end
+                conflict?.hasCondition = valuesEnd < end
                 for item in tokens.items(set + 1..<min(valuesEnd, end)) {
                     for (column, value) in try assignments(item) {
                         if isExcluded(column, value) {

@@ -7,6 +7,8 @@ package struct SQLConflictClause: Sendable, Equatable {
     /// The columns that `DO UPDATE` sets, unless it sets one to its `excluded` value, which `copiedColumns` has.
     package var computedColumns: [String] = []
     package var copiedColumns: [String] = []
+    /// Whether `DO UPDATE` has a `WHERE`.
+    package var hasCondition: Bool = false
 
     /// Reads the target, and leaves the assignments to the caller.
     ///
