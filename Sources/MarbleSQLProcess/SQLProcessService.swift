@@ -88,7 +88,7 @@ package final class SQLProcessService: FlightService {
     ) async throws {
         let request = try ticket.bytes.decoded(SQLRequest.self)
         let parameters = try request.parameterRows()
-        try await withQuery(request, parameters, isOnlyRun: parameters?.rowCount != 0) {
+        try await withQuery(request, parameters, isOnlyRun: parameters == nil) {
             query, state in
             var output = ResultWriter(writer)
             var next: Int = 0

@@ -51,6 +51,7 @@ import Testing
     }
 
     @Test(arguments: [
+        "delete from t not where id = ?", "update t 5 set a = ? where id = ?",
         "update t set a = ? where id = ? or true", "update t set a = ? where id = ? + 1",
         "update t set a = ? from u where id = ?", "update t set a = ? where id = ? returning a",
         "update t set a = default where id = ?", "update t set a = ? where id = $2",
@@ -65,6 +66,7 @@ import Testing
 
     @Test(arguments: [
         ("upper(?) || ? where id = ?", [0, 1], 2), ("upper($2) || $3 where id = $1", [1, 2], 0),
+        ("upper(?2) || ?3 where id = ?1", [1, 2], 0),
     ])
     func `a keyed update separates its values from its key`(
         rest: String, positions: [Int], key: Int

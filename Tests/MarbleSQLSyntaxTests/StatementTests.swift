@@ -102,7 +102,8 @@ import Testing
         ("alter table t add primary key (a + 1)", "PRIMARY KEY"),
         ("insert or replace into t by name select 1 as id", "BY NAME"),
         ("create table temp.x (a int)", "temporary"), ("insert into", "name"),
-        ("delete from t where", "WHERE"), ("update t set a = 1 from where b", "FROM"),
+        ("delete from t where", "WHERE"), ("update t set 1 = 2", "SET"),
+        ("update t set a = 1 from where b", "FROM"),
         ("merge into t using u on t.a = u.a when matched then delete limit 1", "LIMIT"),
     ])
     func `what can't be done is refused by its name`(sql: String, word: String) throws {

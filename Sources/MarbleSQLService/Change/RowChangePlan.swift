@@ -9,9 +9,9 @@ internal import MarbleSQLSyntax
 struct RowChangePlan {
     enum Method {
         /// Adds rows, or replaces those that they conflict with.
-        case insert(SQLInsert)
+        case insert(SQLInsert, SQLConflictPlan?)
         /// Upserts or deletes rows by primary keys that stay the same.
-        case byKey(SQLEdit, RowOperation)
+        case byKey(SQLEdit, RowOperation, SQLPointChange?)
         /// Removes rows and adds others: a `MERGE`, an `UPDATE` of key columns, or a change of a table without a primary key.
         case replace(SQLEdit)
     }
@@ -22,11 +22,10 @@ struct RowChangePlan {
 
     init(_ change: RowChange, of table: DatabaseState.TableOutline) throws(FlightError) {
         (self.change, self.table) = (change, table)
-        let generated = GeneratedValueRules(table.schema.fields)
         switch change {
         case .insert(var insert):
-            try generated?.bind(&insert)
-            method = .insert(insert)
+            try GeneratedValueRules(table.schema.fields)?.bind(&insert)
+            method = .insert(insert, try SQLConflictPlan(insert, of: table))
         case .edit(var edit):
             let (key, assignments) = (table.primaryKey.map(\.sqlKey), edit.assignments)
             if edit.isMerge || key.isEmpty
@@ -35,9 +34,13 @@ struct RowChangePlan {
                 try parsing { () throws(SQLError) in try edit.hideRowIdentity() }
                 method = .replace(edit)
             } else {
-                try generated?.checkAssignment(
-                    to: assignments.filter { $0.value != nil }.map(\.column))
-                method = .byKey(edit, assignments.isEmpty ? .delete : .upsert)
+                let named = assignments.filter { $0.value != nil }.map(\.column)
+                let keys = Set(named.map(\.sqlKey))
+                let fields = table.schema.fields.filter {
+                    !$0.metadata.isEmpty && keys.contains($0.name.sqlKey)
+                }
+                try GeneratedValueRules(fields)?.checkAssignment(to: named)
+                method = .byKey(edit, assignments.isEmpty ? .delete : .upsert, SQLPointChange(edit))
             }
         }
     }
@@ -54,8 +57,9 @@ struct RowChangePlan {
         throws(FlightError) -> SQLRowSearch
     {
         switch method {
-        case .insert(let insert): return try SQLRowSearch(insert, of: table)
-        case .byKey(let edit, _):
+        case .insert(let insert, let conflicts):
+            return try SQLRowSearch(insert, conflicts, of: table)
+        case .byKey(let edit, _, _):
             return try SQLRowSearch(
                 byKey: edit, of: table, rowCountMax: rowCountMax, isDescribed: isDescribed)
         case .replace(let edit):
@@ -97,7 +101,7 @@ struct RowChangePlan {
         let isKeyOnly: Bool
         switch method {
         case .insert: return nil
-        case .byKey(_, let operation): isKeyOnly = operation == .delete && !hasReturning
+        case .byKey(_, let operation, _): isKeyOnly = operation == .delete && !hasReturning
         case .replace(let edit):
             isKeyOnly = !table.primaryKey.isEmpty && edit.clauses.contains { $0.action == .delete }
         }
@@ -108,7 +112,7 @@ struct RowChangePlan {
     /// Generated columns are stored as UTC computes them, but `RETURNING` would compute them in the session's time zone.
     func checkZonedReads() throws(FlightError) {
         var clauses = [change.returning]
-        if case .insert(let insert) = method { clauses.append(insert.conflict?.action) }
+        if case .insert(let insert, _) = method { clauses.append(insert.conflict?.action) }
         let (schema, use) = (table.schema, SQLColumnUse(by: clauses, alias: change.alias))
         for field in schema.generatedFields where use.mayRead(field.name) {
             let words = SQLColumnUse(

@@ -30,7 +30,7 @@ struct RowChangeRun {
         if let (rows, write) = try await RowChangeShortcuts(run: self).match() {
             return try await add(rows, by: write)
         }
-        guard case .insert(let insert) = plan.method else {
+        guard case .insert(let insert, let conflicts) = plan.method else {
             return try await runCount > 1 ? performEach() : find()
         }
         if let parameters, insert.values != nil { try table.checkSpansAreMicroseconds(parameters) }
@@ -40,7 +40,7 @@ struct RowChangeRun {
                 "INSERT OR REPLACE can't have RETURNING on table \"\(table.name)\", whose version_column may drop rows; use ON CONFLICT DO UPDATE with a WHERE clause"
             )
         }
-        guard runCount > 1, let conflicts = try SQLConflictPlan(insert, of: table) else {
+        guard runCount > 1, let conflicts else {
             return try await find()
         }
         // Runs with different keys affect each other only through unique values.

@@ -14,8 +14,8 @@ struct RowChangeShortcuts {
 
     func match() async throws -> (ArrowRecordBatch, SQLRowSearch.Write)? {
         switch run.plan.method {
-        case .insert(let insert):
-            guard try SQLConflictPlan(insert, of: table) == nil,
+        case .insert(let insert, let conflicts):
+            guard conflicts == nil,
                 let rows = insert.rows(for: table, run.parameters)
             else { return nil }
             return (
@@ -24,8 +24,8 @@ struct RowChangeShortcuts {
                     operation: insert.isReplacing ? .upsert : .insert,
                     dropsLateRows: insert.isReplacing)
             )
-        case .byKey(let edit, let operation):
-            var rows = try await pointRows(of: edit)
+        case .byKey(let edit, let operation, let point):
+            var rows = try await pointRows(of: point)
             if rows == nil { rows = try await independentRows(of: edit) }
             return rows.map { ($0, .init(operation: operation)) }
         case .replace: return nil
@@ -33,8 +33,8 @@ struct RowChangeShortcuts {
     }
 
     /// The updated rows or deleted keys of a `SQLPointChange`, without DuckDB.
-    private func pointRows(of edit: SQLEdit) async throws -> ArrowRecordBatch? {
-        guard let point = SQLPointChange(edit), let keys = point.keys(of: table, run.parameters)
+    private func pointRows(of point: SQLPointChange?) async throws -> ArrowRecordBatch? {
+        guard let point, let keys = point.keys(of: table, run.parameters)
         else { return nil }
         guard !point.assignments.isEmpty else { return keys }
         // Two runs may have the same key, and the second must then see the first.

@@ -180,7 +180,7 @@ struct SQLConflictPlan {
             }
             let values = columns.map { "excluded.\($0.sqlName)" }.joined(separator: ", ")
             change.result = """
-                MERGE INTO \(Self.rows) USING \(target) AS excluded USING (\(key)) WHEN MATCHED THEN UPDATE SET \(copies) \
+                MERGE INTO \(Self.rows) AS \(alias) USING \(target) AS excluded USING (\(key)) WHEN MATCHED THEN \(copies) \
                 WHEN NOT MATCHED THEN INSERT (\(Self.list(columns))) VALUES (\(values)) RETURNING *
                 """
             return
@@ -192,17 +192,16 @@ struct SQLConflictPlan {
             """
     }
 
-    /// The assignments of a `DO UPDATE` that only copies specified values. Nil if the clause or `RETURNING` has an expression, in
+    /// The action of a `DO UPDATE` that only copies specified values. Nil if the clause or `RETURNING` has an expression, in
     /// which a `MERGE` would resolve names differently.
     private var copies: String? {
         guard let conflict = insert.conflict, !conflict.copiedColumns.isEmpty,
-            conflict.computedColumns.isEmpty,
+            conflict.computedColumns.isEmpty, alias.unquotedName.sqlKey != "excluded".sqlKey,
             !conflict.hasCondition, insert.returning == nil, table.inexactColumns.isEmpty,
             Set(columns).isSuperset(of: conflict.copiedColumns + constraints[0]),
             !table.schema.fields.contains(where: { $0.name.sqlKey == "merge_action".sqlKey })
         else { return nil }
-        return conflict.copiedColumns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }.joined(
-            separator: ", ")
+        return String(conflict.action.description.dropFirst("DO".count))
     }
 
     /// The same in a table whose rows remember which stored rows they were.

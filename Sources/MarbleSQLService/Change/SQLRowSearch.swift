@@ -34,7 +34,9 @@ struct SQLRowSearch {
 }
 
 extension SQLRowSearch {
-    init(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
+    init(_ insert: SQLInsert, _ conflicts: SQLConflictPlan?, of table: DatabaseState.TableOutline)
+        throws(FlightError)
+    {
         let target: String = StatementTree.target
         let name = insert.alias ?? table.name.sqlName
         text = insert.text(into: target)
@@ -42,7 +44,7 @@ extension SQLRowSearch {
             preparations: table.schema.creating(target, like: "FROM \(table.name.sqlName)"),
             result: "SELECT \(name).*\(Self.list(insert.returning)) FROM \(target) AS \(name)",
             reads: insert.reads, tables: [table.name])
-        conflicts = try SQLConflictPlan(insert, of: table)
+        self.conflicts = conflicts
         if case .edit(let edit)? = conflicts?.kind {
             effect = .edit(edit, try SQLEditSearch(edit, of: table))
         } else {
@@ -78,6 +80,9 @@ extension SQLRowSearch {
             "\(edit.prefix)SELECT \(list) FROM \(edit.target)\(edit.filter(identity: key))"
         }
         let fields = table.schema.fields
+        guard Set(assigned.map(\.sqlKey)).count == assigned.count else {
+            throw SQLError(.syntax, "a column gets several values in SET; assign it once").status
+        }
         let positions = try SQLEditSearch.positions(of: assigned, in: table)
         let items = zip(edit.assignments, positions).map { assignment, position in
             let (column, value) = (

@@ -80,6 +80,7 @@ package struct SQLSession: Sendable {
     }
 
     /// Lists, times and counts all of `body` as one statement, such as its preparation together with its execution.
+    /// It must enclose all fetches of a portal or none, because later ones could not be cancelled.
     package func track<Result>(_ ticket: SQLTicket, _ body: () async throws -> Result) async throws
         -> Result
     {

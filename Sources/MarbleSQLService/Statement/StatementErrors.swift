@@ -47,6 +47,10 @@ extension FlightError {
     /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
     func about(_ change: StatementTree) -> FlightError {
         var error: FlightError = withoutExcerpt
+        for name in [StatementTree.target, "marble_rows", SQLNumberedRows.view] {
+            error.message.replace(name, with: change.table ?? "")
+        }
+        guard case .rows(.edit) = change, code == .invalidArgument else { return error }
         // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
         error.message.replace(
             #/"[^"\n]*marble:row", |(?:, |\nCandidate bindings: )"[^"\n]*marble:row"/#, with: "")
@@ -54,9 +58,6 @@ extension FlightError {
         error.message.replace(
             #/column "marble:row" must appear in the GROUP BY (?s:.*)/#,
             with: "a new value can't be an aggregate function; compute it in a subquery")
-        for name in [StatementTree.target, "marble_rows", SQLNumberedRows.view] {
-            error.message.replace(name, with: change.table ?? "")
-        }
         return error
     }
 

@@ -251,14 +251,14 @@ struct RowChangeReader {
         let names: Range<Int> = item.lowerBound..<equals
         var values: Range<Int> = equals + 1..<item.upperBound
         guard isSymbol("(", at: names.lowerBound) else {
-            guard names.count == 1 else { throw unreadable }
+            guard isName(names) else { throw unreadable }
             return [assignment(names.lowerBound, values)]
         }
         guard tokens.closing(names.lowerBound) == names.upperBound - 1, names.count > 2 else {
             throw unreadable
         }
         let columns = tokens.items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
-        guard columns.allSatisfy({ $0.count == 1 }) else { throw unreadable }
+        guard columns.allSatisfy(isName) else { throw unreadable }
         let open: Int = values.lowerBound + (tokens.isWord(values.lowerBound, "ROW") ? 1 : 0)
         guard tokens.isSymbol(open, "("), tokens.closing(open) == values.upperBound - 1 else {
             // A repeated `?` would be another parameter.
@@ -275,6 +275,11 @@ struct RowChangeReader {
             parts.allSatisfy({ !$0.isEmpty })
         else { throw unreadable }
         return zip(columns, parts).map { assignment($0.lowerBound, $1) }
+    }
+
+    private func isName(_ range: Range<Int>) -> Bool {
+        range.count == 1 && tokens.name(range.lowerBound) != nil
+            && Int(tokens.text(range).prefix(1)) == nil
     }
 
     private func isSymbol(_ symbol: Character, at position: Int) -> Bool {

@@ -97,7 +97,10 @@ package struct SQLEdit: Sendable, Equatable {
 
     /// The condition of a statement without `WITH`, further tables and `RETURNING`.
     var plainCondition: SQLText? {
-        guard prefix.isEmpty, returning == nil, case .filter(nil, let condition) = selection else {
+        // Only DuckDB knows whether a word without quotes can be an alias.
+        guard alias.utf8.first == UInt8(ascii: "\""), prefix.isEmpty, returning == nil,
+            case .filter(nil, let condition) = selection
+        else {
             return nil
         }
         return condition

@@ -18,11 +18,11 @@ package struct SQLKeyedUpdate {
         else { return nil }
         let sites = ParameterSites(SQLText(text)).all
         let numbers = sites.compactMap { Int($0.identifier) }
-        let isAnonymous = sites.map { text.isSymbol($0.tokens.lowerBound, "?") }
+        let isAnonymous = sites.map { text.text($0.tokens) == "?" }
         parameterCount = Set(numbers).count
         guard numbers.count == sites.count,
             Set(numbers) == Set((0..<parameterCount).map { $0 + 1 }),
-            Set(isAnonymous).count == 1, sites.allSatisfy({ $0.tokens.count == 1 })
+            Set(isAnonymous).count == 1
         else { return nil }
         let own = Dictionary(uniqueKeysWithValues: zip(sites.map(\.tokens.lowerBound), numbers))
             .filter { $0.key < condition.range.lowerBound }
@@ -31,8 +31,9 @@ package struct SQLKeyedUpdate {
         guard let values = reader.takeCondition() else { return nil }
         let used = Set(own.values).sorted()
         let renumbered = Dictionary(uniqueKeysWithValues: zip(used, 1...))
+        let digits = Set(sites.flatMap { $0.tokens.dropFirst() })
         func parameter(at position: Int) -> String? {
-            own[position].map { " $\(renumbered[$0] ?? 1) " }
+            digits.contains(position) ? "" : own[position].map { " $\(renumbered[$0] ?? 1) " }
         }
         expressions = assigned.map { "(\(text.text($0.range, replacing: parameter)))" }.joined(
             separator: ", ")

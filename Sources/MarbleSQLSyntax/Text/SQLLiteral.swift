@@ -72,13 +72,13 @@ struct SQLLiteralReader {
     }
 
     mutating func takeLiteral() -> SQLLiteral? {
-        if take("?") {
-            parameterCount += 1
-            return hasNumberedParameter ? nil : .parameter(parameterCount - 1)
-        }
         if let number = takeParameterNumber() {
             hasNumberedParameter = true
             return parameterCount > 0 ? nil : .parameter(number - 1)
+        }
+        if take("?") {
+            parameterCount += 1
+            return hasNumberedParameter ? nil : .parameter(parameterCount - 1)
         }
         let start = position
         let isNegative = take("-")
@@ -110,12 +110,14 @@ struct SQLLiteralReader {
         }
     }
 
-    /// The number of a parameter such as `$1`.
+    /// The number of a parameter such as `$1` or `?1`.
     private mutating func takeParameterNumber() -> Int? {
-        guard kind == .text, let number = tokens.parameter(position).flatMap({ Int($0) }),
-            number > 0
+        let length = kind == .symbol("?") ? 2 : 1
+        guard kind == .text || length == 2, position + length <= end,
+            length == 2 || tokens.parameter(position) != nil,
+            let number = Int(tokens.text(position..<position + length).dropFirst()), number > 0
         else { return nil }
-        position += 1
+        position += length
         return number
     }
 
