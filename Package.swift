@@ -250,7 +250,8 @@ let package = Package(
             name: "MarbleFlightSQL",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleJSON", "MarbleProtobuf", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleReplication",
+                "MarbleSQLProcess", "MarbleSQLService",
                 "MarbleSQLSyntax", locks, nioCore,
             ],
             swiftSettings: settings),
