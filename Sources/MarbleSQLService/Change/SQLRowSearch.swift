@@ -80,8 +80,14 @@ extension SQLRowSearch {
             "\(edit.prefix)SELECT \(list) FROM \(edit.target)\(edit.filter(identity: key))"
         }
         let fields = table.schema.fields
-        guard Set(assigned.map(\.sqlKey)).count == assigned.count else {
-            throw SQLError(.syntax, "a column gets several values in SET; assign it once").status
+        var seen: Set<[UInt8]> = []
+        for column in assigned where !seen.insert(column.sqlKey).inserted {
+            throw SQLError(.syntax, "Duplicate entry \"\(column)\" in SET; assign it once").status
+        }
+        seen.subtract(fields.map(\.name.sqlKey))
+        for column in assigned where seen.contains(column.sqlKey) {
+            throw FlightError(
+                .invalidArgument, "Column \"\(column)\" not found in table \"\(table.name)\"")
         }
         let positions = try SQLEditSearch.positions(of: assigned, in: table)
         let items = zip(edit.assignments, positions).map { assignment, position in
