@@ -105,7 +105,9 @@ struct RowIndex: Sendable {
 
     /// The indexed rows of a batch with the same columns, in order.
     mutating func matches(in batch: ArrowRecordBatch) -> [Match] {
-        matches(among: [Int32](0..<Int32(batch.rowCount))) { batch.columns[$0] }
+        matches(among: [Int32](0..<Int32(batch.rowCount))) {
+            batch.columns[$0].slice(offset: $1.lowerBound, length: $1.count)
+        }
     }
 
     /// The indexed rows among the live ones of a chunk, in order.
@@ -117,20 +119,34 @@ struct RowIndex: Sendable {
         var live: [Int32] = []
         live.reserveCapacity(chunk.liveCount)
         chunk.forEachLiveRun { live += Int32($0.lowerBound)..<Int32($0.upperBound) }
-        return try matches(among: live) { (position: Int) throws(StoreError) -> ArrowArray in
-            try chunk.rows.read(columns: [position]).columns[position]
+        return try matches(among: live) { (position, rows) throws(StoreError) -> ArrowArray in
+            try chunk.rows.read(columns: [position], rows: rows).columns[position]
         }
     }
 
     private mutating func matches<Failure: Error>(
-        among rows: [Int32], _ read: (_ column: Int) throws(Failure) -> ArrowArray
+        among rows: [Int32],
+        _ read: (_ column: Int, _ rows: Range<Int>) throws(Failure) -> ArrowArray
     ) throws(Failure) -> [Match] {
         guard !rows.isEmpty else { return [] }
         var candidates: [Int32] = rows
         var sums = [UInt64](repeating: 0, count: rows.count)
         var arrays: [ArrowArray] = self.rows.columns
-        for (turn, position) in order.enumerated() {
-            arrays[position] = try read(position)
+        // Only the rows from the first candidate to the last are decoded. The arrays and the candidates count from `start`.
+        var start = 0
+        let columnOrder = order
+        for (turn, position) in columnOrder.enumerated() {
+            let (first, count) = (
+                candidates[0], Int(candidates[candidates.count - 1] - candidates[0]) + 1
+            )
+            if first > 0 {
+                start += Int(first)
+                for index in candidates.indices { candidates[index] -= first }
+                for known in columnOrder[..<turn] {
+                    arrays[known] = arrays[known].slice(offset: Int(first), length: count)
+                }
+            }
+            arrays[position] = try read(position, start..<start + count)
             let column: Column = columns[position]
             let values: [UInt64] = arrays[position].identityHashes(of: candidates, seed: seed)
             var keptCount: Int = 0
@@ -146,7 +162,7 @@ struct RowIndex: Sendable {
         }
         return zip(candidates, sums).compactMap { row, hash in
             let first: Int32 = slots[slot(of: Int(row), in: arrays, hash: hash)]
-            return first < 0 ? nil : (Int(row), Int(first))
+            return first < 0 ? nil : (start + Int(row), Int(first))
         }
     }
 }
