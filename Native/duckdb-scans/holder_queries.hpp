@@ -13,6 +13,16 @@
 
 namespace marble {
 
+// The number of rows that a constant LIMIT consumes; nothing for any other operator.
+inline optional<idx_t> RowLimit(LogicalOperator &consumer) {
+  if (consumer.type != LogicalOperatorType::LOGICAL_LIMIT) return {};
+  auto &limit = consumer.Cast<LogicalLimit>();
+  const LimitNodeType offset = limit.offset_val.Type();
+  if (limit.limit_val.Type() != LimitNodeType::CONSTANT_VALUE) return {};
+  if (offset != LimitNodeType::UNSET && offset != LimitNodeType::CONSTANT_VALUE) return {};
+  return limit.limit_val.GetConstantValue() + (offset == LimitNodeType::UNSET ? 0 : limit.offset_val.GetConstantValue());
+}
+
 // Each function returns nothing for an expression that has no equivalent SQL.
 class HolderSQL {
 public:
@@ -73,14 +83,7 @@ public:
 
   // The clauses after WHERE that keep the rows which a consumer needs.
   optional<string> Limit(LogicalOperator &consumer) const {
-    if (consumer.type == LogicalOperatorType::LOGICAL_LIMIT) {
-      auto &limit = consumer.Cast<LogicalLimit>();
-      const LimitNodeType offset = limit.offset_val.Type();
-      if (limit.limit_val.Type() != LimitNodeType::CONSTANT_VALUE) return {};
-      if (offset != LimitNodeType::UNSET && offset != LimitNodeType::CONSTANT_VALUE) return {};
-      const idx_t skipped = offset == LimitNodeType::UNSET ? 0 : limit.offset_val.GetConstantValue();
-      return "LIMIT " + std::to_string(limit.limit_val.GetConstantValue() + skipped);
-    }
+    if (auto count = RowLimit(consumer)) return "LIMIT " + std::to_string(*count);
     if (consumer.type != LogicalOperatorType::LOGICAL_TOP_N) return {};
     auto &top = consumer.Cast<LogicalTopN>();
     auto order = Order(top.orders);

@@ -54,6 +54,9 @@ private:
     const Predicates predicates(context, pipeline.get.GetColumnIds());
     for (auto &filter : pipeline.filters) pipeline.scan.predicates.push_back(predicates.Of(*filter));
     if (pipeline.scan.table.has_holders) Attempt([&] { return AddHolderClauses(context, pipeline, consumer), true; });
+    if (!consumer || !pipeline.is_exact || !pipeline.filters.empty() || pipeline.get.table_filters.HasFilters()) return;
+    const auto count = RowLimit(*consumer);
+    if (count && *count <= kTopCountMax) pipeline.scan.members += ",\"row_limit\":" + std::to_string(*count);
   }
 
   void ReduceAggregate(unique_ptr<LogicalOperator> &slot, Pipeline &pipeline) {

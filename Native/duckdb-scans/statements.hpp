@@ -51,7 +51,8 @@ inline int32_t ExecutableType(void *extracted) {
   const SQLStatement &statement = StatementOf(extracted);
   // Statements of other types, such as PRAGMA, can change their type when they are prepared.
   const bool is_plain = statement.type == StatementType::SELECT_STATEMENT || statement.type == StatementType::INSERT_STATEMENT ||
-                        statement.type == StatementType::CREATE_STATEMENT || statement.type == StatementType::MERGE_INTO_STATEMENT;
+                        statement.type == StatementType::CREATE_STATEMENT || statement.type == StatementType::MERGE_INTO_STATEMENT ||
+                        statement.type == StatementType::ALTER_STATEMENT || statement.type == StatementType::DELETE_STATEMENT;
   return is_plain && statement.named_param_map.empty() ? StatementTypeToC(statement.type) : DUCKDB_STATEMENT_TYPE_INVALID;
 }
 

@@ -47,13 +47,13 @@ package final class SQLProcessService: FlightService {
     ) async throws {
         switch action.type {
         case SQLRequest.describeAction:
-            let description = try await describe(action.body.decoded(SQLRequest.self))
-            try await writer.write(FlightResult(body: try ByteBuffer(json: description)))
+            let description = try await describe(action.body.message(SQLRequest.self))
+            try await writer.write(FlightResult(body: try ByteBuffer(message: description)))
         case SQLRequest.rowwiseScanAction:
-            guard let scan = try await rowwiseScan(action.body.decoded(SQLRequest.self)) else {
+            guard let scan = try await rowwiseScan(action.body.message(SQLRequest.self)) else {
                 return
             }
-            try await writer.write(FlightResult(body: try ByteBuffer(json: scan)))
+            try await writer.write(FlightResult(body: try ByteBuffer(message: scan)))
         default: throw FlightError(.unimplemented, "unknown action \(action.type)")
         }
     }
@@ -86,7 +86,7 @@ package final class SQLProcessService: FlightService {
     package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
-        let request = try ticket.bytes.decoded(SQLRequest.self)
+        let request = try ticket.bytes.message(SQLRequest.self)
         let parameters = try request.parameterRows()
         try await withQuery(request, parameters, isOnlyRun: parameters == nil) {
             query, state in
@@ -124,7 +124,7 @@ package final class SQLProcessService: FlightService {
         }
         try await output.begin(query.resultSchema)
         while true {
-            for batch in next.batches { try await output.write(batch) }
+            try await output.write(next.batches, isFollowed: next.isAtEnd)
             guard !next.isAtEnd else { return }
             next = try await step(query) { try query.nextBatches() }
         }
@@ -198,29 +198,36 @@ private struct ResultWriter {
     private static let messageByteCountMax = 2 << 20
 
     private let writer: FlightWriter<FlightData>
-    private var batches: FlightBatchWriter?
+    private var encoder: FlightBatchEncoder?
     private var rowCount = 0
 
     init(_ writer: FlightWriter<FlightData>) { self.writer = writer }
 
     mutating func begin(_ schema: ArrowSchema) async throws {
-        guard batches == nil else { return }
-        batches = try await writer.begin(schema)
+        guard encoder == nil else { return }
+        let encoder = FlightBatchEncoder(schema: schema)
+        self.encoder = encoder
+        try await writer.gather(encoder.begin())
     }
 
-    mutating func write(_ batch: ArrowRecordBatch) async throws {
-        rowCount += batch.rowCount
-        for part in batch.parts(byteCountMax: Self.messageByteCountMax) {
-            try await batches?.write(part)
+    /// A short result leaves together with the end of the call, so that the node wakes once.
+    mutating func write(_ batches: [ArrowRecordBatch], isFollowed: Bool) async throws {
+        for part in batches.flatMap({ $0.parts(byteCountMax: Self.messageByteCountMax) }) {
+            rowCount += part.rowCount
+            for message in try encoder?.encode(part) ?? [] {
+                try await writer.write(message, isFollowed: isFollowed)
+            }
         }
     }
 
     mutating func finish(_ state: SQLState) async throws {
-        guard let schema = batches?.schema else { return }
+        guard let schema = encoder?.schema else { return }
         let summary = try ByteBuffer(
             json: SQLSummary(
                 index: state.index, rows: rowCount,
                 tables: state.tables.map { SystemTableName.shown($0.name) }))
-        try await batches?.write(.empty(schema), appMetadata: summary)
+        for message in try encoder?.encode(.empty(schema), appMetadata: summary) ?? [] {
+            try await writer.gather(message)
+        }
     }
 }

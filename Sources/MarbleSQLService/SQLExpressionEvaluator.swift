@@ -158,7 +158,7 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
                 var request: SQLRequest = request
                 request.transaction = token
                 request.timeZone = timeZone
-                let ticket = FlightTicket(try ByteBuffer(json: request))
+                let ticket = FlightTicket(try ByteBuffer(message: request))
                 return try await RunningStatements.interruptibly {
                     try await process.call { try await Self.rows(of: ticket, from: $0) }
                 }

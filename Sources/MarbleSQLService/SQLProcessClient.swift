@@ -111,7 +111,7 @@ struct SQLProcessClient: Sendable {
     func rowwiseScan(of request: SQLRequest) async throws -> SQLRowwiseScan? {
         try await call(request, from: .definitions) { client, body in
             try await client.doAction(FlightAction(type: SQLRequest.rowwiseScanAction, body: body))
-        }.first?.body.decoded(SQLRowwiseScan.self)
+        }.first?.body.message(SQLRowwiseScan.self)
     }
 
     func describe(_ request: SQLRequest, from source: StatementSource) async throws
@@ -120,7 +120,7 @@ struct SQLProcessClient: Sendable {
         let results = try await call(request, from: source) { client, body in
             try await client.doAction(FlightAction(type: SQLRequest.describeAction, body: body))
         }
-        let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
+        let description = try (results.first?.body ?? ByteBuffer()).message(SQLDescription.self)
         return StatementDescription(
             schema: names.respelled(
                 try ArrowIPC.decodeEncapsulatedSchema(
@@ -144,7 +144,7 @@ struct SQLProcessClient: Sendable {
                     views: names.views, schemas: sql.session?.schemas ?? [])
             }
             sql.namedTypes.resolve(&request)
-            let bytes = try ByteBuffer(json: request)
+            let bytes = try ByteBuffer(message: request)
             return try await sql.showingOwnNames {
                 try await sql.host.callProcess { try await body($0, bytes) }
             }

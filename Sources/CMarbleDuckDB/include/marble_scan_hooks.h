@@ -7,7 +7,9 @@
 // to DuckDB's optimizer. docs/internals/scans.md describes the plan that passes through it.
 
 /// Changes with every change of this file or of the plan.
-#define MARBLE_SCAN_HOOKS_VERSION 4
+#define MARBLE_SCAN_HOOKS_VERSION 5
+/// Changes if a query for holders, or the states of its aggregates, get another meaning.
+#define MARBLE_HOLDER_QUERY_VERSION 3
 
 typedef struct {
   /// Valid as long as the binding.

@@ -214,15 +214,6 @@ final class SQLConnection: @unchecked Sendable {
 
     /// Runs a statement of our own whose result doesn't matter.
     func run(_ sql: String) throws(FlightError) {
-        // A `SQLStatement` costs more. It is needed only to refuse a text with several.
-        guard sql.utf8.contains(where: { $0 == 0 || $0 == UInt8(ascii: ";") }) else {
-            var result: duckdb_result = duckdb_result()
-            defer { duckdb.destroy_result(&result) }
-            guard duckdb.query(handle, sql, &result) != 0 else { return }
-            throw SQLFailure.error(duckdb.result_error(&result))
-        }
-        let statement = try SQLStatement(sql, on: self, isOnlyRun: true)
-        try statement.start()
-        while try statement.next() != nil {}
+        try SQLStatement(sql, on: self, isOnlyRun: true).run(with: [])
     }
 }

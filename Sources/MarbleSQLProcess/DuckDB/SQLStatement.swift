@@ -19,7 +19,7 @@ final class SQLStatement {
     /// Empty for a statement without a client's parameters.
     private(set) var text: SQLText = .empty
     private(set) lazy var sites: ParameterSites = ParameterSites(parameterCount > 0 ? text : .empty)
-    private var parsed: duckdb_extracted_statements?
+    private let parsed: ParsedSQL
     /// Nil if the statement runs without being prepared.
     private var handle: duckdb_prepared_statement?
     private var result = duckdb_result()
@@ -59,7 +59,9 @@ final class SQLStatement {
     ) throws(FlightError) {
         self.form = form
         self.connection = connection
-        let count = try Self.extract(sql, into: &parsed, on: connection)
+        let known = isOnlyRun ? ParsedSQL.recent[sql] : nil
+        parsed = if let known { known } else { try ParsedSQL(sql, on: connection) }
+        let count = parsed.count
         guard count == 1 else {
             throw FlightError(
                 .invalidArgument,
@@ -67,8 +69,12 @@ final class SQLStatement {
                     ? "the SQL text contains no statement" : "run \(count) statements one by one")
         }
         duckdb.connection_get_arrow_options(connection.handle, &options)
-        if isOnlyRun, ScanHooks.executableKind(of: parsed) != nil { return }
-        guard duckdb.prepare_extracted_statement(connection.handle, parsed, 0, &handle) == 0 else {
+        if isOnlyRun, ScanHooks.executableKind(of: parsed.handle) != nil {
+            if known == nil { ParsedSQL.recent.add(parsed, for: sql) }
+            return
+        }
+        guard duckdb.prepare_extracted_statement(connection.handle, parsed.handle, 0, &handle) == 0
+        else {
             throw SQLFailure.error(duckdb.prepare_error(handle))
         }
     }
@@ -84,38 +90,19 @@ final class SQLStatement {
 
     /// Throws DuckDB's error for a text that it can't parse. Nothing is bound or run.
     static func checkSyntax(_ sql: String, on connection: SQLConnection) throws(FlightError) {
-        var statements: duckdb_extracted_statements?
-        defer { duckdb.destroy_extracted(&statements) }
-        _ = try extract(sql, into: &statements, on: connection)
-    }
-
-    /// Parses a text, and returns how many statements it has.
-    private static func extract(
-        _ sql: String, into statements: inout duckdb_extracted_statements?,
-        on connection: SQLConnection
-    ) throws(FlightError) -> idx_t {
-        guard !sql.utf8.contains(0) else {
-            throw .syntax("the statement contains a NUL character")
-        }
-        let count = duckdb.extract_statements(connection.handle, sql, &statements)
-        if count != 1, let message = duckdb.extract_statements_error(statements),
-            message.pointee != 0
-        {
-            throw SQLFailure.error(message)
-        }
-        return count
+        _ = try ParsedSQL(sql, on: connection)
     }
 
     deinit {
         duckdb.destroy_result(&result)
         duckdb.destroy_prepare(&handle)
-        duckdb.destroy_extracted(&parsed)
         duckdb.destroy_arrow_options(&options)
     }
 
     var kind: Int32 {
         handle == nil
-            ? ScanHooks.executableKind(of: parsed) ?? 0 : duckdb.prepared_statement_type(handle)
+            ? ScanHooks.executableKind(of: parsed.handle) ?? 0
+            : duckdb.prepared_statement_type(handle)
     }
 
     // MARK: Parameters
@@ -242,7 +229,7 @@ final class SQLStatement {
         duckdb.destroy_result(&result)
         let isStarted =
             handle == nil
-            ? ScanHooks.execute(parsed, on: connection, into: &result)
+            ? ScanHooks.execute(parsed.handle, on: connection, into: &result)
             : duckdb.execute_prepared_streaming(handle, &result) == 0
         guard !isStarted else { return nil }
         return (SQLFailure.error(duckdb.result_error(&result)), duckdb.result_error_type(&result))

@@ -51,6 +51,10 @@ package struct SQLScanRequest: Codable, Sendable {
     package var isRemote = false
     /// Whether to read all rows as `SQLNumberedRows`.
     package var isNumbered = false
+    /// Any of the node's own rows of this number suffice.
+    package var limit: Int?
+    /// Whether the scan ends so soon that its first rows can wait for the others.
+    package var isShort: Bool = false
     /// For remote rows; nil for all remote shards.
     package var shards: SQLShards?
     package var holderQuery: SQLHolderQuery?

@@ -56,9 +56,9 @@ package struct HolderPartials: Sendable {
 
     init(_ request: SQLScanRequest, from node: FlightClient) async throws(FlightError) {
         var decoder = FlightBatchDecoder(validation: .structure)
-        for try await data in try await node.doGet(FlightTicket(try ByteBuffer(json: request))) {
+        for try await data in try await node.doGet(FlightTicket(try ByteBuffer(message: request))) {
             if data.dataHeader.readableBytes == 0 {
-                remainingShards = try data.appMetadata.decoded(SQLShards.self)
+                remainingShards = try data.appMetadata.message(SQLShards.self)
             } else if let batch = try decoder.decode(data), batch.rowCount > 0 {
                 batches.append(batch)
             }

@@ -58,7 +58,7 @@ final class NodeBatches: SQLBatchSource {
         for try await data in try await client.doGet(ticket) {
             var batches: [SQLBatch] = []
             if let node, data.dataHeader.readableBytes == 0, data.appMetadata.readableBytes > 0 {
-                let rows: SQLStoredRows = try data.appMetadata.decoded(SQLStoredRows.self)
+                let rows: SQLStoredRows = try data.appMetadata.message(SQLStoredRows.self)
                 do throws(FlightError) { batches = try Self.stored(rows, node.files) } catch {
                     // The node reads through its own mapping, and wouldn't notice. It may also have just repaired the file.
                     try await node.verify(rows.path)

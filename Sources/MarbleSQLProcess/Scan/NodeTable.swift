@@ -11,7 +11,7 @@ final class NodeTable: SQLTableSource {
     let name: String
     let schema: ArrowSchema
     private let table: SQLState.Table
-    private let stateID: UInt64
+    private let state: (id: UInt64, isLarge: Bool)
     private let node: NodeTables
     private let isNumbered: Bool
     private let calls: ScanCalls = ScanCalls()
@@ -25,11 +25,11 @@ final class NodeTable: SQLTableSource {
     private static let changedRowCountMin: Int = 1_000_000
 
     init(
-        _ table: SQLState.Table, schema: ArrowSchema, in stateID: UInt64,
+        _ table: SQLState.Table, schema: ArrowSchema, in state: (id: UInt64, isLarge: Bool),
         selection: SQLRowSelection, node: NodeTables, isNumbered: Bool = false
     ) {
         name = isNumbered ? SQLNumberedRows.view : table.name
-        (self.table, self.schema, self.stateID) = (table, schema, stateID)
+        (self.table, self.schema, self.state) = (table, schema, state)
         (self.node, self.isNumbered) = (node, isNumbered)
         given = Mutex((selection, false))
         knownBounds = Mutex(table.bounds.map { [schema.boundedColumns(near: 0): $0] } ?? [:])
@@ -40,7 +40,7 @@ final class NodeTable: SQLTableSource {
         NodeTable(
             table,
             schema: ArrowSchema(schema.fields + [SQLNumberedRows.field], metadata: schema.metadata),
-            in: stateID, selection: given.withLock(\.selection), node: node, isNumbered: true)
+            in: state, selection: given.withLock(\.selection), node: node, isNumbered: true)
     }
 
     var rowCount: Int { table.rowCount }
@@ -116,9 +116,9 @@ final class NodeTable: SQLTableSource {
 
     private func request(_ columns: [Int], _ selection: SQLRowSelection) -> SQLScanRequest {
         var request = SQLScanRequest(
-            state: stateID, table: table.name, columns: columns.map { schema.fields[$0].name },
+            state: state.id, table: table.name, columns: columns.map { schema.fields[$0].name },
             selection: selection)
-        request.isNumbered = isNumbered
+        (request.isNumbered, request.isShort) = (isNumbered, !state.isLarge)
         return request
     }
 
@@ -150,6 +150,7 @@ final class NodeTable: SQLTableSource {
         let queries: HolderQueries = holderQueries(plan)
         @Sendable func scan(_ selection: SQLRowSelection, isWhole: Bool) -> any SQLBatchSource {
             var request: SQLScanRequest = request(columns, selection)
+            if plan.predicate == .all([]), !isNumbered { request.limit = plan.rowLimit }
             if partials == nil, selection.keys == nil {
                 request.holderQuery = queries.selecting(
                     columns, isFiltered: filter.isComplete, isWhole: isWhole)
@@ -200,7 +201,7 @@ final class NodeTable: SQLTableSource {
 
     private func stream(_ request: SQLScanRequest) -> NodeBatches {
         let batches = NodeBatches(node.client, node: node) { () throws(FlightError) in
-            FlightTicket(try ByteBuffer(json: request))
+            FlightTicket(try ByteBuffer(message: request))
         }
         calls.add(batches)
         return batches

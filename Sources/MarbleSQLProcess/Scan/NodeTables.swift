@@ -9,10 +9,10 @@ struct NodeTables: Sendable {
 
     /// Has the node keep the tables as they are now.
     func open(_ request: SQLStateRequest) async throws(FlightError) -> SQLState {
-        let body = try ByteBuffer(json: request)
+        let body = try ByteBuffer(message: request)
         let results = try await client.doAction(
             FlightAction(type: SQLStateRequest.openAction, body: body))
-        return try (results.first?.body ?? ByteBuffer()).decoded(SQLState.self)
+        return try (results.first?.body ?? ByteBuffer()).message(SQLState.self)
     }
 
     /// Has the node check a table file and start its repair. Throws the node's error if the file is damaged.
@@ -27,15 +27,15 @@ struct NodeTables: Sendable {
         -> Reply
     {
         let results: [FlightResult] = try await client.doAction(
-            FlightAction(type: action, body: try ByteBuffer(json: request)))
-        return try (results.first?.body ?? ByteBuffer()).decoded(Reply.self)
+            FlightAction(type: action, body: try ByteBuffer(message: request)))
+        return try (results.first?.body ?? ByteBuffer()).message(Reply.self)
     }
 
     func source(_ table: SQLState.Table, of state: SQLState, where condition: String?)
         throws(ArrowError) -> NodeTable
     {
         NodeTable(
-            table, schema: try table.decodedSchema(), in: state.id,
+            table, schema: try table.decodedSchema(), in: (state.id, state.isLarge),
             selection: SQLRowSelection(condition: condition), node: self)
     }
 }

@@ -19,7 +19,9 @@ enum ScanHooks {
 
     /// Nodes exchange queries only if this is the same, because the states of aggregates can change with either part.
     static var version: String {
-        library.map { "\(String(cString: $0.pointee.duckdb_version))/\($0.pointee.version)" } ?? ""
+        library.map {
+            "\(String(cString: $0.pointee.duckdb_version))/\(MARBLE_HOLDER_QUERY_VERSION)"
+        } ?? ""
     }
 
     /// The next chunk of a result, which the caller destroys; nil at its end, or after an error.

@@ -28,6 +28,8 @@ package struct ScanPlan: Sendable {
     var columns: [Int?]
     var predicate: ScanPredicate = .all([])
     var order: Order?
+    /// Any rows of this number suffice.
+    var rowLimit: Int?
     /// SQL for holders: the filters, empty if there are none; `ORDER BY` and `LIMIT`; `LIMIT` alone; and what `DISTINCT ON` takes.
     var holderClauses: (filter: String, top: String?, limit: String?, distinct: String?)?
     var partials: Partials?
@@ -63,6 +65,7 @@ package struct ScanPlan: Sendable {
             self.partials = Partials(
                 selectList: list, groupCount: groupCount, predicate: ScanPredicate(predicate))
         }
+        rowLimit = integer(json["row_limit"])
         isPartials = json["is_partials"] == .bool(true)
     }
 }

@@ -56,9 +56,10 @@ final class SQLQuery: @unchecked Sendable {
         let form = SQLResultForm(isStored: isStored, hasEnumStrings: readsEnums || isStored)
         do throws(FlightError) {
             sql = try workspace.defineNames(for: sql)
+            // Parsing already evaluates a `PRAGMA`, so statements about the catalog are never reused.
             statement = try SQLStatement(
                 sql, after: try change?.explanation.map(SQLAllowList.explanation) ?? "",
-                on: workspace.connection, form: form, isOnlyRun: isOnlyRun)
+                on: workspace.connection, form: form, isOnlyRun: isOnlyRun && inputs.catalog == nil)
         } catch {
             throw workspace.callbackFailure ?? error
         }

@@ -52,7 +52,7 @@ struct RowChangePlan {
     /// - Parameters:
     ///   - rowCountMax: the search for existing rows ends once it has found one more.
     ///   - isDescribed: whether only the parameters' types are wanted.
-    ///   - sourceColumns: see `sourceColumns(_:_:in:)`.
+    ///   - sourceColumns: see `RowChangeRun.sourceColumns()`.
     func search(rowCountMax: Int? = nil, isDescribed: Bool = false, sourceColumns: [String]? = nil)
         throws(FlightError) -> SQLRowSearch
     {
@@ -68,22 +68,6 @@ struct RowChangePlan {
             search.effect = .edit(edit, edits)
             return search
         }
-    }
-
-    /// Asks DuckDB for the columns of a `MERGE`'s source. Nil unless a clause copies them.
-    func sourceColumns(_ sql: SQLService, _ parameters: ArrowRecordBatch?, in scope: StatementScope)
-        async throws -> [String]?
-    {
-        guard case .replace(let edit) = method, case .merge(let source) = edit.selection,
-            edit.clauses.contains(where: { [.byName, .byPosition].contains($0.action.values) })
-        else { return nil }
-        let request = try SQLEditSearch(edit, of: table).search(forColumnsOf: source)
-        let used =
-            source.parameterCount == 0
-            ? nil
-            : parameters.map { $0.select(Array($0.columns.indices.prefix(source.parameterCount))) }
-        return try await sql.process.findRows(request.text, request.change, used, in: scope).schema
-            .fields.map(\.name)
     }
 
     /// A query with the columns of `RETURNING`; nil without that clause.

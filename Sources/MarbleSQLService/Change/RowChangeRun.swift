@@ -95,7 +95,7 @@ struct RowChangeRun {
         var limit = plan.rowByteCountMin.map { RowLimit(rowByteCount: $0, sql.host) }
         let search = try await plan.search(
             rowCountMax: limit?.rowCountMax,
-            sourceColumns: plan.sourceColumns(sql, parameters, in: scope))
+            sourceColumns: sourceColumns())
         var (tally, areKeysChecked) = (ChangeTally(sql.host), false)
         switch search.effect {
         case .edit(let edit, let edits):
@@ -134,6 +134,21 @@ struct RowChangeRun {
             }
         }
         return try tally.result()
+    }
+
+    /// Asks DuckDB for the columns of a `MERGE`'s source. Nil unless a clause copies them.
+    func sourceColumns() async throws -> [String]? {
+        guard case .replace(let edit) = plan.method, case .merge(let source) = edit.selection,
+            edit.clauses.contains(where: { [.byName, .byPosition].contains($0.action.values) })
+        else { return nil }
+        let request = try SQLEditSearch(edit, of: table).search(forColumnsOf: source)
+        let used = parameters.map {
+            $0.select(Array($0.columns.indices.prefix(source.parameterCount)))
+        }
+        return try await sql.process.findRows(
+            request.text, request.change, source.parameterCount == 0 ? nil : used, in: scope
+        ).schema
+            .fields.map(\.name)
     }
 
     private var keyColumns: [Int] { table.primaryKey.compactMap(table.schema.index(of:)) }

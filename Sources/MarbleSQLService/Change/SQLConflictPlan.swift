@@ -142,10 +142,6 @@ struct SQLConflictPlan {
 
     private var target: String { StatementTree.target }
 
-    private static func list(_ columns: [String]) -> String {
-        columns.map(\.sqlName).joined(separator: ", ")
-    }
-
     private static func isComplete(_ columns: [String]) -> String {
         columns.map { "\($0.sqlName) IS NOT NULL" }.joined(separator: " AND ")
     }
@@ -153,16 +149,16 @@ struct SQLConflictPlan {
     /// Of new rows with the same value, the first is written.
     private func ignoringSteps(_ existing: [SQLExistingRows]) -> [String] {
         existing.map {
-            "DELETE FROM \(target) WHERE rowid IN (SELECT \(target).rowid FROM \(target) SEMI JOIN \($0.view) USING (\(Self.list($0.keys))))"
+            "DELETE FROM \(target) WHERE rowid IN (SELECT \(target).rowid FROM \(target) SEMI JOIN \($0.view) USING (\($0.keys.sqlList)))"
         }
             + constraints.map {
-                "DELETE FROM \(target) WHERE \(Self.isComplete($0)) AND rowid NOT IN (SELECT min(rowid) FROM \(target) GROUP BY \(Self.list($0)))"
+                "DELETE FROM \(target) WHERE \(Self.isComplete($0)) AND rowid NOT IN (SELECT min(rowid) FROM \(target) GROUP BY \($0.sqlList))"
             }
     }
 
     /// In a table of only the rows with these keys, DuckDB decides what becomes of them.
     private func upsert(_ change: inout SQLSearchSteps, _ view: String) {
-        let key: String = Self.list(constraints[0])
+        let key: String = constraints[0].sqlList
         change.preparations += table.schema.creating(Self.rows, like: pruned("FROM \(view)"))
         change.steps = [copyOfConflicting("SELECT * FROM \(view)")] + refusalOfRepeats
         let mode: String =
@@ -181,14 +177,14 @@ struct SQLConflictPlan {
             let values = columns.map { "excluded.\($0.sqlName)" }.joined(separator: ", ")
             change.result = """
                 MERGE INTO \(Self.rows) AS \(alias) USING \(target) AS excluded USING (\(key)) WHEN MATCHED THEN \(copies) \
-                WHEN NOT MATCHED THEN INSERT (\(Self.list(columns))) VALUES (\(values)) RETURNING *
+                WHEN NOT MATCHED THEN INSERT (\(columns.sqlList)) VALUES (\(values)) RETURNING *
                 """
             return
         }
         change.preparations.append("ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))")
         change.result = """
-            INSERT \(mode)INTO \(Self.rows) AS \(alias) (\(Self.list(columns))) \
-            SELECT \(Self.list(columns)) FROM \(target) \(filter) \(clause) RETURNING *\(returning)
+            INSERT \(mode)INTO \(Self.rows) AS \(alias) (\(columns.sqlList)) \
+            SELECT \(columns.sqlList) FROM \(target) \(filter) \(clause) RETURNING *\(returning)
             """
     }
 
@@ -206,11 +202,11 @@ struct SQLConflictPlan {
 
     /// The same in a table whose rows remember which stored rows they were.
     private func edit(_ change: inout SQLSearchSteps, _ view: String) {
-        let unique: String = Self.list(constraints[0])
+        let unique: String = constraints[0].sqlList
         let identity: [String] =
             table.primaryKey.isEmpty ? [SQLNumberedRows.column] : table.primaryKey
         let identityNames: [String] = identity.indices.map { "\(Self.hiddenPrefix)\($0)".sqlName }
-        let own: String = Self.list(table.schema.fields.map(\.name))
+        let own: String = table.schema.fields.map(\.name).sqlList
         let existing: String = """
             SELECT \(own), 0 AS \(Self.clauseColumn), \
             \(zip(identity, identityNames).map { "\($0.sqlName) AS \($1)" }.joined(separator: ", ")), \
@@ -248,7 +244,7 @@ struct SQLConflictPlan {
     }
 
     private func copyOfConflicting(_ existing: String, others: [String] = []) -> String {
-        let query: String = "\(existing) SEMI JOIN \(target) USING (\(Self.list(constraints[0])))"
+        let query: String = "\(existing) SEMI JOIN \(target) USING (\(constraints[0].sqlList))"
         let rows: String = table.pruned(query, for: use, needed: constraints[0], others: others)
         return "INSERT INTO \(Self.rows) \(rows)"
     }
@@ -261,13 +257,13 @@ struct SQLConflictPlan {
     private var filter: String {
         guard insert.isReplacing else { return "" }
         return
-            "WHERE NOT (\(Self.isComplete(constraints[0]))) OR rowid IN (SELECT max(rowid) FROM \(target) GROUP BY \(Self.list(constraints[0])))"
+            "WHERE NOT (\(Self.isComplete(constraints[0]))) OR rowid IN (SELECT max(rowid) FROM \(target) GROUP BY \(constraints[0].sqlList))"
     }
 
     private var refusalOfRepeats: [String] {
         guard !insert.isReplacing, !insert.isIgnoring else { return [] }
         return [
-            "SELECT error('ON CONFLICT DO UPDATE can''t change a row twice, and several new rows have the same key; combine them first') FROM \(target) WHERE \(Self.isComplete(constraints[0])) GROUP BY \(Self.list(constraints[0])) HAVING count(*) > 1"
+            "SELECT error('ON CONFLICT DO UPDATE can''t change a row twice, and several new rows have the same key; combine them first') FROM \(target) WHERE \(Self.isComplete(constraints[0])) GROUP BY \(constraints[0].sqlList) HAVING count(*) > 1"
         ]
     }
 }

@@ -33,7 +33,9 @@ struct ExplainRun {
             let changing = scope ?? StatementScope(sql.host)
             let plan = try RowChangePlan(rows, of: changing.table(rows.table))
             var search = try await plan.search(
-                sourceColumns: plan.sourceColumns(sql, parameters, in: changing))
+                sourceColumns: RowChangeRun(
+                    sql: sql, plan: plan, parameters: parameters, scope: changing
+                ).sourceColumns())
             search.change.explanation = explanation.words
             request = try SQLRequest(
                 sql: search.text, change: search.change, parameters: parameters)

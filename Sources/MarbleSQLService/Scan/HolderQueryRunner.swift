@@ -32,7 +32,7 @@ package struct HolderQueryRunner: Sendable {
             var request: SQLRequest = try SQLRequest(sql: query.sql, transaction: token)
             (request.timeZone, request.holderQuery) = (query.timeZone, query)
             request.holderSelection = selection
-            let ticket: FlightTicket = FlightTicket(try ByteBuffer(json: request))
+            let ticket: FlightTicket = FlightTicket(try ByteBuffer(message: request))
             try await process.call { client in
                 for try await data in try await client.doGet(ticket) { try await send(data) }
             }

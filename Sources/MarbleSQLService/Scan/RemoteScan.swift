@@ -38,7 +38,8 @@ struct RemoteScan {
                 guard let remaining else { return }
                 let shards = SQLShards(
                     shards: remaining.shards.rawValue, shardCount: remaining.shardCount)
-                return try await writer.write(FlightData(appMetadata: try ByteBuffer(json: shards)))
+                return try await writer.write(
+                    FlightData(appMetadata: try ByteBuffer(message: shards)))
             }
         } else if let keys, request.shards == nil,
             keys.rowCount * Self.rowCountPerKeyMin <= remote.rowCount(of: table.name) ?? .max

@@ -29,7 +29,9 @@ struct SQLTableScan {
     private func begin(_ request: SQLScanRequest, keys: ArrowRecordBatch? = nil)
         throws(DatabaseError) -> (request: ScanRequest, scan: TableScan)
     {
-        try request.narrowing(ScanRequest(table: request.table)) {
+        var whole = ScanRequest(table: request.table)
+        whole.limit = request.limit
+        return try request.narrowing(whole) {
             (request) throws(DatabaseError) in
             try database.reader.scan(request, of: snapshot, keys: keys)
         }
@@ -72,17 +74,18 @@ struct SQLTableScan {
         try await writer.write(FlightData(schema: scan.schema), isFollowed: true)
         var pending: SQLStoredRows?
         // The first rows go out at once, for a query that needs few.
-        var stretchCountMax: Int = 1
+        var stretchCountMax: Int = request.isShort ? Self.stretchCountMax : 1
         func flush() async throws {
             guard let rows = pending.take() else { return }
             stretchCountMax = min(stretchCountMax * 8, Self.stretchCountMax)
-            try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
+            try await writer.write(
+                FlightData(appMetadata: try ByteBuffer(message: rows)), isFollowed: request.isShort)
         }
         while let next = try scan.nextStored() {
             switch next {
             case .batch(let batch):
                 try await flush()
-                try await writer.write(FlightData(batch: batch))
+                try await writer.write(FlightData(batch: batch), isFollowed: request.isShort)
             case .stored(let place):
                 // The state keeps the file where it is.
                 let path: String = "\(database.storage.tableDirectory ?? ".")/\(place.file)"
@@ -115,7 +118,7 @@ struct SQLTableScan {
         scope.noteScan(of: rows, inState: request.state)
         let schema = ArrowSchema(scan.schema.fields + [SQLNumberedRows.field])
         let wanted: [Int] = request.columns.compactMap(schema.index(of:))
-        try await writer.write(FlightData(schema: schema.select(wanted)))
+        try await writer.gather(FlightData(schema: schema.select(wanted)))
         try await rows.scan(columns: read.columns) { batch, numbers in
             let numbered = try ArrowRecordBatch(
                 schema: schema, columns: batch.columns + [ArrowArray(numbers.map { Int64($0) })])

@@ -83,30 +83,30 @@ package final class SQLTables: FlightService {
     ) async throws {
         switch action.type {
         case SQLStateRequest.openAction:
-            let request = try action.body.decoded(SQLStateRequest.self)
+            let request = try action.body.message(SQLStateRequest.self)
             let reply: SQLState
             do { reply = try await open(request) } catch let error as DatabaseError {
                 throw error.status
             }
             let estimated = try request.estimatingScans(of: reply) { try scan($0)?.extent() ?? 0 }
-            try await writer.write(FlightResult(body: try ByteBuffer(json: estimated)))
+            try await writer.gather(FlightResult(body: try ByteBuffer(message: estimated)))
         case SQLBoundsRequest.action:
-            let request = try action.body.decoded(SQLBoundsRequest.self)
+            let request = try action.body.message(SQLBoundsRequest.self)
             let bounds: [SQLColumnBounds?]? = try scan(request.scan).map(ColumnSummaries.init)?
                 .bounds(of: request.scan.columns, isExact: request.isExact)
-            try await writer.write(FlightResult(body: try ByteBuffer(json: bounds ?? [])))
+            try await writer.gather(FlightResult(body: try ByteBuffer(message: bounds ?? [])))
         case SQLThresholdRequest.action:
-            let request = try action.body.decoded(SQLThresholdRequest.self)
+            let request = try action.body.message(SQLThresholdRequest.self)
             let value: Data? = try scan(request.scan).map(ColumnSummaries.init)?
                 .threshold(of: request.scan, rank: request.rank, isDescending: request.isDescending)
             try await writer.write(
-                FlightResult(body: try ByteBuffer(json: value.map { [$0] } ?? [])))
+                FlightResult(body: try ByteBuffer(message: value.map { [$0] } ?? [])))
         case SQLSequenceRequest.action:
-            let request: SQLSequenceRequest = try action.body.decoded(SQLSequenceRequest.self)
+            let request: SQLSequenceRequest = try action.body.message(SQLSequenceRequest.self)
             let values: [Int64] = try await sequenceUse(of: request.token).next(
                 request.count, of: request.name, in: database)
             try await writer.write(
-                FlightResult(body: try ByteBuffer(json: values.withUnsafeBytes { Data($0) })))
+                FlightResult(body: try ByteBuffer(message: values.withUnsafeBytes { Data($0) })))
         case SQLStoredRows.verifyAction:
             let name = String(String(buffer: action.body).split(separator: "/").last ?? "")
             try withStatus { () throws(DatabaseError) in try database.storage.verifyFile(name) }
@@ -277,7 +277,7 @@ package final class SQLTables: FlightService {
     package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
-        let request = try ticket.bytes.decoded(SQLScanRequest.self)
+        let request = try ticket.bytes.message(SQLScanRequest.self)
         do {
             switch try opened(request) {
             case .snapshot(_, _, _, let system):

@@ -126,7 +126,7 @@ struct ColumnTypeRun: Sendable {
             )
             request.timeZone = sql.session?.timeZone
             sql.namedTypes.resolve(&request)
-            let ticket = FlightTicket(try ByteBuffer(json: request))
+            let ticket = FlightTicket(try ByteBuffer(message: request))
             return try await host.callProcess {
                 try await SQLExpressionEvaluator.rows(of: ticket, from: $0)
             }
