@@ -119,19 +119,11 @@ final class SQLColumnType: @unchecked Sendable {
         if let declaration { return try declaration.convert(array) }
         guard let widening else { return array }
         var byteCountMax = Int.max
-        do throws(ArrowError) {
-            return try widening.convert(array, name: "", byteCountMax: &byteCountMax)
-        } catch { throw FlightError(.internal, error.message, cause: error) }
+        return try trusting(widening.convert(array, name: "", byteCountMax: &byteCountMax))
     }
 
     private func convert(_ array: ArrowArray) throws(FlightError) -> duckdb_data_chunk? {
-        let exported = CArrowArray()
-        do throws(ArrowError) {
-            ArrowCData.export(
-                try ArrowRecordBatch(schema: schema, columns: [array]), to: exported.address)
-        } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
+        let exported = CArrowArray(try trusting(ArrowRecordBatch(schema: schema, columns: [array])))
         var chunk: duckdb_data_chunk?
         try SQLFailure.check(
             duckdb.data_chunk_from_arrow(conversions.handle, exported.address, converted, &chunk))

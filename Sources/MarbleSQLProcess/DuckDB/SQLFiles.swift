@@ -24,15 +24,7 @@ package final class SQLFiles {
         let statement = try SQLStatement(sql, on: database.connect())
         try statement.start()
         let schema = retype(statement.resultSchema ?? ArrowSchema([]))
-        return (
-            schema,
-            {
-                guard let batch = try statement.next() else { return nil }
-                let exported = CArrowArray()
-                ArrowCData.export(batch, to: exported.address)
-                return try ArrowCData.importRecordBatch(from: exported.address, schema: schema)
-            }
-        )
+        return (schema, { try statement.next().map { try CArrowArray($0).batch(as: schema) } })
     }
 
     /// Writes a node's rows to a Parquet file.

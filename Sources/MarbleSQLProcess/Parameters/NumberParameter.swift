@@ -1,3 +1,4 @@
+internal import Foundation
 package import MarbleArrow
 internal import MarbleFlight
 
@@ -37,13 +38,7 @@ package struct NumberParameter: Equatable {
                     "parameter \(position + 1) has invalid metadata \(metadataKey); send the announced field, or one without metadata"
                 )
             }
-            let values: [Double?] = (0..<rows.rowCount).map { row in
-                if case .double(let value) = rows.columns[position].value(at: row) {
-                    value
-                } else {
-                    nil
-                }
-            }
+            let values = try [Double?](rows.columns[position])
             for case let value? in values where parameter.mayBeRounded(value) {
                 throw FlightError(
                     .invalidArgument,
@@ -60,10 +55,8 @@ package struct NumberParameter: Equatable {
     private func mayBeRounded(_ value: Double) -> Bool {
         // A literal beyond the exact types is a double too.
         guard let exactScale, abs(value) < 1e39 else { return false }
-        let limit: Double =
-            exactScale == 0
-            ? 0x1p53 : Double(Self.powerOfTen(max(Self.digitCountMax - exactScale, 0)))
-        return abs(value) >= limit
+        let digitCount = max(Self.digitCountMax - exactScale, 0)
+        return abs(value) >= (exactScale == 0 ? 0x1p53 : pow(10, Double(digitCount)))
     }
 
     /// A union if the literals' types differ, so that no value depends on the others of its batch.
@@ -95,14 +88,10 @@ package struct NumberParameter: Equatable {
         let exponent: Int = parts.dropFirst().first.flatMap { Int($0) } ?? 0
         let scale: Int = (places.dropFirst().first?.count ?? 0) - exponent
         guard (1...scaleMax).contains(scale), let digits = Int128(places.joined()),
-            abs(digits) < powerOfTen(digitCountMax)
+            case let digitCount = String(digits.magnitude).utf8.count, digitCount <= digitCountMax
         else { return (.double(value), .float64) }
         // DuckDB multiplies decimals of up to 18 digits in 64 bits, which the digits of a computed rate would overflow.
-        let precision: Int = max(String(digits.magnitude).utf8.count, scale + 1, scale > 6 ? 19 : 0)
+        let precision: Int = max(digitCount, scale + 1, scale > 6 ? 19 : 0)
         return (.decimal(ArrowInt256(digits)), .decimal128(precision: precision, scale: scale))
-    }
-
-    private static func powerOfTen(_ exponent: Int) -> Int128 {
-        (0..<exponent).reduce(1) { power, _ in power * 10 }
     }
 }

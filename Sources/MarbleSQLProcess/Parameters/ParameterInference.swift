@@ -14,34 +14,26 @@ struct ParameterInference {
     }
 
     /// The types that are tried where DuckDB infers none.
-    private enum Candidate: String, CaseIterable {
-        case text = "VARCHAR"
-        case number = "DOUBLE"
-        case integer = "INTEGER"
-        case timestamp = "TIMESTAMP"
-        case date = "DATE"
-        case interval = "INTERVAL"
-        case bool = "BOOLEAN"
-        case bytes = "BLOB"
-        case list = "VARCHAR[]"
+    private struct Candidate: Equatable {
+        let name: String
+        let choice: Choice
 
-        var choice: Choice {
-            switch self {
-            case .text: .type(.utf8)
-            case .number: .number(exactScale: 0)
-            case .integer: .type(.int64)
-            case .timestamp: .type(.timestamp(.microsecond, timezone: nil))
-            case .date: .type(.date32)
-            case .interval: .type(.interval(.monthDayNano))
-            case .bool: .type(.bool)
-            case .bytes: .type(.binary)
-            case .list: .type(.list(ArrowField("item", .utf8)))
-            }
-        }
+        static let text = Self(name: "VARCHAR", choice: .type(.utf8))
+        static let number = Self(name: "DOUBLE", choice: .number(exactScale: 0))
+        static let integer = Self(name: "INTEGER", choice: .type(.int64))
+        static let timestamp = Self(
+            name: "TIMESTAMP", choice: .type(.timestamp(.microsecond, timezone: nil)))
+        static let date = Self(name: "DATE", choice: .type(.date32))
+        static let interval = Self(name: "INTERVAL", choice: .type(.interval(.monthDayNano)))
+        static let all: [Self] = [
+            .text, .number, .integer, .timestamp, .date, .interval,
+            Self(name: "BOOLEAN", choice: .type(.bool)), Self(name: "BLOB", choice: .type(.binary)),
+            Self(name: "VARCHAR[]", choice: .type(.list(ArrowField("item", .utf8)))),
+        ]
 
         /// Some functions refuse a null for a number, and no string suits all functions.
         var sample: String {
-            "CAST(\(self == .number || self == .integer ? "1" : "NULL") AS \(rawValue))"
+            "CAST(\(self == .number || self == .integer ? "1" : "NULL") AS \(name))"
         }
     }
 
@@ -65,8 +57,7 @@ struct ParameterInference {
     /// Functions whose results have a wide type, however small they are.
     private static let measures: [String] = [
         "SUM", "COUNT", "COUNT_IF", "LEN", "LENGTH", "DATEDIFF", "DATE_DIFF", "YEAR", "MONTH",
-        "DAY",
-        "HOUR", "MINUTE", "SECOND",
+        "DAY", "HOUR", "MINUTE", "SECOND",
     ]
 
     init(_ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
@@ -109,7 +100,7 @@ struct ParameterInference {
             guesses[repeated.representative(of: identifier)]
         }
         func cast(_ identifier: String) -> String {
-            guess(identifier).map { "CAST($\(identifier) AS \($0.rawValue))" } ?? "$\(identifier)"
+            guess(identifier).map { "CAST($\(identifier) AS \($0.name))" } ?? "$\(identifier)"
         }
         guard let typed = schema(cast) else {
             // Some functions need a constant.
@@ -121,7 +112,7 @@ struct ParameterInference {
             typed.fields.map { field in
                 var field: ArrowField = field
                 for match in field.name.matches(of: #/CAST\(\$(\w+) AS/#) {
-                    guard let type = guess(String(match.1))?.rawValue else { continue }
+                    guard let type = guess(String(match.1))?.name else { continue }
                     // DuckDB 1.5 quotes some types.
                     for spelling in [type, "\"\(type)\""] {
                         field.name = field.name.replacingOccurrences(
@@ -189,7 +180,7 @@ struct ParameterInference {
                 isBindable = bindsWithGuesses()
             }
             let guess: Candidate = guess(
-                index, among: isBindable == false ? [] : Candidate.allCases)
+                index, among: isBindable == false ? [] : Candidate.all)
             if guess != .text || !typed.contains(all[index].identifier) {
                 choices[index] = guess.choice
             }
@@ -263,10 +254,7 @@ struct ParameterInference {
         }
     }
 
-    private mutating func bindsWithGuesses() -> Bool {
-        let (all, guesses): ([ParameterSite], [String: Candidate]) = (sites.all, guesses)
-        return variant { guesses[all[$0].identifier]?.sample ?? "NULL" } != nil
-    }
+    private mutating func bindsWithGuesses() -> Bool { variant { _, _ in nil } != nil }
 
     /// The first candidate with which the statement binds, or else the first; a string if there is none.
     private mutating func guess(_ index: Int, among candidates: [Candidate]) -> Candidate {
@@ -277,11 +265,8 @@ struct ParameterInference {
     }
 
     private mutating func binds(_ index: Int, as candidate: Candidate) -> Bool {
-        let (all, guesses): ([ParameterSite], [String: Candidate]) = (sites.all, guesses)
-        return variant { other in
-            all[other].identifier == all[index].identifier
-                ? candidate.sample : guesses[all[other].identifier]?.sample ?? "NULL"
-        } != nil
+        let identifier = sites.all[index].identifier
+        return variant { $1.identifier == identifier ? candidate.sample : nil } != nil
     }
 
     /// Like `infer`, but doesn't bisect sites whose variants would all fail for another reason.
@@ -307,16 +292,10 @@ struct ParameterInference {
     /// Binds the statement with parameters at only these sites. A site with an operand gets the operand's type.
     private mutating func bind(_ indices: [Int], usesGuesses: Bool) -> [Int: ArrowType] {
         let numbers = [Int: Int](uniqueKeysWithValues: zip(indices, 1...))
-        let (sites, guesses): (ParameterSites, [String: Candidate]) = (
-            sites, usesGuesses ? guesses : [:]
-        )
-        let statement: SQLStatement? = variant { index in
-            let site: ParameterSite = sites.all[index]
-            guard let number = numbers[index] else {
-                return guesses[site.identifier]?.sample ?? "NULL"
-            }
+        let statement = variant(usesGuesses: usesGuesses) { [sites] index, site in
+            guard let number = numbers[index] else { return nil }
             guard let other = sites.operand(of: site) else { return "$\(number)" }
-            let typed: String = "CASE WHEN true THEN $\(number) ELSE \(other) END"
+            let typed = "CASE WHEN true THEN $\(number) ELSE \(other) END"
             return site.role == .comparedList ? "[\(typed)]" : typed
         }
         let fields: [ArrowField] = (try? statement?.parameterSchema())?.fields ?? []
@@ -324,26 +303,26 @@ struct ParameterInference {
             uniqueKeysWithValues: zip(indices, fields.map(\.type)).filter { $1 != .null })
     }
 
-    private mutating func variant(_ expression: (Int) -> String) -> SQLStatement? {
+    /// A site without an expression gets the sample of its guess, or a null.
+    private mutating func variant(
+        usesGuesses: Bool = true, _ expression: (Int, ParameterSite) -> String?
+    ) -> SQLStatement? {
         guard remainingVariantCount > 0 else { return nil }
         remainingVariantCount -= 1
-        return try? SQLStatement(sites.statement(replacing: expression), on: connection)
+        let (all, guesses) = (sites.all, usesGuesses ? guesses : [:])
+        let sql = sites.statement {
+            expression($0, all[$0]) ?? guesses[all[$0].identifier]?.sample ?? "NULL"
+        }
+        return try? SQLStatement(sql, on: connection)
     }
 }
 
 extension ArrowType {
     /// JDBC's driver wraps a value around that exceeds a narrow integer type.
-    fileprivate var widened: ArrowType {
-        [.int8, .int16, .int32, .uint8, .uint16, .uint32].contains(self) ? .int64 : self
-    }
+    fileprivate var widened: ArrowType { isNarrowInteger ? .int64 : self }
 
     /// The decimal digits that suffice for the values of an integer or decimal type.
     fileprivate var exactDigits: (precision: Int, scale: Int)? {
-        switch self {
-        case .int8, .int16, .int32, .uint8, .uint16, .uint32: (10, 0)
-        case .int64, .uint64: (20, 0)
-        case .decimal128(let precision, let scale): (precision, scale)
-        default: nil
-        }
+        isWholeNumber ? (isNarrowInteger ? 10 : 20, 0) : decimalDigits
     }
 }

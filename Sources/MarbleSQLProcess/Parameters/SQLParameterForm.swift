@@ -28,11 +28,9 @@ struct SQLParameterForm: OptionSet {
 extension SQLParameter {
     /// The value of an integer type; nil for any other.
     var integer: Int128? {
-        switch (value, field.type) {
-        case (.int(let number), .int8), (.int(let number), .int16), (.int(let number), .int32),
-            (.int(let number), .int64):
-            isBool8 ? nil : Int128(number)
-        case (.uint(let number), _): Int128(number)
+        switch value {
+        case .int(let number) where field.type.isWholeNumber && !isBool8: Int128(number)
+        case .uint(let number): Int128(number)
         default: nil
         }
     }

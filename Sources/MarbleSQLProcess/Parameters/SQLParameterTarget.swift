@@ -60,7 +60,7 @@ struct SQLParameterTarget {
         case .time64(.nanosecond): field.type = .time64(.microsecond)
         default: return nil
         }
-        return SQLParameter(.int(SQLValue.floorDivide(count, 1000)), field)
+        return SQLParameter(.int(count.floorDivided(by: 1000).quotient), field)
     }
 
     /// The value, still of its own type, with whole microseconds wherever the target has no nanoseconds.

@@ -70,10 +70,7 @@ final class SQLValue {
                 duckdb_interval(
                     months: value.months, days: value.days, micros: value.nanoseconds / 1000))
         case .text(let value): handle = string(value)
-        case .bytes(let bytes):
-            handle = bytes.withUnsafeBufferPointer {
-                duckdb.create_blob($0.baseAddress, idx_t($0.count))
-            }
+        case .bytes(let bytes): handle = duckdb.create_blob(bytes, idx_t(bytes.count))
         case .list, .structure, .map, .union: handle = try nested(parameter, on: connection)
         }
         return try SQLValue(handle, of: type)
@@ -84,7 +81,7 @@ final class SQLValue {
     }
 
     private static func string(_ text: String) -> duckdb_value? {
-        text.withCString { duckdb.create_varchar_length($0, idx_t(text.utf8.count)) }
+        duckdb.create_varchar_length(text, idx_t(text.utf8.count))
     }
 
     // MARK: Nested values
@@ -131,8 +128,7 @@ final class SQLValue {
         }
         var result: ArrowField = SQLParameter(.null, field).field
         result.name = field.name
-        var children: [ArrowField] = []
-        for child in result.type.children { children.append(try described(child)) }
+        let children = try result.type.children.map(described)
         switch result.type {
         case .list, .largeList, .listView, .largeListView, .fixedSizeList:
             result.type = .list(children[0])
@@ -186,7 +182,7 @@ final class SQLValue {
     ) throws(FlightError) -> duckdb_value? {
         switch type {
         case .date32, .date64:
-            let day: Int64 = type == .date32 ? value : floorDivide(value, 86_400_000)
+            let day = type == .date32 ? value : value.floorDivided(by: 86_400_000).quotient
             guard let days = Int32(exactly: day) else { throw outOfRange }
             return duckdb.create_date(duckdb_date(days: days))
         case .time32(let unit), .time64(let unit):
@@ -221,30 +217,9 @@ final class SQLValue {
 
     /// Nanoseconds are truncated, as DuckDB truncates those of a column.
     private static func micros(_ value: Int64, _ unit: ArrowTimeUnit) throws(FlightError) -> Int64 {
-        let (count, overflow): (Int64, Bool) =
-            switch unit {
-            case .second: value.multipliedReportingOverflow(by: 1_000_000)
-            case .millisecond: value.multipliedReportingOverflow(by: 1000)
-            case .microsecond: (value, false)
-            case .nanosecond: (value / 1000, false)
-            }
+        guard unit != .nanosecond else { return value / 1000 }
+        let (count, overflow) = value.multipliedReportingOverflow(by: 1_000_000 / unit.perSecond)
         guard !overflow else { throw outOfRange }
         return count
-    }
-
-    static func floorDivide(_ value: Int64, _ divisor: Int64) -> Int64 {
-        value / divisor - (value % divisor < 0 ? 1 : 0)
-    }
-}
-
-extension ArrowType {
-    /// Nil unless this is a decimal.
-    fileprivate var decimalDigits: (precision: Int, scale: Int)? {
-        switch self {
-        case .decimal32(let precision, let scale), .decimal64(let precision, let scale),
-            .decimal128(let precision, let scale), .decimal256(let precision, let scale):
-            (precision, scale)
-        default: nil
-        }
     }
 }

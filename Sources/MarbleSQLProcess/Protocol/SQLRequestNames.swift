@@ -62,12 +62,8 @@ extension SQLRequest {
             change.result = resolved(change.result)
             self.change = change
         }
-        if var names {
-            for position in names.views.indices {
-                let view: SQLView = names.views[position]
-                names.views[position].query = resolved(view.query, inView: view.name)
-            }
-            self.names = names
+        for (position, view) in (names?.views ?? []).enumerated() {
+            names?.views[position].query = resolved(view.query, inView: view.name)
         }
         types = used
     }

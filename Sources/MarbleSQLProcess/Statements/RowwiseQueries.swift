@@ -1,4 +1,3 @@
-internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOConcurrencyHelpers
@@ -79,15 +78,7 @@ final class RowwiseQueries: Sendable {
     private func scalarFunctions() async throws -> Set<String> {
         if let known = knownFunctions.withLockedValue({ $0 }) { return known }
         let names = try await threads.run { [database] in
-            let statement = try SQLStatement(Self.functionQuery, on: database.connect())
-            try statement.start()
-            var names: Set<String> = []
-            while let batch = try statement.next() {
-                for row in 0..<batch.rowCount {
-                    if case .text(let name) = batch.columns[0].value(at: row) { names.insert(name) }
-                }
-            }
-            return names
+            Set(try database.connect().rows(Self.functionQuery).map { $0[0].sqlString })
         }
         knownFunctions.withLockedValue { $0 = names }
         return names

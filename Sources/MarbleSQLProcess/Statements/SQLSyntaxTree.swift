@@ -23,10 +23,9 @@ struct SQLSyntaxTree: Sendable {
     /// - Parameter json: the result of `json_serialize_sql`.
     init(json: String) {
         root = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
-        var scanner = JSONMemberScanner(json)
         var isInTableFunction = false
         var isInShow = false
-        while let (key, value) = scanner.next() {
+        JSONMemberScanner.scan(json) { key, value in
             switch (key, value) {
             case ("type", .string(let type)):
                 nodeTypes.insert(type)
@@ -56,10 +55,7 @@ struct SQLSyntaxTree: Sendable {
     static func parse(_ sql: String, in database: SQLDatabase) throws(FlightError) -> SQLSyntaxTree?
     {
         let json = try database.serializedSyntax(of: sql)
-        var scanner = JSONMemberScanner(json)
-        if let (key, value) = scanner.next(), key == "error", value == .bool(false) {
-            return SQLSyntaxTree(json: json)
-        }
+        if json.utf8.starts(with: #"{"error":false"#.utf8) { return SQLSyntaxTree(json: json) }
         let failure = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
         // The parser's own message also shows the place.
         if failure?["error_type"]?.stringValue != "not implemented" {
@@ -89,12 +85,16 @@ struct SQLSyntaxTree: Sendable {
 
 extension JSONValue {
     /// Visits this value and all below it that are objects.
-    func forEachObject(_ body: (JSONValue) -> Void) {
+    func forEachObject(
+        skippingInside skips: (JSONValue) -> Bool = { _ in false }, _ body: (JSONValue) -> Void
+    ) {
         switch self {
-        case .array(let elements): for element in elements { element.forEachObject(body) }
+        case .array(let items):
+            for item in items { item.forEachObject(skippingInside: skips, body) }
         case .object(let members):
             body(self)
-            for member in members { member.value.forEachObject(body) }
+            guard !skips(self) else { return }
+            for member in members { member.value.forEachObject(skippingInside: skips, body) }
         default: break
         }
     }
@@ -102,35 +102,21 @@ extension JSONValue {
 
 /// Lists the members of all objects in JSON without white space, in the order of the text. It doesn't recurse, so a tree may
 /// have any depth.
-private struct JSONMemberScanner {
-    private let bytes: [UInt8]
-    private var position = 0
-
-    init(_ json: String) { bytes = Array(json.utf8) }
-
-    /// The next member. Values other than strings, null and false are returned as an empty object.
-    mutating func next() -> (key: String, value: JSONValue)? {
-        let text: [UInt8] = bytes
-        return text.withUnsafeBytes {
-            var tokens = JSONTokens($0)
-            tokens.position = position
-            defer { position = tokens.position }
-            return Self.takeMember(&tokens)
-        }
-    }
-
-    private static func takeMember(_ tokens: inout JSONTokens) -> (key: String, value: JSONValue)? {
-        while tokens.byte != nil {
-            guard let key = takeString(&tokens) else {
-                tokens.position += 1
-                continue
+private enum JSONMemberScanner {
+    /// Values other than strings and null are passed as an empty object.
+    static func scan(_ json: String, _ body: (_ key: String, _ value: JSONValue) -> Void) {
+        Array(json.utf8).withUnsafeBytes { bytes in
+            var tokens = JSONTokens(bytes)
+            while tokens.byte != nil {
+                guard let key = takeString(&tokens) else {
+                    tokens.position += 1
+                    continue
+                }
+                guard tokens.take(":") else { continue }
+                let text = takeString(&tokens).map(JSONValue.string)
+                body(key, text ?? (tokens.take(word: "null") ? .null : .object([])))
             }
-            guard tokens.take(":") else { continue }
-            if let text = takeString(&tokens) { return (key, .string(text)) }
-            if tokens.take(word: "null") { return (key, .null) }
-            return (key, tokens.take(word: "false") ? .bool(false) : .object([]))
         }
-        return nil
     }
 
     private static func takeString(_ tokens: inout JSONTokens) -> String? {

@@ -27,19 +27,17 @@ enum SQLConstant: Codable, Sendable, Equatable {
 }
 
 extension SQLConstant {
-    /// A row's value of a column; nil if conditions can't have it.
-    init?(_ column: ArrowArray, row: Int = 0) {
-        let parameter = SQLParameter(column.value(at: row), ArrowField("", column.type))
+    /// The first value of a column; nil if conditions can't have it.
+    init?(_ column: ArrowArray) {
+        let parameter = SQLParameter(column.value(at: 0), ArrowField("", column.type))
         switch (parameter.value, parameter.field.type) {
         case (.text(let text), _): self = .text(text)
         case (.bool(let value), _): self = .bool(value)
-        case (.int(let value), .int8), (.int(let value), .int16), (.int(let value), .int32),
-            (.int(let value), .int64):
-            self = .number(String(value))
         case (.double(let value), .float64) where abs(value) < 0x1p53 && value == value.rounded():
             self = .wholeDouble(Int64(value))
-        case (.uint(let value), _): self = .number(String(value))
-        default: return nil
+        default:
+            guard let integer = parameter.integer else { return nil }
+            self = .number(String(integer))
         }
     }
 
@@ -148,20 +146,14 @@ extension SQLConstant {
     /// Whether a cast to the type loses nothing.
     func isKept(by type: ArrowType) -> Bool {
         switch (self, type) {
-        case (.wholeDouble, _):
-            [ArrowType.int8, .int16, .int32, .uint8, .uint16, .uint32].contains(type)
-        case (.number, .int8), (.number, .int16), (.number, .int32), (.number, .int64),
-            (.number, .uint8), (.number, .uint16), (.number, .uint32), (.number, .uint64),
-            (.number, .float64), (.number, .decimal128), (.bool, .bool), (.text, .utf8),
-            (.text, .largeUtf8), (.text, .utf8View), (.date, .date32):
-            true
-        case (.text(let text), .date32), (.text(let text), .timestamp(.microsecond, _)),
-            (.text(let text), .timestamp(.nanosecond, _)),
-            (.date(let text), .timestamp(.microsecond, _)),
-            (.date(let text), .timestamp(.nanosecond, _)),
-            (.timestamp(let text), .timestamp(.microsecond, _)),
-            (.timestamp(let text), .timestamp(.nanosecond, _)):
-            Self.isPlainTime(text, isDate: type == .date32)
+        case (.wholeDouble, _): type.isNarrowInteger
+        case (.number, .float64), (.number, .decimal128), (.bool, .bool), (.date, .date32): true
+        case (.number, _): type.isWholeNumber
+        case (.text(let text), .date32): Self.isPlainTime(text, isDate: true)
+        case (.text(let text), .timestamp(let unit, _)), (.date(let text), .timestamp(let unit, _)),
+            (.timestamp(let text), .timestamp(let unit, _)):
+            (unit == .microsecond || unit == .nanosecond) && Self.isPlainTime(text, isDate: false)
+        case (.text, _): type.isText
         default: false
         }
     }
@@ -221,13 +213,8 @@ struct ScanConditions {
     /// What all wanted rows meet, by the tables' names.
     func read(_ condition: JSONValue) -> [String: [ScanComparison]] {
         guard isReadable else { return [:] }
-        var found: [String: [ScanComparison]] = [:]
-        for part in conjuncts(condition) {
-            if let (table, comparison) = comparison(part) {
-                found[table, default: []].append(comparison)
-            }
-        }
-        return found
+        let found = conjuncts(condition).compactMap(comparison)
+        return Dictionary(grouping: found) { $0.table }.mapValues { $0.map { $0.1 } }
     }
 
     private func conjuncts(_ condition: JSONValue) -> [JSONValue] {
@@ -238,48 +225,31 @@ struct ScanConditions {
     }
 
     private func comparison(_ node: JSONValue) -> (table: String, ScanComparison)? {
-        func compare(
-            _ column: (table: String, name: String), _ kind: ScanComparison.Kind,
-            _ constants: [SQLConstant]
-        ) -> (table: String, ScanComparison) {
-            (column.table, ScanComparison(column: column.name, kind: kind, constants: constants))
-        }
         let type = node["type"]?.stringValue ?? ""
-        if let sign = Self.comparisons[type], let left = node["left"], let right = node["right"] {
-            if let column = column(left), let value = constant(right) {
-                return compare(column, .sign(sign), [value])
-            }
-            guard let column = column(right), let value = constant(left) else { return nil }
-            return compare(column, .sign(Self.reversed[sign] ?? sign), [value])
+        if let sign = Self.comparisons[type] {
+            return compare(node["left"], .sign(sign), [node["right"]])
+                ?? compare(node["right"], .sign(Self.reversed[sign] ?? sign), [node["left"]])
         }
-        if type == "COMPARE_BETWEEN", let column = node["input"].flatMap(column),
-            let lower = node["lower"].flatMap(constant), let upper = node["upper"].flatMap(constant)
-        {
-            return compare(column, .between, [lower, upper])
+        if type == "COMPARE_BETWEEN" {
+            return compare(node["input"], .between, [node["lower"], node["upper"]])
         }
-        if type == "COMPARE_IN", let children = node["children"]?.arrayValue,
-            let column = children.first.flatMap(column)
-        {
-            let values = children.dropFirst().map(constant)
-            guard !values.isEmpty, !values.contains(where: { $0 == nil }) else { return nil }
-            return compare(column, .oneOf, values.compactMap { $0 })
-        }
-        return nil
+        guard type == "COMPARE_IN", let children = node["children"]?.arrayValue else { return nil }
+        return compare(children.first, .oneOf, Array(children.dropFirst()))
     }
 
-    private func column(_ node: JSONValue) -> (table: String, name: String)? {
-        guard node["type"]?.stringValue == "COLUMN_REF",
-            let names = node["column_names"]?.arrayValue?.compactMap(\.stringValue)
+    /// Nil unless the nodes are a column of a known table, and constants.
+    private func compare(_ column: JSONValue?, _ kind: ScanComparison.Kind, _ values: [JSONValue?])
+        -> (table: String, ScanComparison)?
+    {
+        let constants = values.compactMap { $0.flatMap(constant) }
+        guard column?["type"]?.stringValue == "COLUMN_REF",
+            let names = column?["column_names"]?.arrayValue?.compactMap(\.stringValue),
+            let name = names.last, !values.isEmpty, constants.count == values.count
         else { return nil }
-        let table: String?
-        switch names.count {
-        // Which of several tables has the column, only DuckDB knows.
-        case 1: table = tables.count == 1 ? tables.values.first : nil
-        case 2: table = tables[names[0].sqlKey]
-        default: table = nil
-        }
-        guard let table, let name = names.last else { return nil }
-        return (table, name)
+        // Which of several tables has an unqualified column, only DuckDB knows.
+        let only = names.count == 1 && tables.count == 1 ? tables.values.first : nil
+        let table = names.count == 2 ? tables[names[0].sqlKey] : only
+        return table.map { ($0, ScanComparison(column: name, kind: kind, constants: constants)) }
     }
 
     private func constant(_ node: JSONValue) -> SQLConstant? {
@@ -292,9 +262,7 @@ struct ScanConditions {
             else { return nil }
             return parameters[number - 1]
         case "OPERATOR_CAST":
-            guard let child = node["child"].flatMap(constant), case .text(let text) = child else {
-                return nil
-            }
+            guard case .text(let text) = node["child"].flatMap(constant) else { return nil }
             let type =
                 node["cast_type"]?["id"]?.stringValue
                 ?? node["type_expr"]?["type_name"]?.stringValue

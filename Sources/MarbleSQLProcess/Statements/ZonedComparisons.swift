@@ -19,10 +19,8 @@ struct ZonedComparisons: Sendable {
         let type: ArrowType = .timestamp(.microsecond, timezone: SQLTimeZone.utc)
         let constants: [SQLConstant] = conditions.values.joined().flatMap(\.constants)
         let times = Set<String>(constants.filter { $0.isKept(by: type) }.map(\.text))
-        var found: [String: SQLConstant] = [:]
-        if !times.isEmpty {
-            found = try await threads.run { try instants(of: times, in: timeZone) }
-        }
+        let found =
+            times.isEmpty ? [:] : try await threads.run { try instants(of: times, in: timeZone) }
         return conditions.mapValues { comparisons in
             comparisons.map { comparison in
                 var resolved: ScanComparison = comparison
@@ -37,19 +35,11 @@ struct ZonedComparisons: Sendable {
         of literals: Set<String>, in timeZone: String
     ) throws(FlightError) -> [String: SQLConstant] {
         let rows: [String] = literals.map { "(\($0.sqlText), TRY(CAST(\($0) AS TIMESTAMPTZ)))" }
-        let statement = try SQLStatement(
-            "SELECT literal, CAST(make_timestamp(epoch_us(instant)) AS VARCHAR) FROM (VALUES \(rows.joined(separator: ", "))) AS times(literal, instant)",
-            on: database.connect(timeZone: timeZone), isOnlyRun: true)
-        try statement.start()
-        var found: [String: SQLConstant] = [:]
-        while let batch = try statement.next() {
-            for row in 0..<batch.rowCount {
-                guard case .text(let literal) = batch.columns[0].value(at: row),
-                    case .text(let time) = batch.columns[1].value(at: row)
-                else { continue }
-                found[literal] = .timestamp(time)
-            }
+        let times = try database.connect(timeZone: timeZone).rows(
+            "SELECT literal, CAST(make_timestamp(epoch_us(instant)) AS VARCHAR) FROM (VALUES \(rows.joined(separator: ", "))) AS times(literal, instant)"
+        )
+        return times.reduce(into: [:]) { found, row in
+            if case .text(let time) = row[1] { found[row[0].sqlString] = .timestamp(time) }
         }
-        return found
     }
 }

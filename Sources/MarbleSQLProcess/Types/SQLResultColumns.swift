@@ -28,13 +28,8 @@ struct SQLResultColumns {
     {
         let array = CArrowArray()
         try SQLFailure.check(duckdb.data_chunk_to_arrow(options, chunk, array.address))
-        var batch: ArrowRecordBatch
-        do throws(ArrowError) {
-            batch = try ArrowCData.importRecordBatch(from: array.address, schema: exported)
-            if form.hasEnumStrings { batch = try batch.decodingDictionaries() }
-        } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
+        var batch = try trusting(array.batch(as: exported))
+        if form.hasEnumStrings { batch = try trusting(batch.decodingDictionaries()) }
         var columns: [ArrowArray] = batch.columns
         for (position, type) in types.enumerated() where type.isLossy {
             var times: [ZonedTime] = []
@@ -45,7 +40,8 @@ struct SQLResultColumns {
             guard let conversion = Self.completion(of: type.field, times: times) else { continue }
             columns[position] = try conversion.convert(columns[position])
         }
-        return isAsExported ? batch : try .made(of: columns, schema)
+        return isAsExported
+            ? batch : try trusting(ArrowRecordBatch(schema: schema, columns: columns))
     }
 
     /// Makes stored values of exported ones.

@@ -36,7 +36,7 @@ package struct SQLResultForm: Sendable {
             fields[position] = (conversion?.field ?? field).withoutDeclaredTypes
             if let conversion { columns[position] = try conversion.convert(columns[position]) }
         }
-        return try .made(of: columns, ArrowSchema(fields))
+        return try trusting(ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns))
     }
 }
 
@@ -44,23 +44,7 @@ extension LeafConversion<FlightError> {
     /// Converts values that DuckDB or a table has checked.
     func convert(_ array: ArrowArray) throws(FlightError) -> ArrowArray {
         var row: Int = 0
-        let values: ArrowColumnBuilder = try convert(array, row: &row)
-        do throws(ArrowError) { return try values.makeArray() } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
-    }
-}
-
-extension ArrowRecordBatch {
-    /// A batch of columns that are known to fit the schema.
-    static func made(of columns: [ArrowArray], _ schema: ArrowSchema) throws(FlightError)
-        -> ArrowRecordBatch
-    {
-        do throws(ArrowError) {
-            return try ArrowRecordBatch(schema: schema, columns: columns)
-        } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
+        return try trusting(convert(array, row: &row).makeArray())
     }
 }
 

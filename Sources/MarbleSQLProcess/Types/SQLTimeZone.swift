@@ -22,9 +22,6 @@ package enum SQLTimeZone {
         -> ArrowRecordBatch
     {
         let schema: ArrowSchema = applying(zone, to: rows.schema)
-        guard schema != rows.schema else { return rows }
-        let exported = CArrowArray()
-        ArrowCData.export(rows, to: exported.address)
-        return try ArrowCData.importRecordBatch(from: exported.address, schema: schema)
+        return schema == rows.schema ? rows : try CArrowArray(rows).batch(as: schema)
     }
 }

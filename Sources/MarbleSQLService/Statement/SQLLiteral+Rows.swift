@@ -23,14 +23,12 @@ private struct LiteralColumn {
         isPlain = !hasDeclaredTypes && field.extensionName == nil
         labels = if case .enumeration(let labels)? = declaredType { Set(labels) } else { [] }
     }
-}
 
-extension SQLLiteral {
     /// The value, and the type of one that came as a parameter.
-    private func given(_ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType) -> (
+    private func given(_ literal: SQLLiteral, _ row: Int, of parameters: ArrowRecordBatch?) -> (
         ArrowValue, ArrowType?
     )? {
-        switch self {
+        switch literal {
         case .null: return (.null, nil)
         case .bool(let value): return (.bool(value), nil)
         case .integer(let value): return (.int(value), nil)
@@ -46,35 +44,32 @@ extension SQLLiteral {
     }
 
     /// The value as a column stores it, if DuckDB's conversion is certain to be the same.
-    fileprivate func value(
-        _ row: Int, of parameters: ArrowRecordBatch?, for column: LiteralColumn
-    ) -> ArrowValue? {
-        guard let value = value(row, of: parameters, for: column.type) else {
-            return column.isPlain ? respelled(row, of: parameters, for: column.type) : nil
+    func value(_ literal: SQLLiteral, _ row: Int, of parameters: ArrowRecordBatch?) -> ArrowValue? {
+        guard let (original, given) = given(literal, row, of: parameters) else { return nil }
+        guard let value = held(original, given) else {
+            return isPlain ? respelled(original, given) : nil
         }
-        guard column.hasDeclaredTypes, value != .null else { return value }
+        guard hasDeclaredTypes, value != .null else { return value }
         guard case .text(let text) = value else { return nil }
-        return switch column.declaredType {
+        return switch declaredType {
         case .uuid: UUIDText.canonical(text).map { .text($0) }
-        case .enumeration: column.labels.contains(text.exact) ? value : nil
+        case .enumeration: labels.contains(text.exact) ? value : nil
         case .json: JSONSyntax.isValid(text) ? value : nil
         default: nil
         }
     }
 
     /// The integer or date that a value of another type denotes exactly, so that a cast and a comparison agree on it.
-    private func respelled(
-        _ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType
-    ) -> ArrowValue? {
-        guard let (value, given) = given(row, of: parameters, for: type) else { return nil }
+    private func respelled(_ value: ArrowValue, _ given: ArrowType?) -> ArrowValue? {
         switch (value, given) {
         case (.decimal(let number), .decimal128(_, let scale)?)
         where type.isWholeNumber && (0...18).contains(scale):
-            let unit: Int128 = (0..<scale).reduce(1) { unit, _ in unit * 10 }
-            guard let unscaled = number.int128, unscaled % unit == 0 else { return nil }
-            return Int64(exactly: unscaled / unit).map { .int($0) }
+            return number.shifted(by: -scale)?.int128.flatMap { Int64(exactly: $0) }.map {
+                .int($0)
+            }
         case (.text(let text), _) where type.isWholeNumber:
-            return Int64(text).flatMap { String($0) == text && type.holds($0) ? .int($0) : nil }
+            guard let number = Int64(text), String(number) == text else { return nil }
+            return type.integerLimits?.contains(number) == true ? .int(number) : nil
         case (.text(let text), _) where type == .date32 && text.utf8.count == 10:
             guard let day = TimeText.date(text).flatMap({ Int64(exactly: $0) }),
                 ArrowValueText.text(.int(day), type) == text
@@ -85,15 +80,11 @@ extension SQLLiteral {
     }
 
     /// The value, if a column of the type holds it as it is.
-    private func value(
-        _ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType
-    ) -> ArrowValue? {
-        guard let (value, given) = given(row, of: parameters, for: type) else { return nil }
+    private func held(_ value: ArrowValue, _ given: ArrowType?) -> ArrowValue? {
         if value == .null || given == type { return value }
         switch (value, given, type) {
         // A narrow key is announced as a double, and not every driver returns the metadata of `NumberParameter`.
-        case (.double(let number), .float64?, _)
-        where type.isWholeNumber && type != .int64 && type != .uint64:
+        case (.double(let number), .float64?, _) where type.isNarrowInteger:
             return Int32(exactly: number).map { .int(Int64($0)) }
         case (_, .timestamp(let unit, .some)?, .timestamp(let stored, .some)) where unit == stored:
             return value
@@ -110,21 +101,16 @@ extension SQLLiteral {
         }
         guard given == nil || given?.isPlainNumber == true || given == .utf8 else { return nil }
         return switch (value, type) {
-        case (.bool, .bool), (.text, .utf8), (.text, .largeUtf8), (.text, .utf8View),
-            (.double, .float64),
-            (.int, _) where type.isPlainNumber,
-            (.uint, _) where type.isPlainNumber:
-            value
+        case (.bool, .bool), (.double, .float64): value
+        case (.text, _): type.isText ? value : nil
+        case (.int, _), (.uint, _): type.isPlainNumber ? value : nil
         default: nil
         }
     }
 
     /// The same as a condition's parameter.
-    fileprivate func scanParameter(
-        _ parameters: ArrowRecordBatch?, for field: ArrowField
-    ) -> ScanParameter? {
-        let type: ArrowType = field.type
-        return switch value(0, of: parameters, for: LiteralColumn(field)) {
+    func scanParameter(_ literal: SQLLiteral, _ parameters: ArrowRecordBatch?) -> ScanParameter? {
+        switch value(literal, 0, of: parameters) {
         case .int(let number) where type.isWholeNumber: .number(String(number))
         case .uint(let number) where type.isWholeNumber: .number(String(number))
         case .text(let text) where type == .utf8: .text(text)
@@ -144,13 +130,6 @@ extension Sequence<SQLLiteral> {
 }
 
 extension ArrowType {
-    fileprivate var isWholeNumber: Bool {
-        switch self {
-        case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64: true
-        default: false
-        }
-    }
-
     fileprivate var isPlainNumber: Bool { isWholeNumber || self == .float64 }
 
     /// Whether DuckDB gives values of the type as the type itself.
@@ -176,32 +155,39 @@ extension SQLInsert {
             values.allSatisfy({ $0.count == names.count }),
             !isReplacing || names.count == fields.count, values.joined().takes(parameters)
         else { return nil }
-        var rows = ArrowRecordBatchBuilder(schema: table.schema)
-        let types: [LiteralColumn] = fields.map(LiteralColumn.init)
         var sources = [Int?](repeating: nil, count: fields.count)
         for (source, position) in positions.enumerated() { sources[position ?? 0] = source }
+        return table.schema.rows(of: values, at: sources, parameters)
+    }
+}
+
+extension ArrowSchema {
+    /// The lists as rows, once for each row of parameters; nil if DuckDB has to convert or refuse a value.
+    ///
+    /// - Parameter sources: each column's position in a list, or nil for its default. Without them, a list has all columns.
+    fileprivate func rows(
+        of lists: [[SQLLiteral]], at sources: [Int?]? = nil, _ parameters: ArrowRecordBatch?
+    ) -> ArrowRecordBatch? {
+        let sources = sources ?? Array(fields.indices)
+        let columns = fields.map(LiteralColumn.init)
         // Nil for a default that DuckDB has to evaluate.
         let defaults: [ArrowValue?] = zip(fields, sources).map { field, source in
             guard source == nil, let omitted = ColumnDefault(field) else { return ArrowValue.null }
             return omitted.value
         }
+        var rows = ArrowRecordBatchBuilder(schema: self)
         for row in 0..<(parameters?.rowCount ?? 1) {
-            for literals in values {
+            for list in lists {
                 for (column, source) in sources.enumerated() {
-                    guard let source else {
-                        guard let value = defaults[column] else { return nil }
-                        rows.columns[column].append(value)
-                        continue
-                    }
-                    let type: LiteralColumn = types[column]
-                    guard let value = literals[source].value(row, of: parameters, for: type) else {
-                        return nil
-                    }
+                    let value: ArrowValue? =
+                        if let source {
+                            columns[column].value(list[source], row, of: parameters)
+                        } else { defaults[column] }
+                    guard let value else { return nil }
                     rows.columns[column].append(value)
                 }
             }
         }
-        // What doesn't fit, DuckDB says.
         return try? rows.makeBatch()
     }
 }
@@ -228,7 +214,7 @@ extension SQLPointChange {
             values.first { $0.column == key }?.value
         }
         guard literals.count == values.count,
-            let keys = Self.rows(table.schema.select(positions), literals, parameters),
+            let keys = table.schema.select(positions).rows(of: [literals], parameters),
             // In SQL, 0.0 and -0.0 are equal.
             keys.columns.allSatisfy({ $0.nullCount == 0 && $0.type != .float64 })
         else { return nil }
@@ -247,8 +233,8 @@ extension SQLPointChange {
     ) -> ArrowRecordBatch? {
         let positions = assignments.compactMap { table.schema.index(of: $0.column) }
         guard positions.count == assignments.count, Set(positions).count == positions.count,
-            let operands = Self.rows(
-                table.schema.select(positions), assignments.map(\.value), parameters),
+            let operands = table.schema.select(positions).rows(
+                of: [assignments.map(\.value)], parameters),
             let values = try? operands.take(rows: found)
         else { return nil }
         var columns = rows.columns
@@ -261,21 +247,6 @@ extension SQLPointChange {
             columns[position] = column
         }
         return try? ArrowRecordBatch(schema: rows.schema, columns: columns)
-    }
-
-    private static func rows(
-        _ schema: ArrowSchema, _ literals: [SQLLiteral], _ parameters: ArrowRecordBatch?
-    ) -> ArrowRecordBatch? {
-        var rows = ArrowRecordBatchBuilder(schema: schema)
-        let types: [LiteralColumn] = schema.fields.map(LiteralColumn.init)
-        for row in 0..<(parameters?.rowCount ?? 1) {
-            for (column, literal) in literals.enumerated() {
-                let type: LiteralColumn = types[column]
-                guard let value = literal.value(row, of: parameters, for: type) else { return nil }
-                rows.columns[column].append(value)
-            }
-        }
-        return try? rows.makeBatch()
     }
 }
 
@@ -319,18 +290,12 @@ extension SQLPointQuery {
     ) -> ScanRequest? {
         let schema = table.schema
         let columns = columns ?? schema.fields.map(\.name)
+        let fields = columns.compactMap(schema.index(of:)).map { schema.fields[$0] }
+        let indexes = table.options.unique + table.options.indexes
         guard parameters?.rowCount ?? 1 == 1, values.map(\.value).takes(parameters),
-            Set(columns).count == columns.count,
-            columns.allSatisfy({ name in
-                guard let field = schema.index(of: name).map({ schema.fields[$0] }) else {
-                    return false
-                }
-                return field.type.isKept && field.declaredType != .timeWithZone
-            }),
-            hasKey(of: table)
-                || (table.options.unique + table.options.indexes).contains(where: {
-                    hasValues(for: $0.columns)
-                })
+            Set(columns).count == columns.count, fields.count == columns.count,
+            fields.allSatisfy({ $0.type.isKept && $0.declaredType != .timeWithZone }),
+            hasKey(of: table) || indexes.contains(where: { hasValues(for: $0.columns) })
         else { return nil }
         var request = ScanRequest(table: table.name)
         request.columns = columns
@@ -338,21 +303,13 @@ extension SQLPointQuery {
         var conditions: [String] = []
         for (column, literal) in values {
             guard let position = schema.index(of: column),
-                let value = literal.scanParameter(parameters, for: schema.fields[position])
+                let value = LiteralColumn(schema.fields[position]).scanParameter(
+                    literal, parameters)
             else { return nil }
             conditions.append("\(column.sqlName) = ?")
             request.parameters.append(value)
         }
         request.condition = conditions.joined(separator: " and ")
         return request
-    }
-}
-
-extension ArrowType {
-    /// Whether an integer type has a value.
-    fileprivate func holds(_ number: Int64) -> Bool {
-        let bitCount: Int = 8 * (byteWidth ?? 0)
-        return [.uint8, .uint16, .uint32, .uint64].contains(self)
-            ? number >= 0 && number >> bitCount == 0 : number >> (bitCount - 1) == number >> 63
     }
 }
