@@ -1,7 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQLSyntax
 
 /// A column of a table or view, as DuckDB's catalog describes it.
 struct CatalogColumn: Sendable {
@@ -21,25 +20,6 @@ struct CatalogColumn: Sendable {
     var identity: ColumnIdentity?
     /// The expression of a generated column.
     var generation: String?
-
-    /// The columns of a temporary view of a connection.
-    static func columns(
-        ofView name: String, on connection: SQLConnection
-    ) throws(FlightError) -> [CatalogColumn] {
-        try connection.rows(
-            """
-            SELECT column_name, data_type, data_type_id, numeric_precision, numeric_precision_radix, numeric_scale \
-            FROM system.main.duckdb_columns() WHERE database_name = 'temp' AND table_name = \(name.sqlText) \
-            ORDER BY column_index
-            """
-        ).map { row in
-            CatalogColumn(
-                name: row[0].sqlString,
-                type: DataType(
-                    name: row[1].sqlString, id: row[2], precision: row[3], radix: row[4],
-                    scale: row[5]))
-        }
-    }
 }
 
 extension SQLConnection {

@@ -1,41 +1,36 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
-internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// The parts of the catalog's contents that depend on DuckDB's version. Each is looked up once.
 final class CatalogDialect: Sendable {
-    private static let typeCountMax: Int = 10_000
+    private typealias DataType = CatalogColumn.DataType
 
-    private let types = Mutex<[ArrowField: CatalogColumn.DataType]>([:])
-    private let namedTypes = Mutex<[ExactText: CatalogColumn.DataType]>([:])
-    private let keywords = Mutex<SQLKeywords?>(nil)
-    private let functionColumns = Mutex<[String: [String]]>([:])
+    private let fieldTypes = Memo<ArrowField, DataType>()
+    private let namedTypes = Memo<ExactText, DataType>()
+    private let lists = Memo<String, [String]>()
 
-    /// The columns of tables with these schemas, as scans present them.
-    func columns(
-        of schemas: [ArrowSchema], in database: SQLDatabase
-    ) throws(FlightError) -> [[CatalogColumn]] {
-        let keys: [[ArrowField]] = schemas.map { $0.fields.map(Self.typeKey) }
-        var known: [ArrowField: CatalogColumn.DataType] = types.withLock { $0 }
-        let missing = [ArrowField](Set(keys.joined().filter { known[$0] == nil }))
-        if !missing.isEmpty {
-            for (key, type) in zip(missing, try Self.describe(missing, in: database)) {
-                known[key] = type
-            }
-            let kept = known.count <= Self.typeCountMax ? known : [:]
-            types.withLock { $0 = kept }
+    /// The columns of tables, as scans present them.
+    func columns(of tables: [SQLCatalog.Table], in database: SQLDatabase) throws(FlightError)
+        -> [[CatalogColumn]]
+    {
+        let schemas = try tables.map { table throws(FlightError) in try table.typedSchema() }
+        let keys = schemas.map { $0.fields.map(Self.typeKey) }
+        let types = try fieldTypes.values(for: keys) { fields throws(FlightError) in
+            let schema = ArrowSchema(
+                fields.enumerated().map { ArrowField("c\($0)", $1.type, metadata: $1.metadata) })
+            let source = database.add(CatalogSource(schema))
+            defer { database.remove(source) }
+            return try Self.types(of: SQLScanFunction.query(source, schema), in: database)
         }
-        return zip(schemas, keys).map { schema, keys in
-            let names: [String] = SQLScanFunction.columnNames(of: schema)
-            return schema.fields.enumerated().compactMap { position, field in
-                known[keys[position]].map {
-                    CatalogColumn(
-                        name: names[position], type: $0, isNullable: field.nullable,
-                        defaultValue: field.hasGeneratedValues ? nil : field.sqlDefault,
-                        identity: field.identity, generation: field.generation?.expression)
-                }
+        return zip(schemas, types).map { schema, types in
+            let names = SQLScanFunction.columnNames(of: schema)
+            return schema.fields.enumerated().map { position, field in
+                CatalogColumn(
+                    name: names[position], type: types[position], isNullable: field.nullable,
+                    defaultValue: field.hasGeneratedValues ? nil : field.sqlDefault,
+                    identity: field.identity, generation: field.generation?.expression)
             }
         }
     }
@@ -47,94 +42,65 @@ final class CatalogDialect: Sendable {
         return key
     }
 
-    private static func describe(
-        _ fields: [ArrowField], in database: SQLDatabase
-    ) throws(FlightError) -> [CatalogColumn.DataType] {
-        let numbered: [ArrowField] = fields.enumerated().map {
-            ArrowField("c\($0)", $1.type, metadata: $1.metadata)
-        }
-        let source: Int64 = database.add(CatalogSource(.empty(ArrowSchema(numbered))))
-        defer { database.remove(source) }
-        let connection: SQLConnection = try database.connect()
-        try connection.run(
-            "CREATE TEMP VIEW types AS \(SQLScanFunction.query(source, ArrowSchema(numbered)))")
-        return try CatalogColumn.columns(ofView: "types", on: connection).map(\.type)
-    }
-
     /// The columns of views.
-    func columns(
-        of views: [SQLCatalog.View], in database: SQLDatabase
-    ) throws(FlightError) -> [[CatalogColumn]] {
-        var known: [ExactText: CatalogColumn.DataType] = namedTypes.withLock { $0 }
-        let missing = [ExactText](
-            Set(views.lazy.flatMap(\.columns).map(\.type.exact).filter { known[$0] == nil }))
-        if !missing.isEmpty {
+    func columns(of views: [SQLCatalog.View], in database: SQLDatabase) throws(FlightError)
+        -> [[CatalogColumn]]
+    {
+        func describe(_ names: [ExactText]) -> [DataType]? {
+            let values = names.enumerated().map { "CAST(NULL AS \($1.text)) AS c\($0)" }
+            let types = try? Self.types(
+                of: "SELECT \(values.joined(separator: ", "))", in: database)
+            return types?.count == names.count ? types : nil
+        }
+        let types = try namedTypes.values(for: views.map { $0.columns.map(\.type.exact) }) {
             // Another version of DuckDB may have written a name, and one that this version lacks fails the whole list.
-            let all: [CatalogColumn.DataType]? = try? Self.describe(names: missing, in: database)
-            for (position, name) in missing.enumerated() {
-                known[name] =
-                    all?[position] ?? (try? Self.describe(names: [name], in: database))?.first
-                    ?? CatalogColumn.DataType(name: name.text)
-            }
-            let kept = known.count <= Self.typeCountMax ? known : [:]
-            namedTypes.withLock { $0 = kept }
+            describe($0) ?? $0.map { describe([$0])?.first ?? DataType(name: $0.text) }
         }
-        return views.map { view in
-            view.columns.compactMap { name, type in
-                known[type.exact].map { CatalogColumn(name: name, type: $0) }
-            }
+        return zip(views, types).map {
+            zip($0.columns, $1).map { CatalogColumn(name: $0.name, type: $1) }
         }
     }
 
-    private static func describe(
-        names: [ExactText], in database: SQLDatabase
-    ) throws(FlightError) -> [CatalogColumn.DataType] {
-        let values: [String] = names.enumerated().map { "CAST(NULL AS \($1.text)) AS c\($0)" }
-        let connection: SQLConnection = try database.connect()
-        try connection.run("CREATE TEMP VIEW types AS SELECT \(values.joined(separator: ", "))")
-        let columns: [CatalogColumn] = try CatalogColumn.columns(ofView: "types", on: connection)
-        guard columns.count == names.count else { throw .syntax("a type's name is invalid") }
-        return columns.map(\.type)
+    private static func types(of query: String, in database: SQLDatabase) throws(FlightError)
+        -> [DataType]
+    {
+        let connection = try database.connect()
+        try connection.run("CREATE TEMP VIEW types AS \(query)")
+        return try connection.rows(
+            """
+            SELECT data_type, data_type_id, numeric_precision, numeric_precision_radix, numeric_scale \
+            FROM system.main.duckdb_columns() WHERE database_name = 'temp' AND table_name = 'types' ORDER BY column_index
+            """
+        ).map {
+            DataType(name: $0[0].sqlString, id: $0[1], precision: $0[2], radix: $0[3], scale: $0[4])
+        }
     }
 
-    func keywords(in database: SQLDatabase) throws(FlightError) -> SQLKeywords {
-        if let known = keywords.withLock({ $0 }) { return known }
-        let found = SQLKeywords(
-            try database.connect().rows("SELECT keyword_name FROM duckdb_keywords()")
-                .map { $0[0].sqlString })
-        keywords.withLock { $0 = found }
-        return found
-    }
-
-    /// The names of the columns that one of DuckDB's catalog functions returns.
-    func columns(
-        ofFunction name: String, on connection: SQLConnection
-    ) throws(FlightError) -> [String] {
-        if let known = functionColumns.withLock({ $0[name] }) { return known }
-        let found: [String] = try connection.rows("DESCRIBE FROM system.main.\(name)()")
-            .map { $0[0].sqlString }
-        functionColumns.withLock { $0[name] = found }
-        return found
+    /// The first column of a query whose result never changes.
+    func names(_ query: String, in database: SQLDatabase) throws(FlightError) -> [String] {
+        try lists.values(for: [[query]]) { _ throws(FlightError) in
+            [try database.connect().rows(query).map { $0[0].sqlString }]
+        }[0][0]
     }
 }
 
-/// The words that must be quoted as names.
-struct SQLKeywords: Sendable {
-    private let words: Set<[UInt8]>
+/// Caches a limited number of values that are cheaper to compute together.
+private final class Memo<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    private let countMax: Int = 10_000
+    private let cache = Mutex<[Key: Value]>([:])
 
-    init(_ words: [String]) { self.words = Set(words.map(\.sqlKey)) }
-
-    /// A name as DuckDB prints it: in quotes only if it needs them.
-    func identifier(_ name: String) -> String {
-        let key: [UInt8] = name.sqlKey
-        func isLetter(_ byte: UInt8) -> Bool {
-            (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || byte == UInt8(ascii: "_")
+    /// - Parameter compute: returns a value for each of the keys that have none yet.
+    func values(for keys: [[Key]], compute: ([Key]) throws(FlightError) -> [Value])
+        throws(FlightError) -> [[Value]]
+    {
+        var known = cache.withLock { $0 }
+        let missing = Array(Set(keys.joined().filter { known[$0] == nil }))
+        if !missing.isEmpty {
+            let values = try compute(missing)
+            precondition(values.count == missing.count, "each key needs a value")
+            known.merge(zip(missing, values)) { $1 }
+            cache.withLock { [known] in $0 = known.count <= countMax ? known : [:] }
         }
-        let isPlain: Bool =
-            key.first.map(isLetter) == true
-            && key.allSatisfy {
-                isLetter($0) || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0)
-            }
-        return isPlain && !words.contains(key) ? name : name.sqlName
+        return keys.map { $0.compactMap { known[$0] } }
     }
 }

@@ -31,19 +31,12 @@ final class CatalogMacros {
 
     /// - Parameter hidesShow: whether to hide `pragma_show()`, too.
     init(
-        _ details: CatalogDetails, hidesShow: Bool, on connection: SQLConnection
+        _ catalog: SQLCatalog, in database: SQLDatabase, hidesShow: Bool,
+        on connection: SQLConnection
     ) throws(FlightError) {
-        database = details.database
+        self.database = database
         self.connection = connection
-        let ids: [[ArrowValue]] = try connection.rows(
-            """
-            SELECT database_oid, oid FROM system.main.duckdb_schemas() \
-            WHERE schema_name = 'main' AND database_name IN ('memory', 'temp') ORDER BY database_name
-            """)
-        guard ids.count == 2 else { throw FlightError(.internal, "DuckDB lacks its own schemas") }
-        let listings = CatalogListings(
-            details: details, memoryIDs: (ids[0][0], ids[0][1]),
-            temporaryIDs: (ids[1][0], ids[1][1]))
+        let listings = try CatalogListings(catalog, in: database, on: connection)
         for (function, source) in listings.sources { try hide(function, adding: source) }
         try connection.run(
             """
@@ -51,18 +44,18 @@ final class CatalogMacros {
             WHERE database_name <> 'temp' AND NOT starts_with(function_name, 'marble_') \
             AND (internal OR function_type <> 'table_macro')
             """)
-        for creation in try InformationSchemaViews.creations(for: details) {
+        for creation in try InformationSchemaViews.creations(for: catalog) {
             try connection.run(creation)
         }
-        if details.catalog.allowsForeignKeys {
+        if catalog.allowsForeignKeys {
             let number: Int64 = database.add(listings.foreignKeys)
             sources.append(number)
             try connection.run(
                 "CREATE TEMP MACRO \(Self.foreignKeys)() AS TABLE FROM \(SQLScanFunction.name)(\(number))"
             )
         }
-        if !details.catalog.searchPath.isEmpty {
-            let schemas: String = details.catalog.searchPath.map(\.sqlText).joined(separator: ", ")
+        if !catalog.searchPath.isEmpty {
+            let schemas: String = catalog.searchPath.map(\.sqlText).joined(separator: ", ")
             try connection.run(
                 """
                 CREATE TEMP MACRO in_search_path(d, s) AS \
@@ -70,7 +63,7 @@ final class CatalogMacros {
                 """)
         }
         for function in TablePragma.Function.allCases where hidesShow || function != .show {
-            let pragma = TablePragma(function, details: details)
+            let pragma = TablePragma(function, of: catalog, in: database)
             let number: Int64 = database.add(lookup: pragma)
             pragmas.append(pragma)
             sources.append(number)
@@ -89,7 +82,7 @@ final class CatalogMacros {
     private func hide(_ function: String, adding source: CatalogSource) throws(FlightError) {
         let number: Int64 = database.add(source)
         sources.append(number)
-        let names: [String] = try database.dialect.columns(ofFunction: function, on: connection)
+        let names = try database.dialect.names("DESCRIBE FROM \(function)()", in: database)
         let values: [String] = names.map {
             source.schema.index(of: $0) == nil
                 ? Self.constants[$0] ?? "NULL"

@@ -4,7 +4,26 @@ internal import MarbleSQLSyntax
 
 /// Prints the `CREATE` statements of the catalog's objects, in DuckDB's format.
 struct CatalogStatements: Sendable {
-    let keywords: SQLKeywords
+    /// The words that must be quoted as names.
+    private let keywords: Set<String>
+
+    init(for database: SQLDatabase) throws(FlightError) {
+        let query = "SELECT lower(keyword_name) FROM duckdb_keywords()"
+        keywords = Set(try database.dialect.names(query, in: database))
+    }
+
+    /// A name as DuckDB prints it: in quotes only if it needs them.
+    func identifier(_ name: String) -> String {
+        let isPlain = name.utf8.enumerated().allSatisfy { position, byte in
+            switch Unicode.Scalar(byte) {
+            case "a"..."z", "A"..."Z", "_": true
+            case "0"..."9": position > 0
+            default: false
+            }
+        }
+        return isPlain && !name.isEmpty && !keywords.contains(name.lowercased())
+            ? name : name.sqlName
+    }
 
     func table(_ table: SQLCatalog.Table, _ columns: [CatalogColumn]) -> String {
         if let query = table.query {
@@ -21,7 +40,7 @@ struct CatalogStatements: Sendable {
         let unique = Set<[[UInt8]]>(table.unique.map { $0.columns.map(\.sqlKey) })
         var elements: [String] = columns.map { column in
             let key: [UInt8] = column.name.sqlKey
-            var text: String = "\(keywords.identifier(column.name)) \(column.type.name)"
+            var text: String = "\(identifier(column.name)) \(column.type.name)"
             if let value = column.defaultValue { text += " DEFAULT(\(value))" }
             if let expression = column.generation {
                 text += " GENERATED ALWAYS AS(\(expression)) STORED"
@@ -39,7 +58,7 @@ struct CatalogStatements: Sendable {
         elements += table.unique.filter { $0.columns.count > 1 }
             .map { constraint("UNIQUE", $0.columns) }
         elements += table.foreignKeys.map {
-            "CONSTRAINT \(keywords.identifier($0.name)) \(foreignKey($0))"
+            "CONSTRAINT \(identifier($0.name)) \(foreignKey($0))"
         }
         return elements.joined(separator: ", ")
     }
@@ -65,16 +84,16 @@ struct CatalogStatements: Sendable {
             "CREATE \(view.name.isTemporary ? "TEMP " : "")VIEW \(qualified(view.name))\(aliases) AS \(view.query);"
     }
 
-    func index(_ index: SQLCatalog.Index, of table: SQLCatalog.Table) -> String {
-        "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(keywords.identifier(index.name)) ON \(qualified(table.name))(\(list(index.columns)));"
+    func index(_ index: SQLCatalog.Index, of table: SQLCatalog.Name) -> String {
+        "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(identifier(index.name)) ON \(qualified(table))(\(list(index.columns)));"
     }
 
     private func list(_ names: [String]) -> String {
-        names.map(keywords.identifier).joined(separator: ", ")
+        names.map(identifier).joined(separator: ", ")
     }
 
     private func qualified(_ name: SQLCatalog.Name) -> String {
-        ((name.isInDefaultSchema ? [] : [name.schema]) + [name.name]).map(keywords.identifier)
+        ((name.isInDefaultSchema ? [] : [name.schema]) + [name.name]).map(identifier)
             .joined(separator: ".")
     }
 }
@@ -85,15 +104,14 @@ extension SQLCatalog.Table {
     func createEmpty(
         as name: String, on connection: SQLConnection, in database: SQLDatabase
     ) throws(FlightError) {
-        var columns: [CatalogColumn] =
-            try database.dialect.columns(of: [typedSchema()], in: database).first ?? []
+        var columns = try database.dialect.columns(of: [self], in: database)[0]
         var table: SQLCatalog.Table = self
         (table.checks, table.foreignKeys) = ([], [])
         for position in columns.indices {
             (columns[position].identity, columns[position].generation) = (nil, nil)
         }
-        let statements = CatalogStatements(keywords: try database.dialect.keywords(in: database))
-        func create(_ columns: [CatalogColumn]) throws(FlightError) {
+        let statements = try CatalogStatements(for: database)
+        func create() throws(FlightError) {
             try connection.run(
                 "CREATE TEMP TABLE \(name.sqlName) (\(statements.elements(table, columns)))")
         }
@@ -105,12 +123,10 @@ extension SQLCatalog.Table {
                 }
                 try SQLAllowList.checkFunctions(in: text)
             }
-            try create(columns)
+            try create()
         } catch {
-            try create(
-                columns.map {
-                    CatalogColumn(name: $0.name, type: $0.type, isNullable: $0.isNullable)
-                })
+            for position in columns.indices { columns[position].defaultValue = nil }
+            try create()
         }
     }
 }

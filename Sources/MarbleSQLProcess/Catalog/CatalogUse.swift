@@ -42,30 +42,18 @@ struct CatalogUse: Sendable {
         }
         listsRowCounts =
             listsObjects
-            && (trees + views).contains { tree in
-                (tree.tableFunctions + tree.tables).contains {
-                    Self.counting.contains($0.lowercased())
-                }
-            }
+            && (trees + views).flatMap { $0.tableFunctions + $0.tables }
+                .contains { Self.counting.contains($0.lowercased()) }
         guard trees.contains(where: { $0.nodeTypes.contains("SHOW_REF") }) else { return }
-        var outside: Bool = trees.contains { $0.root == nil }
-        for root in trees.compactMap(\.root) { visit(root, namesTable: &outside) }
-        readsRows = outside
+        // Only the tables outside of a `DESCRIBE` are read.
+        readsRows = trees.contains { $0.root == nil }
+        JSONValue.array(trees.compactMap(\.root)).forEachObject(skippingInside: Self.isShow) {
+            if $0["type"]?.stringValue == "BASE_TABLE" { readsRows = true }
+            if Self.isShow($0), $0["query"] != .null { describes = true }
+        }
     }
 
-    /// Looks for `DESCRIBE`, and for tables outside of it.
-    private mutating func visit(_ value: JSONValue, namesTable: inout Bool) {
-        switch value {
-        case .array(let elements):
-            for element in elements { visit(element, namesTable: &namesTable) }
-        case .object(let members):
-            switch value["type"]?.stringValue {
-            case "BASE_TABLE": namesTable = true
-            case "SHOW_REF" where value["show_type"]?.stringValue != "SUMMARY":
-                if value["query"] != .null { describes = true }
-            default: for member in members { visit(member.value, namesTable: &namesTable) }
-            }
-        default: break
-        }
+    private static func isShow(_ node: JSONValue) -> Bool {
+        node["type"]?.stringValue == "SHOW_REF" && node["show_type"]?.stringValue != "SUMMARY"
     }
 }

@@ -9,8 +9,8 @@ enum InformationSchemaViews {
     private static func name(for view: String) -> String { "marble:\(view)".sqlName }
 
     /// The statements that create the substitutes which the catalog needs.
-    static func creations(for details: CatalogDetails) throws(FlightError) -> [String] {
-        try [tables(of: details.catalog), columns(of: details.catalog)].compactMap(\.self)
+    static func creations(for catalog: SQLCatalog) throws(FlightError) -> [String] {
+        try [tables(of: catalog), columns(of: catalog)].compactMap(\.self)
     }
 
     private static func columns(of catalog: SQLCatalog) throws(FlightError) -> String? {

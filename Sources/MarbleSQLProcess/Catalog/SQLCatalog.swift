@@ -30,44 +30,20 @@ package struct SQLCatalog: Sendable {
         package var isInDefaultSchema: Bool { schema == SQLCatalog.defaultSchema }
     }
 
-    package struct Check: Sendable {
-        package var name: String
-        package var expression: String
-        package var columns: [String]
-
-        package init(name: String, expression: String, columns: [String]) {
-            self.name = name
-            self.expression = expression
-            self.columns = columns
-        }
-    }
-
+    package typealias Check = (name: String, expression: String, columns: [String])
     /// An index, or a `UNIQUE` constraint.
-    package struct Index: Sendable {
-        package var name: String
-        package var columns: [String]
-        package var isUnique: Bool
-
-        package init(name: String, columns: [String], isUnique: Bool) {
-            self.name = name
-            self.columns = columns
-            self.isUnique = isUnique
-        }
-    }
-
-    package struct ForeignKey: Sendable {
-        package var name: String
-        package var columns: [String]
-        package var referenced: Name
-        package var referencedColumns: [String]
-
-        package init(name: String, columns: [String], referenced: Name, referencedColumns: [String])
-        {
-            (self.name, self.columns, self.referenced, self.referencedColumns) = (
-                name, columns, referenced, referencedColumns
-            )
-        }
-    }
+    package typealias Index = (name: String, columns: [String], isUnique: Bool)
+    package typealias ForeignKey = (
+        name: String, columns: [String], referenced: Name, referencedColumns: [String]
+    )
+    /// A type of `CREATE TYPE` with the SQL type that it stands for, or a sequence with its `SequenceDefinition`.
+    package typealias Object = (name: Name, definition: String)
+    /// `aliases` names the first columns, and `columns` has DuckDB's names of the types. `schema` is the same as an encapsulated
+    /// Arrow schema for Flight SQL; the SQL process doesn't receive it.
+    package typealias View = (
+        name: Name, aliases: [String], query: String, columns: [(name: String, type: String)],
+        schema: [UInt8]
+    )
 
     package struct Table: Sendable {
         package var name: Name
@@ -92,6 +68,7 @@ package struct SQLCatalog: Sendable {
         package var query: String?
 
         package var isMaterializedView: Bool { query != nil }
+        var indexCount: Int { min(primaryKey.count, 1) + unique.count + indexes.count }
 
         package init(name: Name, schemaMessage: ByteBuffer, primaryKey: [String], rowCount: Int) {
             self.name = name
@@ -102,12 +79,7 @@ package struct SQLCatalog: Sendable {
 
         /// The schema, in which key columns aren't nullable, even if the table was created with nullable fields.
         package func schema() throws(FlightError) -> ArrowSchema {
-            let message: ArrowMessage
-            do throws(ArrowError) {
-                message = try ArrowIPC.decodeMessage(header: ArrowBuffer(schemaMessage))
-            } catch {
-                throw FlightError(.internal, error.message, cause: error)
-            }
+            let message = try trusting(ArrowIPC.decodeMessage(header: ArrowBuffer(schemaMessage)))
             guard case .schema(let schema) = message else {
                 throw FlightError(.internal, "table \"\(name.name)\" has no schema")
             }
@@ -145,40 +117,6 @@ package struct SQLCatalog: Sendable {
         }
     }
 
-    package struct View: Sendable {
-        package var name: Name
-        /// The names that it gives its first columns.
-        package var aliases: [String]
-        package var query: String
-        /// With DuckDB's names of their types.
-        package var columns: [(name: String, type: String)]
-        /// The columns as an encapsulated Arrow schema, for Flight SQL. The SQL process doesn't receive it.
-        package var schema: [UInt8]
-
-        package init(
-            name: Name, aliases: [String], query: String, columns: [(name: String, type: String)],
-            schema: [UInt8] = []
-        ) {
-            self.schema = schema
-            self.name = name
-            self.aliases = aliases
-            self.query = query
-            self.columns = columns
-        }
-    }
-
-    /// A type of `CREATE TYPE`, or a sequence.
-    package struct Object: Sendable {
-        package var name: Name
-        /// The type that it stands for in SQL, or a `SequenceDefinition`.
-        package var definition: String
-
-        package init(name: Name, definition: String) {
-            self.name = name
-            self.definition = definition
-        }
-    }
-
     /// The schemas other than `main`.
     package var schemas: [String] = []
     package var tables: [Table] = []
@@ -194,9 +132,7 @@ package struct SQLCatalog: Sendable {
 
     /// Creates an empty catalog.
     package init() {}
-}
 
-extension SQLCatalog {
     /// A table or a view, by its position.
     package enum Relation: Hashable {
         case table(Int)

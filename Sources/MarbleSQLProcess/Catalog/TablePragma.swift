@@ -11,23 +11,17 @@ final class TablePragma: SQLTableLookup {
     }
 
     private typealias Column = CatalogSource.Column<Row>
-
-    private struct Row: Sendable {
-        var position: Int
-        var column: CatalogColumn
-        var isKey: Bool
-        var isUnique: Bool
-
-        var defaultValue: ArrowValue { column.defaultValue.map { .text($0) } ?? .null }
-    }
+    /// `key` is `PRI` for a column of the primary key, and `UNI` for one of a `UNIQUE` constraint.
+    private typealias Row = (position: Int32, column: CatalogColumn, key: String?)
 
     private let function: Function
-    private let details: CatalogDetails
+    private let catalog: SQLCatalog
+    private let database: SQLDatabase
     private let lastFailure = NIOLockedValueBox<FlightError?>(nil)
 
-    init(_ function: Function, details: CatalogDetails) {
+    init(_ function: Function, of catalog: SQLCatalog, in database: SQLDatabase) {
         self.function = function
-        self.details = details
+        (self.catalog, self.database) = (catalog, database)
     }
 
     /// Why a lookup failed: DuckDB keeps the words of an error, but not its kind.
@@ -36,7 +30,7 @@ final class TablePragma: SQLTableLookup {
     func source(for name: String) throws(FlightError) -> any SQLTableSource {
         do throws(FlightError) {
             guard let rows = try rows(named: Self.parts(of: name)) else { return try builtIn(name) }
-            return CatalogSource(columns, estimatedRowCount: rows.count) { rows }
+            return CatalogSource(estimatedRowCount: rows.count, rows: { rows }, columns: columns)
         } catch {
             lastFailure.withLockedValue { $0 = error }
             throw error
@@ -64,23 +58,27 @@ final class TablePragma: SQLTableLookup {
     }
 
     private func rows(named parts: [String]) throws(FlightError) -> [Row]? {
-        if let table = details.catalog.systemTable(named: parts) {
-            return try details.database.dialect.columns(of: [table.schema()], in: details.database)[
-                0
-            ]
-            .enumerated().map { Row(position: $0, column: $1, isKey: false, isUnique: false) }
+        func rows(of table: SQLCatalog.Table) throws(FlightError) -> [Row] {
+            let primary = table.primaryKey.map(\.sqlKey)
+            let unique = table.unique.flatMap(\.columns).map(\.sqlKey)
+            return zip(Int32(0)..., try database.dialect.columns(of: [table], in: database)[0]).map
+            {
+                let name = $1.name.sqlKey
+                return (
+                    $0, $1, primary.contains(name) ? "PRI" : unique.contains(name) ? "UNI" : nil
+                )
+            }
         }
-        guard let relation = details.catalog.relation(named: parts) else { return nil }
-        var (keys, unique): ([[UInt8]], [[UInt8]]) = ([], [])
-        if case .table(let position) = relation {
-            let table: SQLCatalog.Table = details.catalog.tables[position]
-            keys = table.primaryKey.map(\.sqlKey)
-            unique = table.unique.flatMap(\.columns).map(\.sqlKey)
+        if var table = catalog.systemTable(named: parts) {
+            table.declaresTypes = true
+            return try rows(of: table)
         }
-        return try details.columns(of: relation).enumerated().map {
-            Row(
-                position: $0, column: $1, isKey: keys.contains($1.name.sqlKey),
-                isUnique: unique.contains($1.name.sqlKey))
+        switch catalog.relation(named: parts) {
+        case nil: return nil
+        case .table(let position): return try rows(of: catalog.tables[position])
+        case .view(let position):
+            let columns = try database.dialect.columns(of: [catalog.views[position]], in: database)
+            return zip(Int32(0)..., columns[0]).map { ($0, $1, nil) }
         }
     }
 
@@ -88,22 +86,20 @@ final class TablePragma: SQLTableLookup {
         switch function {
         case .tableInfo:
             [
-                Column("cid", .int32) { .int(Int64($0.position)) },
-                Column("name", .utf8) { .text($0.column.name) },
-                Column("type", .utf8) { .text($0.column.type.name) },
-                Column("notnull", .bool) { .bool(!$0.column.isNullable) },
-                Column("dflt_value", .utf8) { $0.defaultValue },
-                Column("pk", .bool) { .bool($0.isKey) },
+                Column("cid") { $0.position },
+                Column("name") { $0.column.name },
+                Column("type") { $0.column.type.name },
+                Column("notnull") { !$0.column.isNullable },
+                Column("dflt_value") { $0.column.defaultValue },
+                Column("pk") { $0.key == "PRI" },
             ]
         case .show:
             [
-                Column("column_name", .utf8) { .text($0.column.name) },
-                Column("column_type", .utf8) { .text($0.column.type.name) },
-                Column("null", .utf8) { .text($0.column.isNullable ? "YES" : "NO") },
-                Column("key", .utf8) {
-                    $0.isKey ? .text("PRI") : $0.isUnique ? .text("UNI") : .null
-                },
-                Column("default", .utf8) { $0.defaultValue },
+                Column("column_name") { $0.column.name },
+                Column("column_type") { $0.column.type.name },
+                Column("null") { $0.column.isNullable ? "YES" : "NO" },
+                Column("key") { $0.key },
+                Column("default") { $0.column.defaultValue },
                 Column("extra", .utf8) { _ in .null },
             ]
         }
@@ -111,12 +107,10 @@ final class TablePragma: SQLTableLookup {
 
     /// DuckDB's own result for one of its views, or its error for a name that stands for nothing.
     private func builtIn(_ name: String) throws(FlightError) -> CatalogSource {
-        let rows: [[ArrowValue]] = try details.database.connect()
-            .rows("FROM \(function.rawValue)(\(name.sqlText))")
-        let columns: [CatalogSource.Column<[ArrowValue]>] = columns.enumerated().map {
-            position, column in
-            CatalogSource.Column(column.field.name, column.field.type) { $0[position] }
+        let rows = try database.connect().rows("FROM \(function.rawValue)(\(name.sqlText))")
+        let columns = columns.map(\.field).enumerated().map { position, field in
+            CatalogSource.Column<[ArrowValue]>(field.name, field.type) { $0[position] }
         }
-        return CatalogSource(columns, estimatedRowCount: rows.count) { rows }
+        return CatalogSource(estimatedRowCount: rows.count, rows: { rows }, columns: columns)
     }
 }

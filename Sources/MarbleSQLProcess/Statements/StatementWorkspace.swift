@@ -43,7 +43,7 @@ final class StatementWorkspace {
         let emptyTables = try defineTables()
         if let catalog = inputs.catalog {
             macros = try CatalogMacros(
-                CatalogDetails(catalog, database: database),
+                catalog, in: database,
                 hidesShow: inputs.catalogText?.mayShowSetting != true, on: connection)
         }
         try request.names?.defineCurrentSchema(for: sql, on: connection)

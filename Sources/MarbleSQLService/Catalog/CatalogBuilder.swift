@@ -43,11 +43,9 @@ struct CatalogBuilder: Sendable {
         func readable(_ kind: CatalogObject.Kind) -> [CatalogObject] {
             objects.all(kind).filter { access.allows(.reader, table: $0.name) }
         }
-        catalog.types = readable(.type).map {
-            SQLCatalog.Object(name: objects.name(ofStored: $0.name), definition: $0.definition)
-        }
+        catalog.types = readable(.type).map { (objects.name(ofStored: $0.name), $0.definition) }
         catalog.sequences = readable(.sequence).map {
-            SQLCatalog.Object(name: objects.name(ofStored: $0.name), definition: $0.definition)
+            (objects.name(ofStored: $0.name), $0.definition)
         }
         catalog.allowsForeignKeys = sql.host.database.membersHave(.generatedValues)
         let keys: [String: [ForeignKey]] = Dictionary(
@@ -145,17 +143,11 @@ extension SQLCatalog.Table {
         declaredPrimaryKeyName = table.schema.metadata[TableConstraints.primaryKeyNameKey]
         generatesValues = table.schema.fields.contains(where: \.hasGeneratedValues)
         declaresTypes = options.declaresTypes
-        checks = options.checks.map {
-            SQLCatalog.Check(name: $0.name, expression: $0.expression, columns: $0.columns)
-        }
+        checks = options.checks.map { ($0.name, $0.expression, $0.columns) }
         // A unique index is in both lists.
-        unique = options.unique.filter { !options.indexes.contains($0) }.map {
-            SQLCatalog.Index(name: $0.name, columns: $0.columns, isUnique: true)
-        }
-        indexes = options.indexes.map {
-            SQLCatalog.Index(
-                name: $0.name, columns: $0.columns, isUnique: options.unique.contains($0))
-        }
+        unique = options.unique.filter { !options.indexes.contains($0) }
+            .map { ($0.name, $0.columns, isUnique: true) }
+        indexes = options.indexes.map { ($0.name, $0.columns, options.unique.contains($0)) }
         if let key = table.partitionBy {
             clauses +=
                 " PARTITIONED BY (\(key.isEmpty ? "*" : key.map(\.sqlName).joined(separator: ", ")))"
