@@ -8,6 +8,9 @@ internal import NIOCore
 
 /// Bulk ingestion: creates a table from an Arrow stream, appends the stream to a table, or replaces a table by it.
 package struct IngestRun: Sendable {
+    /// Sends the messages of a stream.
+    private typealias Producer = (_ send: (FlightData) async throws -> Void) async throws -> Void
+
     let sql: SQLService
     /// Has the table's stored name.
     let ingest: IngestRequest
@@ -61,10 +64,11 @@ package struct IngestRun: Sendable {
         if !isThere, let other = try? sql.table(ingest.table) {
             throw SQLService.tableExists(other.name, wanted: ingest.table)
         }
-        let isNamed: Bool = ingest.transaction != nil
         // A client that has run a changing statement has to commit anyway. Any other may rely on an immediate commit.
-        let joined: SQLTransaction? =
-            isNamed || transaction?.hasChangingStatement == true ? transaction : nil
+        let joined = isNamed || transaction?.hasChangingStatement == true ? transaction : nil
+        func forward(_ send: (FlightData) async throws -> Void) async throws {
+            for try await data in messages { try await send(data) }
+        }
         switch (isThere, ingest.ifThere, ingest.ifMissing) {
         case (true, .fail, _), (true, .unspecified, .create):
             throw FlightError(
@@ -77,7 +81,7 @@ package struct IngestRun: Sendable {
                 reason: .tableNotFound)
         case (true, .replace, _):
             try sql.host.access.require(.admin, table: ingest.table, for: "replacing a table")
-            let rowCount: Int64 = try await define(in: transaction) { try await replace(messages) }
+            let rowCount: Int64 = try await define(in: transaction) { try await replace(forward) }
             if let joined, !isNamed, !isTemporary {
                 joined.noteIrreversibleIngestion(into: ingest.table)
                 // The transaction's changes of the table go with the rows that were replaced.
@@ -89,7 +93,7 @@ package struct IngestRun: Sendable {
             guard let joined else {
                 // The driver's transaction is to see these rows, like those that the table was created with.
                 if isTemporary { break }
-                return try await load(messages, into: ingest.table)
+                return try await load(forward)
             }
             return try await append(
                 messages, in: joined, mayCommitAlone: !isNamed && !joined.depends(on: ingest.table))
@@ -100,9 +104,11 @@ package struct IngestRun: Sendable {
                     messages, in: joined, mayCommitAlone: true, createsTable: true)
             }
         }
-        return try await define(in: transaction) { try await load(messages, into: ingest.table) }
+        return try await define(in: transaction) { try await load(forward) }
     }
 
+    /// Whether the ingestion names its transaction.
+    private var isNamed: Bool { ingest.transaction != nil }
     private var isTemporary: Bool { QualifiedName.isTemporary(ingest.table) }
 
     /// Runs `body` as DDL, which commits only a transaction that the ingestion names.
@@ -111,35 +117,24 @@ package struct IngestRun: Sendable {
     {
         try await DefinitionRun(sql: sql, transaction: transaction)
             .perform(TemporaryDefinition(creating: ingest.table)) { service in
-                if ingest.transaction != nil {
-                    try await service.commitImplicitly(transaction)
-                }
+                if isNamed { try await service.commitImplicitly(transaction) }
                 return try await body()
             }
     }
 
-    private func replace(_ messages: some AsyncSequence<FlightData, any Error>) async throws
-        -> Int64
-    {
+    private func replace(_ produce: Producer) async throws -> Int64 {
         let publication = TablePublication(host: sql.host, name: ingest.table, isReplacing: true)
         // The stream can be read only once. Since nothing else is read, only a dropped staging table leads to a retry.
         var isRead = false
         return try await publication.run { stagingTable, _ in
-            guard !isRead else {
+            guard !exchange(&isRead, with: true) else {
                 throw FlightError(
                     .aborted,
                     "table \"\(ingest.table)\" wasn't replaced, because the staged rows were discarded; ingest them again"
                 )
             }
-            isRead = true
-            return try await load(messages, into: stagingTable)
+            return try await load(into: stagingTable, produce)
         }
-    }
-
-    /// Creates the table without rows, which can't be rolled back, and adds it to a transaction's snapshot.
-    private func create(from schema: FlightData, for transaction: SQLTransaction) async throws {
-        _ = try await sql.host.load(into: ingest.table, operation: .upsert) { try await $0(schema) }
-        try await adoptIfMissing(in: transaction)
     }
 
     /// Adds the table to a transaction's snapshot, unless that has a table with its name.
@@ -152,7 +147,7 @@ package struct IngestRun: Sendable {
     /// Whether a stream commits on its own, because the driver's transaction lacks the definition that it needs. If statements
     /// have changed rows, it fails instead, since the program then expects both to be atomic.
     private func bypasses(_ transaction: SQLTransaction, with stream: ArrowSchema) -> Bool {
-        guard ingest.transaction == nil, !isTemporary, !transaction.hasRowsOfStatements,
+        guard !isNamed, !isTemporary, !transaction.hasRowsOfStatements,
             let table = try? sql.host.database.catalog.outline(of: ingest.table)
         else { return false }
         // The leader would take the rows of an earlier such ingestion for a conflict.
@@ -171,12 +166,8 @@ package struct IngestRun: Sendable {
         }
     }
 
-    private func load(
-        _ messages: some AsyncSequence<FlightData, any Error>, into table: String
-    ) async throws -> Int64 {
-        try await sql.host.load(into: table, operation: .upsert) { send in
-            for try await data in messages { try await send(data) }
-        }
+    private func load(into stagingTable: String? = nil, _ produce: Producer) async throws -> Int64 {
+        try await sql.host.load(into: stagingTable ?? ingest.table, operation: .upsert, produce)
     }
 
     /// Adds all rows of a stream to a transaction, or none.
@@ -199,7 +190,9 @@ package struct IngestRun: Sendable {
         }
         while let data = try await iterator.next(isolation: #isolation) {
             if isMissing, data.dataHeader.readableBytes > 0 {
-                try await create(from: data, for: transaction)
+                // The creation of the table can't be rolled back.
+                _ = try await load { try await $0(data) }
+                try await adoptIfMissing(in: transaction)
                 isMissing = false
             }
             let hadSchema: Bool = stream.schema != nil
@@ -208,8 +201,7 @@ package struct IngestRun: Sendable {
                 transaction.noteIrreversibleIngestion(into: ingest.table)
                 // Rows that were ingested earlier come first, and would conflict with new columns.
                 try await sql.commit([ingest.table], of: transaction)
-                let rowCount = try await sql.host.load(
-                    into: ingest.table, operation: .upsert, replay)
+                let rowCount = try await load(replay)
                 try await adoptIfMissing(in: transaction)
                 return rowCount
             }
@@ -222,7 +214,7 @@ package struct IngestRun: Sendable {
                 )
             }
             if !isTemporary { transaction.noteIrreversibleIngestion(into: ingest.table) }
-            return try await sql.host.load(into: ingest.table, operation: .upsert, replay)
+            return try await load(replay)
         }
         return try await append(to: transaction) { write in
             for rows in stream.batches { try await write(rows) }
@@ -230,10 +222,7 @@ package struct IngestRun: Sendable {
     }
 
     /// The same for a stream that doesn't fit into memory, and so can't be repeated.
-    private func append(
-        in transaction: SQLTransaction,
-        _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
-    ) async throws -> Int64 {
+    private func append(in transaction: SQLTransaction, _ produce: Producer) async throws -> Int64 {
         var isRead: Bool = false
         return try await append(to: transaction) { write in
             guard !exchange(&isRead, with: true) else {
