@@ -9,11 +9,6 @@ package enum StatementTree: Sendable, Equatable {
     /// With `isCascading`, the foreign keys that refer to the table are dropped too.
     case drop(table: String, ifExists: Bool, isCascading: Bool = false)
     case alter(SQLAlteration)
-    case rename(table: String, to: String, ifExists: Bool)
-    /// An ordinary table becomes partitioned.
-    case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
-    /// Options are set or reset.
-    case options(table: String, [SQLTableOption], ifExists: Bool)
     case index(SQLIndexChange)
     case object(SQLObjectChange)
     case type(SQLTypeChange)
@@ -26,7 +21,6 @@ package enum StatementTree: Sendable, Equatable {
         switch self {
         case .query, .begin, .commit, .rollback: nil
         case .alter(let alteration): alteration.table
-        case .rename(let table, _, _), .partition(let table, _, _), .options(let table, _, _): table
         case .rows(let change): change.table
         case .truncate(let table, _), .drop(let table, _, _): table
         case .create(let creation): creation.table
@@ -50,38 +44,16 @@ package enum StatementTree: Sendable, Equatable {
     package init(_ text: SQLResolvedText, path: SQLSearchPath) throws(SQLError) {
         let tokens: SQLTokens = text.tokens
         try Self.checkShape(tokens)
-        if !tokens.isUnbalanced, let change = try SQLSequenceChange(tokens, path: path) {
-            self = .object(.sequence(change))
-            return
-        }
-        var objects = ObjectStatementReader(tokens: tokens, path: path)
-        if !tokens.isUnbalanced, let change = try objects.read() {
-            self = .object(change)
-            return
-        }
-        if !tokens.isUnbalanced, let change = try SQLTypeChange(tokens, path: path) {
-            self = .type(change)
-            return
-        }
         var start = 0
         if tokens.isWord(0, "WITH") {
             let words = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FROM", "VALUES"]
             start = tokens.first(words, from: 1) ?? 0
         }
-        var reader = TableStatementReader(tokens: tokens, position: start, path: path)
         var rows = RowChangeReader(tokens, at: start)
-        if start == 0, !tokens.isUnbalanced, let change = try IndexReader.statement(reader) {
-            self = .index(change)
-            return
-        }
         switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
         case .word("INSERT"): self = .rows(.insert(try rows.insert()))
         case .word("UPDATE"): self = .rows(.edit(try rows.update()))
         case .word("DELETE"): self = try rows.delete()
-        case .word("TRUNCATE"): self = .truncate(table: try reader.truncate(), isDelete: false)
-        case .word("CREATE"): self = try reader.create().map { .create($0) } ?? .query
-        case .word("DROP"): self = try reader.drop() ?? .query
-        case .word("ALTER"): self = try reader.alter() ?? .query
         case .word("BEGIN"), .word("START"):
             var reader = TransactionStatementReader(tokens)
             self = .begin(try reader.begin())
@@ -92,7 +64,7 @@ package enum StatementTree: Sendable, Equatable {
         case .word("MERGE"):
             rows = RowChangeReader(MergeReader.numberingParameters(tokens), at: start)
             self = .rows(.edit(try rows.merge()))
-        default: self = .query
+        default: self = try DefinitionReader(tokens, path: path).read() ?? .query
         }
         // DuckDB reports this for a query. A change is cut into pieces, which could hide it.
         guard self == .query || !tokens.isUnbalanced else {

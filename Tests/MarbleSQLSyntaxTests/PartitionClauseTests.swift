@@ -23,11 +23,9 @@ import Testing
     func `the clause is read, and DuckDB doesn't receive it`(
         clause: String, key: SQLPartitionKey
     ) throws {
-        #expect(
-            try creation("create or replace table t (a int) \(clause)")
-                == SQLCreation(
-                    table: "t", isReplacing: true,
-                    text: "CREATE TEMP TABLE marble_target (a int)", partitionKey: key))
+        let creation = try #require(try creation("create or replace table t (a int) \(clause)"))
+        #expect(creation.table == "t" && creation.isReplacing && creation.partitionKey == key)
+        #expect(creation.definition.map(\.description) == ["(a int)"])
     }
 
     @Test(arguments: [
@@ -38,11 +36,9 @@ import Testing
         ),
     ])
     func `the clause precedes the query`(rest: String, definition: String) throws {
-        #expect(
-            try creation("create table \(rest)")
-                == SQLCreation(
-                    table: "t", text: "CREATE TEMP TABLE marble_target \(definition)",
-                    reads: "select 1", partitionKey: .keyless))
+        let creation = try #require(try creation("create table \(rest)"))
+        #expect(creation.definition.map(\.description).joined(separator: " ") == definition)
+        #expect(creation.query?.description == "select 1" && creation.partitionKey == .keyless)
     }
 
     @Test(arguments: [
@@ -106,7 +102,7 @@ import Testing
     func `an existing table gets a partition key`(action: String, key: SQLPartitionKey) throws {
         #expect(
             try StatementTree("alter table if exists t \(action)")
-                == .partition(table: "t", by: key, ifExists: true))
+                == .alter(SQLAlteration(table: "t", ifExists: true, action: .partition(key))))
     }
 
 }

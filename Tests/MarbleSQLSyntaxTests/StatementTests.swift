@@ -82,12 +82,10 @@ import Testing
     }
 
     @Test func `a table is made and dropped by its name`() throws {
-        #expect(
-            try change("create table if not exists t (id int primary key)")
-                == .create(
-                    SQLCreation(
-                        table: "t", ifNotExists: true,
-                        text: "CREATE TEMP TABLE marble_target (id int primary key)")))
+        guard case .create(let creation) = try change("create table if not exists t (id int)")
+        else { return #expect(Bool(false)) }
+        #expect(creation.table == "t" && creation.ifExists == .keep)
+        #expect(creation.definition.map(\.description) == ["(id int)"])
         #expect(try change("drop table if exists t") == .drop(table: "t", ifExists: true))
         #expect(
             try change("create view v as select 1")
@@ -121,15 +119,16 @@ import Testing
         #expect(!rows.description.contains("returning"))
     }
 
-    @Test func `a table's columns are altered on the temporary one`() throws {
-        let alteration = SQLAlteration(
-            table: "a b", ifExists: true, text: "ALTER TABLE marble_target add c int",
-            defaultValue: "1", defaultColumn: "c")
+    @Test func `an added column is separated from its default`() throws {
+        let column = SQLAlteration.ColumnChange(
+            action: SQLText("add c int"), name: "c", defaultValue: SQLText("1"), isRequired: false,
+            declarations: SQLDeclarations())
+        let alteration = SQLAlteration(table: "a b", ifExists: true, action: .column(column))
         #expect(
             try change(#"alter table if exists "a b" add c int default 1"#) == .alter(alteration))
         #expect(
             try change("alter table t rename to u")
-                == .rename(table: "t", to: "u", ifExists: false))
+                == .alter(SQLAlteration(table: "t", ifExists: false, action: .rename(to: "u"))))
     }
 
     @Test(

@@ -16,7 +16,7 @@ import Testing
             Issue.record("the statement creates a table")
             return
         }
-        #expect(creation.text == "CREATE TEMP TABLE marble_target (At date)")
+        #expect(creation.definition.map(\.description) == ["(At date)"])
         #expect(creation.partitionKey == .keyless)
         #expect(
             creation.options.applied(to: ArrowSchema([ArrowField("At", .date32)])).metadata == [
@@ -30,9 +30,9 @@ import Testing
         arguments: [("set (compression = 'it''s')", "it's"), ("RESET (\"Compression\");", nil)]
             as [(String, String?)])
     func `an option is set or reset`(action: String, value: String?) throws {
-        guard
-            case .options(table: "t", let options, ifExists: true) = try change(
-                "alter table if exists t \(action)")
+        guard case .alter(let alteration) = try change("alter table if exists t \(action)"),
+            alteration.table == "t", alteration.ifExists,
+            case .options(let options) = alteration.action
         else {
             Issue.record("the statement changes options")
             return

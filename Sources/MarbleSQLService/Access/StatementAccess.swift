@@ -78,7 +78,7 @@ struct StatementAccess: Sendable {
                 try access.requireShown(schema: schema)
             }
             return
-        case .type(let type) where !type.altersTable:
+        case .type(let type):
             return try require(change.requiredRole, table: type.name, in: .types)
         case .object(.sequence(let sequence)):
             return try require(change.requiredRole, table: sequence.name, in: .sequences)
@@ -98,7 +98,9 @@ struct StatementAccess: Sendable {
         }
         try require(change.requiredRole, table: table)
 
-        if case .rename(_, let name, _) = change { try require(.writer, table: name) }
+        if case .alter(let alteration) = change, case .rename(let name) = alteration.action {
+            try require(.writer, table: name)
+        }
         if case .object(.renameView(_, let name, _)) = change { try require(.writer, table: name) }
     }
 

@@ -5,213 +5,169 @@ internal import MarbleQuery
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
-/// Runs an `ALTER TABLE` that changes a column or a constraint.
+/// Runs an `ALTER TABLE`.
 struct AlterTableRun: Sendable {
-    let changes: TableChangeRun
+    let objects: ObjectChangeRun
+    let name: String
+    let parameters: ArrowRecordBatch?
 
-    private var sql: SQLService { changes.sql }
+    /// DuckDB's functions that return another value for each row.
+    private static let volatileFunctions: Set<String> = [
+        "random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "setseed", "nextval",
+    ]
+
+    private var sql: SQLService { objects.sql }
     private var host: any SQLHost { sql.host }
-    private var transaction: SQLTransaction? { changes.transaction }
-    private var foreignKeys: ForeignKeyRun { changes.foreignKeys }
+    private var foreignKeys: ForeignKeyRun { ForeignKeyRun(objects: objects) }
 
-    func perform(_ alteration: SQLAlteration) async throws {
-        switch alteration.constraint {
-        case .addForeignKey(let key)?:
-            try await foreignKeys.add(
-                foreignKeys.resolve(
-                    [key], of: ForeignKeyRun.Table(sql.table(alteration.table)), isNew: false)[0])
-        case .dropConstraint(let name, let ifExists, let isCascading)?:
-            do {
-                try await drop(constraint: name, by: alteration, isCascading: isCascading)
-            } catch let error as FlightError where ifExists && error.reason == .objectNotFound {}
-        default:
-            try foreignKeys.names(
-                in: ForeignKeyRun.Table(sql.table(alteration.table)),
-                adding: [alteration.constraintName])
-            var keys: [ForeignKey] = alteration.declarations.foreignKeys
-            if !keys.isEmpty {
-                let table: DatabaseState.TableOutline = try sql.table(alteration.table)
-                guard let schema = try await columns(of: table, by: alteration)?.schema else {
-                    return
-                }
-                keys = try foreignKeys.resolve(
-                    keys,
-                    of: ForeignKeyRun.Table(
-                        name: table.name, schema: schema, primaryKey: table.primaryKey),
-                    isNew: false)
+    /// - Returns: how many rows a shorter retention period removes.
+    func perform(_ action: SQLAlteration.Action) async throws -> Int64 {
+        let table = try sql.table(name)
+        let current = TableAlteration(sql: sql, table: table)
+        switch action {
+        case .rename(let other):
+            if let existing = try? sql.table(other), existing.id != table.id {
+                throw SQLService.tableExists(existing.name, wanted: other)
             }
-            try await redefine(by: alteration)
-            try await foreignKeys.add(keys)
+            try await objects.apply(.rename(table: table.name, to: other))
+        case .partition(let key): try await partition(table, by: key)
+        case .options(let options):
+            let values = options.map { (name: $0.name, text: $0.resolved(in: table.schema).value) }
+            return try await objects.apply(.options(table: table.name, values))
+        case .column(let change): try await perform(change, on: current)
+        case .retype(let retyping):
+            try await ColumnTypeRun(objects: objects, retyping: retyping, name: name).perform()
+        case .setDefault(let column, let expression):
+            try await redefine { try await $0.settingDefault(of: column, to: expression) }
+        case .setNullable(let column, let isNullable):
+            if !isNullable { try await current.checkValues(of: [column], in: objects.transaction) }
+            try await redefine { try $0.settingNullable(column, to: isNullable) }
+        case .identity(let column, let change):
+            try await redefine { try $0.changingIdentity(of: column, by: change) }
+        case .addPrimaryKey(let columns, let name):
+            try foreignKeys.names(in: ProposedTable(table), adding: [name])
+            if table.primaryKey.isEmpty {
+                try await current.checkValues(of: columns, areUnique: true, in: objects.transaction)
+            }
+            try await rebuild { try $0.settingPrimaryKey(columns, named: name) }
+        case .addUnique(let columns, let name):
+            let change = IndexChange(.addUnique, TableIndex(name: name, columns: columns))
+            try await objects.apply(.index(table: table.name, change))
+        case .addCheck(let expression, let name):
+            try foreignKeys.names(in: ProposedTable(table), adding: [name])
+            try await current.checkRows(satisfy: expression, in: objects.transaction)
+            try await rebuild { try await $0.addingCheck(expression, named: name) }
+        case .addForeignKey(let key):
+            try await foreignKeys.add(foreignKeys.resolve([key], of: ProposedTable(table))[0])
+        case .dropConstraint(let name, let ifExists, let isCascading):
+            do {
+                try await drop(constraint: name, of: table, isCascading: isCascading)
+            } catch let error as FlightError where ifExists && error.reason == .objectNotFound {}
         }
+        return 0
     }
 
-    private func drop(constraint name: String, by alteration: SQLAlteration, isCascading: Bool)
+    private func partition(_ table: DatabaseState.TableOutline, by key: SQLPartitionKey)
         async throws
     {
-        let table: DatabaseState.TableOutline = try sql.table(alteration.table)
-        if let id = foreignKeys.keys(of: table.name).first(where: {
-            $0.value.name.sqlKey == name.sqlKey
-        })?.key {
-            return try await foreignKeys.drop(id: id)
+        let value = try key.value(for: table.schema, primaryKey: table.primaryKey)
+        // The partition key's columns count in the order of the primary key.
+        let columns = table.primaryKey.filter(value.split(separator: ",").map(String.init).contains)
+        let current = try withStatus { () throws(DatabaseError) in
+            try host.database.table(named: table.name).partitionBy
         }
-        let listed: SQLCatalog.Table = SQLCatalog.Table(
-            table, name: host.database.catalog.objects.name(ofStored: table.name), rowCount: 0)
-        // Migrations that were written for PostgreSQL use its name for the key.
-        let keyNames: [String] = [
-            listed.primaryKeyName, listed.declaredPrimaryKeyName ?? "\(listed.name.name)_pkey",
-        ]
-        let declaredNames: [String] = listed.checks.map(\.name) + listed.unique.map(\.name)
-        let isDeclared: Bool = declaredNames.contains { $0.sqlKey == name.sqlKey }
-        let isPrimary: Bool =
-            !isDeclared && !table.primaryKey.isEmpty
-            && keyNames.contains { $0.sqlKey == name.sqlKey }
-        let required: ArrowField? = table.schema.fields.first { field in
-            (!field.nullable || table.primaryKey.contains(field.name))
-                && listed.notNullName(of: field.name).sqlKey == name.sqlKey
-        }
-        var alteration: SQLAlteration = alteration
-        if !isDeclared, !isPrimary, let required {
-            alteration.constraint = .setNullable(column: required.name, true)
-            return try await redefine(by: alteration)
-        }
-        if !isCascading,
-            let columns = isPrimary
-                ? table.primaryKey
-                : listed.unique.first(where: { $0.name.sqlKey == name.sqlKey })?.columns
-        {
-            try foreignKeys.checkUnreferenced(table.name, columns: columns)
-        }
-        guard isPrimary else {
-            let change: CatalogChange = .index(
-                table: table.name, IndexChange(.dropConstraint, TableIndex(name: name, columns: []))
-            )
-            try change.check(in: host.database)
-            try await changes.apply(change)
-            return
-        }
-        alteration.constraint = .dropPrimaryKey
-        try await rebuild(by: alteration)
+        if current != columns { try await objects.apply(.partition(table: table.name, by: value)) }
     }
 
-    /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
-    private func redefine(by alteration: SQLAlteration) async throws {
-        if let transaction, transaction.hasChanges, let constraint = alteration.constraint {
-            try await ConstraintAlteration(sql: sql, table: sql.table(alteration.table)).checkRows(
-                for: constraint, in: transaction)
+    private func perform(_ change: SQLAlteration.ColumnChange, on current: TableAlteration)
+        async throws
+    {
+        var keys = change.declarations.foreignKeys
+        if !keys.isEmpty {
+            guard let columns = try await current.columns(after: change, parameters) else { return }
+            var table = ProposedTable(current.table)
+            table.schema = columns.schema
+            keys = try foreignKeys.resolve(keys, of: table)
         }
-        guard !alteration.rebuildsTable else { return try await rebuild(by: alteration) }
-        // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
-        if transaction != nil {
-            let expected: CatalogChange? = try await retrying(on: alteration.table) {
-                try await change(of: $0, by: alteration)
+        let calls = change.defaultValue?.calledFunctions ?? []
+        if change.declarations.generatesValues || !Self.volatileFunctions.isDisjoint(with: calls) {
+            try await rebuild(isCheckedFirst: calls.contains("nextval")) { current in
+                let schema = try await current.columns(after: change, parameters)?.schema
+                    .declaring(change.declarations, table: current.table.name, sql)
+                return try schema.map { try ProposedTable(rebuilding: current.table, $0.fields) }
             }
-            guard let expected else { return }
-            try await changes.commitTransaction(before: expected)
+        } else {
+            try await redefine { try await $0.columns(after: change, parameters)?.change }
         }
-        try await retrying(on: alteration.table) { table in
-            guard let change = try await change(of: table, by: alteration) else { return }
+        try await foreignKeys.add(keys)
+    }
+
+    private func drop(
+        constraint name: String, of table: DatabaseState.TableOutline, isCascading: Bool
+    ) async throws {
+        func isMeant(_ other: String) -> Bool { other.sqlKey == name.sqlKey }
+        if let key = foreignKeys.keys(of: table.name).first(where: { isMeant($0.value.name) }) {
+            return try await foreignKeys.drop(id: key.key)
+        }
+        func checkUnreferenced(_ columns: [String]) throws {
+            if !isCascading { try foreignKeys.checkUnreferenced(table.name, columns: columns) }
+        }
+        let listed = SQLCatalog.Table(
+            table, name: host.database.catalog.objects.name(ofStored: table.name), rowCount: 0)
+        if let unique = listed.unique.first(where: { isMeant($0.name) }) {
+            try checkUnreferenced(unique.columns)
+        } else if !listed.checks.contains(where: { isMeant($0.name) }) {
+            // Migrations that were written for PostgreSQL use its name for the key.
+            let otherName = listed.declaredPrimaryKeyName ?? "\(listed.name.name)_pkey"
+            if !table.primaryKey.isEmpty, isMeant(listed.primaryKeyName) || isMeant(otherName) {
+                try checkUnreferenced(table.primaryKey)
+                return try await rebuild { try $0.settingPrimaryKey([], named: "") }
+            }
+            for field in table.schema.fields where isMeant(listed.notNullName(of: field.name)) {
+                guard !field.nullable || table.primaryKey.contains(field.name) else { continue }
+                return try await redefine { try $0.settingNullable(field.name, to: true) }
+            }
+        }
+        let change = IndexChange(.dropConstraint, TableIndex(name: name, columns: []))
+        try await objects.apply(.index(table: table.name, change), isCheckedFirst: true)
+    }
+
+    /// Changes only the table's definition.
+    ///
+    /// - Parameter derive: returns nil if the table stays as it is.
+    private func redefine(_ derive: (TableAlteration) async throws -> CatalogChange?) async throws {
+        // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
+        if objects.transaction != nil {
+            guard let expected = try await retrying(derive) else { return }
+            try await objects.commitTransaction(before: expected)
+        }
+        try await retrying { current in
+            guard let change = try await derive(current) else { return }
             // A leader of an earlier release would store what it can't generate.
             if !host.database.membersHave(.generatedValues) { try change.check(in: host.database) }
             try await host.apply(change)
         }
     }
 
+    /// The same for a definition that needs the rows to be copied.
+    private func rebuild(
+        isCheckedFirst: Bool = false, _ derive: (TableAlteration) async throws -> ProposedTable?
+    ) async throws {
+        guard let expected = try await retrying(derive) else { return }
+        try await objects.commitTransaction(
+            before: expected.creation(), isCheckedFirst: isCheckedFirst)
+        try await TableRebuild(host: host).run(expected.name) { table in
+            try await derive(TableAlteration(sql: sql, table: table))
+                ?? ProposedTable(rebuilding: table, table.schema.fields)
+        }
+    }
+
     /// Runs `body` again if it fails because another client has altered the table.
-    private func retrying<Result>(
-        on table: String, _ body: (DatabaseState.TableOutline) async throws -> Result
-    ) async throws -> Result {
-        try await host.autocommit { scope in
-            (try await body(scope.table(table)), nil)
-        }.result
-    }
-
-    /// Changes the primary key, or adds a check or a column whose default differs from row to row.
-    private func rebuild(by alteration: SQLAlteration) async throws {
-        func definition(of table: DatabaseState.TableOutline) async throws -> TableRebuild
-            .Definition?
-        {
-            let altered = ConstraintAlteration(sql: sql, table: table)
-            if case .addPrimaryKey(let columns)? = alteration.constraint {
-                return try altered.addingPrimaryKey(columns, named: alteration.constraintName)
-            }
-            if case .addCheck(let text)? = alteration.constraint {
-                return try await altered.addingCheck(
-                    TableCheck(
-                        name: alteration.constraintName,
-                        expression: sql.namedTypes.expanded(in: text)))
-            }
-            if alteration.constraint == .dropPrimaryKey { return try altered.droppingPrimaryKey() }
-            guard let schema = try await columns(of: table, by: alteration)?.schema else {
-                return nil
-            }
-            return try await altered.rebuilt(
-                schema.declaring(alteration.declarations, table: table.name, sql).fields,
-                primaryKey: table.primaryKey)
-        }
-        let table: DatabaseState.TableOutline = try sql.table(alteration.table)
-        guard let expected = try await retrying(on: table.name, definition) else { return }
-        if !SequenceCall.arguments(in: alteration.defaultValue ?? "").isEmpty {
-            try expected.creation(of: table.name).check(in: host.database)
-        }
-        try await changes.commitTransaction(before: expected.creation(of: table.name))
-        try await TableRebuild(host: host).run(table.name) { table in
-            try await definition(of: table)
-                ?? ConstraintAlteration(sql: sql, table: table).rebuilt(
-                    table.schema.fields, primaryKey: table.primaryKey)
-        }
-    }
-
-    /// Nil if the columns stay as they are.
-    private func change(
-        of table: DatabaseState.TableOutline, by alteration: SQLAlteration
-    ) async throws -> CatalogChange? {
-        let altered = ConstraintAlteration(sql: sql, table: table)
-        switch alteration.constraint {
-        case .setDefault(let column, let expression)?:
-            return try await altered.settingDefault(of: column, to: expression)
-        case .setNullable(let column, let isNullable)?:
-            return try altered.settingNullable(column, to: isNullable)
-        case .identity(let column, let change)?:
-            return try altered.changingIdentity(of: column, by: change)
-        default:
-            return try await columns(of: table, by: alteration).map {
-                .alter(
-                    table: table.name, schema: $0.schema, renamed: $0.renamed,
-                    defaults: $0.defaults, writeID: table.id)
-            }
-        }
-    }
-
-    private func columns(of table: DatabaseState.TableOutline, by alteration: SQLAlteration)
-        async throws -> (
-            schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?
-        )?
+    private func retrying<Result>(_ body: (TableAlteration) async throws -> Result) async throws
+        -> Result
     {
-        let altered = ConstraintAlteration(sql: sql, table: table)
-        var defaultValue: String? = alteration.defaultValue
-        if let text = defaultValue,
-            (try? RowExpression(text)) == nil || sql.namedTypes.areUsed(in: text)
-        {
-            defaultValue = try await altered.storedDefault(after: alteration.steps)
-        }
-        let query: String = "SELECT * FROM \(StatementTree.target)"
-        let before = try await altered.queryCopy(query, after: [], changes.parameters)
-        let after = try await altered.queryCopy(query, after: alteration.steps, changes.parameters)
-        guard try sql.table(table.name).id == table.id else {
-            throw StatementScope.altered(table.name)
-        }
-        let columns = SQLColumnChanges(
-            table.schema, from: before.schema, to: after.schema,
-            defaultValue: defaultValue, isRequired: alteration.isRequired)
-        guard columns.schema != table.schema else { return nil }
-        try host.access.requireSequences(of: columns.schema.fields, after: table.schema)
-        let schema = ArrowSchema(
-            sql.namedTypes.noted(in: columns.schema.fields, definedBy: alteration.text),
-            metadata: columns.schema.metadata)
-        let added = after.schema.fields.indices.filter { columns.isNew[$0] }
-        let defaults =
-            after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
-            ? after.select(added) : nil
-        return (try await host.allowingTypes(of: schema, in: table), columns.renamed, defaults)
+        try await host.autocommit { scope in
+            (try await body(TableAlteration(sql: sql, table: scope.table(name))), nil)
+        }.result
     }
 }

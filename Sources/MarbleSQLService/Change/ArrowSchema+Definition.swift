@@ -20,6 +20,19 @@ extension ArrowField {
 }
 
 extension ArrowSchema {
+    /// The first column that SQL finds by a name.
+    subscript(sqlName name: String) -> ArrowField? {
+        fields.first { $0.name.sqlKey == name.sqlKey }
+    }
+
+    /// An expression over these columns, in the form that a table stores.
+    func resolving(_ expression: SQLText, named name: String, table: String, _ sql: SQLService)
+        async throws -> TableCheck
+    {
+        let check = TableCheck(name: name, expression: sql.namedTypes.expanded(in: "\(expression)"))
+        return try await sql.host.expressions.resolving([check], in: self, table: table)[0]
+    }
+
     /// - Parameter name: empty for the name that follows from the table and its key.
     func namingPrimaryKey(_ name: String) -> ArrowSchema {
         var metadata: ArrowMetadata = metadata
@@ -37,9 +50,7 @@ extension ArrowSchema {
                 try fields[position].addIdentity(identity)
             }
             guard let text = declarations.generations[field.name.sqlKey] else { continue }
-            let parsed: TableCheck = try await sql.host.expressions.resolving(
-                [TableCheck(name: field.name, expression: sql.namedTypes.expanded(in: text))],
-                in: self, table: table)[0]
+            let parsed = try await resolving(text, named: field.name, table: table, sql)
             fields[position].generation = ColumnGeneration(
                 expression: parsed.expression, columns: parsed.columns)
             // DuckDB reports the expression as a default.

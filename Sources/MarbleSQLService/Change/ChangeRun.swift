@@ -49,7 +49,7 @@ struct ChangeRun: Sendable {
         }
         do {
             switch change {
-            case .object, .type, .create, .drop, .alter, .rename, .partition, .options, .index:
+            case .object, .type, .create, .drop, .alter, .index:
                 try await host.linearize()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let rowCount: Int64 = try await DefinitionRun(sql: sql, transaction: transaction)

@@ -7,30 +7,6 @@ internal import MarbleSQLSyntax
 
 /// Declares and drops foreign keys. Each is a catalog object, so a table's schema never names another table.
 struct ForeignKeyRun {
-    /// What foreign keys need to know of a table, which needn't exist yet.
-    struct Table {
-        var name: String
-        var schema: ArrowSchema
-        var primaryKey: [String]
-
-        fileprivate var constraints: TableConstraints {
-            (try? TableConstraints(declaredIn: schema, table: name)) ?? TableConstraints()
-        }
-
-        fileprivate func spelled(_ columns: [String]) throws(FlightError) -> [String] {
-            try columns.map { (column) throws(FlightError) in
-                guard let field = schema.fields.first(where: { $0.name.sqlKey == column.sqlKey })
-                else {
-                    throw FlightError(
-                        .invalidArgument,
-                        "a FOREIGN KEY names column \"\(column)\", which table \"\(name)\" doesn't have"
-                    )
-                }
-                return field.name
-            }
-        }
-    }
-
     let objects: ObjectChangeRun
     private var host: any SQLHost { objects.sql.host }
     private var all: [String: ForeignKey] { host.database.catalog.objects.foreignKeys }
@@ -41,16 +17,17 @@ struct ForeignKeyRun {
     /// Validates declarations, and completes their names and columns.
     ///
     /// - Parameter isNew: whether the table replaces any earlier one of its name.
-    func resolve(_ declared: [ForeignKey], of table: Table, isNew: Bool) throws -> [ForeignKey] {
+    func resolve(_ declared: [ForeignKey], of table: ProposedTable, isNew: Bool = false) throws
+        -> [ForeignKey]
+    {
         guard !declared.isEmpty else { return [] }
         try host.require(.generatedValues, for: "a foreign key")
         var taken: Set<[UInt8]> = try names(in: table, adding: declared.map(\.name), isNew: isNew)
         return try declared.map { given in
             var key: ForeignKey = try resolve(given, of: table)
             guard key.name.isEmpty else { return key }
-            let stem: String =
-                ([host.database.catalog.objects.qualifiedName(ofStored: table.name).name]
-                + key.columns + ["fkey"]).joined(separator: "_")
+            let stem = ([objects.ownName(of: table.name)] + key.columns + ["fkey"]).joined(
+                separator: "_")
             key.name = stem
             for number in 1... {
                 if taken.insert(key.name.sqlKey).inserted { break }
@@ -62,11 +39,11 @@ struct ForeignKeyRun {
 
     /// The `sqlKey`s of the names of a table's constraints and of some new ones. Throws if a new one is taken.
     @discardableResult
-    func names(in table: Table, adding added: [String], isNew: Bool = false) throws(FlightError)
+    func names(in table: ProposedTable, adding added: [String], isNew: Bool = false)
+        throws(FlightError)
         -> Set<[UInt8]>
     {
-        var names: [String] =
-            table.constraints.checks.map(\.name) + table.constraints.unique.map(\.name)
+        var names = table.constraints.checks.map(\.name) + table.constraints.unique.map(\.name)
         if let name = table.schema.metadata[TableConstraints.primaryKeyNameKey] {
             names.append(name)
         }
@@ -81,15 +58,15 @@ struct ForeignKeyRun {
         return taken
     }
 
-    private func resolve(_ given: ForeignKey, of table: Table) throws -> ForeignKey {
-        let parent: Table =
+    private func resolve(_ given: ForeignKey, of table: ProposedTable) throws -> ForeignKey {
+        let parent =
             try given.referencedTable.sqlKey == table.name.sqlKey
-            ? table : Table(objects.sql.table(given.referencedTable))
+            ? table : ProposedTable(objects.sql.table(given.referencedTable))
         let key: ForeignKey = try ForeignKey(
-            name: given.name, table: table.name, columns: table.spelled(given.columns),
+            name: given.name, table: table.name, columns: given.columns.map(table.spelled),
             referencedTable: parent.name,
             referencedColumns: given.referencedColumns.isEmpty
-                ? parent.primaryKey : parent.spelled(given.referencedColumns))
+                ? parent.primaryKey : given.referencedColumns.map(parent.spelled))
         let flaw: String? =
             if QualifiedName.isTemporary(table.name) != QualifiedName.isTemporary(parent.name) {
                 "can't connect a temporary table with a permanent one"
@@ -150,8 +127,15 @@ struct ForeignKeyRun {
     }
 }
 
-extension ForeignKeyRun.Table {
-    init(_ table: DatabaseState.TableOutline) {
-        self.init(name: table.name, schema: table.schema, primaryKey: table.primaryKey)
+extension ProposedTable {
+    fileprivate var constraints: TableConstraints {
+        (try? TableConstraints(declaredIn: schema, table: name)) ?? TableConstraints()
+    }
+
+    fileprivate func spelled(_ column: String) throws(FlightError) -> String {
+        if let field = schema[sqlName: column] { return field.name }
+        throw FlightError(
+            .invalidArgument,
+            "a FOREIGN KEY names column \"\(column)\", which table \"\(name)\" doesn't have")
     }
 }

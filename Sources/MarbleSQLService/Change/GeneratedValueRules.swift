@@ -11,9 +11,8 @@ struct GeneratedValueRules {
 
     /// Nil for a table without such columns.
     init?(_ fields: [ArrowField]) {
-        (self.fields, always) = (
-            fields, fields.filter { $0.generation != nil || $0.identity?.always == true }
-        )
+        self.fields = fields
+        always = fields.filter { $0.generation != nil || $0.identity?.always == true }
         guard !always.isEmpty else { return nil }
     }
 
@@ -38,11 +37,8 @@ struct GeneratedValueRules {
                     "INSERT … BY NAME into a table whose identity column is GENERATED ALWAYS",
                     "list the columns")
             }
-            guard let column = columns.firstIndex(where: { $0.sqlKey == field.name.sqlKey }) else {
-                continue
-            }
-            guard insert.hasOnlyDefaults(at: column)
-            else { throw Self.refusal(of: field) }
+            let column = columns.firstIndex { $0.sqlKey == field.name.sqlKey }
+            if let column, !insert.hasOnlyDefaults(at: column) { throw Self.refusal(of: field) }
         }
     }
 

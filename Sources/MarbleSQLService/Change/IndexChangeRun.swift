@@ -3,12 +3,11 @@ internal import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
-/// Runs a `CREATE INDEX`, a `DROP INDEX` or an `ALTER TABLE … ADD UNIQUE`.
+/// Runs a `CREATE INDEX` or a `DROP INDEX`.
 struct IndexChangeRun {
-    let sql: SQLService
-    /// Applies a change, after it has committed the client's transaction.
-    let apply: (CatalogChange) async throws -> Void
+    let objects: ObjectChangeRun
 
+    private var sql: SQLService { objects.sql }
     private var database: Database { sql.host.database }
 
     func perform(_ change: SQLIndexChange) async throws {
@@ -20,31 +19,19 @@ struct IndexChangeRun {
                 return
             }
             let index = TableIndex(name: name, columns: columns)
-            try await submit(
-                IndexChange(isUnique ? .addUniqueIndex : .addIndex, index), to: table,
+            try await objects.apply(
+                .index(table: stored, IndexChange(isUnique ? .addUniqueIndex : .addIndex, index)),
                 ignoring: ifNotExists ? .objectExists : nil)
-        case .addUnique(let name, let table, let columns, let ifExists):
-            try await submit(
-                IndexChange(.addUnique, TableIndex(name: name, columns: columns)), to: table,
-                ignoring: ifExists ? .tableNotFound : nil)
         case .drop(let name, let prefixes, let ifExists):
             guard let table = try table(withIndex: name, prefixes) else {
                 if ifExists { return }
                 throw IndexChange.noIndex(name).status
             }
             try StatementAccess(sql.host).require(.admin, table: table)
-            try await submit(
-                IndexChange(.dropIndex, TableIndex(name: name, columns: [])), to: table,
+            try await objects.apply(
+                .index(table: table, IndexChange(.dropIndex, TableIndex(name: name, columns: []))),
                 ignoring: ifExists ? .objectNotFound : nil)
         }
-    }
-
-    private func submit(_ change: IndexChange, to table: String, ignoring reason: ErrorReason?)
-        async throws
-    {
-        do { try await apply(.index(table: sql.table(table).name, change)) } catch let error
-            as FlightError where reason != nil && error.reason == reason
-        {}
     }
 
     /// The stored name of the table that has an index, among those that the caller may read.

@@ -28,7 +28,7 @@ extension SQLPartitionKey {
         let remedy =
             primaryKey.isEmpty
             ? "declare a PRIMARY KEY that includes it, or use PARTITIONED BY (*)"
-            : "specify one or more of \(primaryKey.map(\.sqlName).joined(separator: ", "))"
+            : "specify one or more of \(primaryKey.sqlList)"
         guard case .columns(let names) = self else {
             guard primaryKey.isEmpty else {
                 throw FlightError(
@@ -43,7 +43,7 @@ extension SQLPartitionKey {
                 FlightError(.invalidArgument, "the partition column \(name.sqlName) \(flaw)")
             }
             guard let column = primaryKey.first(where: { $0.sqlKey == name.sqlKey }) else {
-                let exists = schema.fields.contains { $0.name.sqlKey == name.sqlKey }
+                let exists = schema[sqlName: name] != nil
                 throw refusal(
                     "\(exists ? "is not part of the primary key" : "doesn't exist"); \(remedy)")
             }

@@ -6,7 +6,7 @@ internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
 
-/// Runs a `CREATE`, `DROP` or `ALTER TABLE`.
+/// Runs a `CREATE TABLE` or a `DROP TABLE`, and dispatches all other DDL.
 ///
 /// DDL isn't transactional. Just before it changes the catalog, it commits what the client's transaction has changed so far. DDL
 /// that has nothing to do, or is refused before that point, leaves the transaction as it is. For temporary objects, see
@@ -18,7 +18,7 @@ struct TableChangeRun: Sendable {
 
     private var host: any SQLHost { sql.host }
     private var objects: ObjectChangeRun { ObjectChangeRun(sql: sql, transaction: transaction) }
-    var foreignKeys: ForeignKeyRun { ForeignKeyRun(objects: objects) }
+    private var foreignKeys: ForeignKeyRun { ForeignKeyRun(objects: objects) }
 
     /// The caller has linearized.
     ///
@@ -28,51 +28,20 @@ struct TableChangeRun: Sendable {
         case .create(let creation): return try await perform(creation)
         case .object(let change): try await perform(change)
         case .type(let change):
-            try await TypeChangeRun(
-                sql: sql, change: change, parameters: parameters, transaction: transaction
-            ).perform()
-        case .rename(let name, let other, let ifExists)
-        where host.database.catalog.objects.object(.view, named: name) != nil:
-            try await perform(SQLObjectChange.renameView(name, to: other, ifExists: ifExists))
+            try await TypeChangeRun(objects: objects, change: change, parameters: parameters)
+                .perform()
+        case .index(let change): try await IndexChangeRun(objects: objects).perform(change)
+        case .alter(let alteration): return try await perform(alteration)
         case .drop(let name, let ifExists, let isCascading):
-            try await ifThere(ifExists) {
-                let table: String = try sql.table(name).name
+            do {
+                let table = try sql.table(name).name
                 if isCascading {
                     try await DependentViews(objects: objects).drop(readingTable: table)
                 } else {
                     try foreignKeys.checkUnreferenced(table)
                 }
-                try await apply(.drop(table: table))
-            }
-        case .rename(let name, let other, let ifExists):
-            try await ifThere(ifExists) {
-                let table = try sql.table(name)
-                if let existing = try? sql.table(other), existing.id != table.id {
-                    throw SQLService.tableExists(existing.name, wanted: other)
-                }
-                try await apply(.rename(table: table.name, to: other))
-            }
-        case .partition(let name, let key, let ifExists):
-            try await ifThere(ifExists) { try await partition(sql.table(name), by: key) }
-        case .options(let name, let options, let ifExists):
-            var rowCount: Int64 = 0
-            try await ifThere(ifExists) {
-                let table = try sql.table(name)
-                let values = options.map {
-                    (name: $0.name, text: $0.resolved(in: table.schema).value)
-                }
-                rowCount = try await apply(.options(table: table.name, values))
-            }
-            return rowCount
-        case .index(let change):
-            try await IndexChangeRun(sql: sql) { try await apply($0) }.perform(change)
-        case .alter(let alteration):
-            do { try await AlterTableRun(changes: self).perform(alteration) } catch let error
-                as FlightError where alteration.ifExists && error.reason == .tableNotFound
-            {
-                // A table that a foreign key refers to isn't optional.
-                if (try? sql.table(alteration.table)) != nil { throw error }
-            }
+                try await objects.apply(.drop(table: table))
+            } catch let error as FlightError where ifExists && Self.isMissingTable(error) {}
         default: throw FlightError(.internal, "the statement changes no table")
         }
         return 0
@@ -87,32 +56,41 @@ struct TableChangeRun: Sendable {
         try await objects.perform(change)
     }
 
-    private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {
-        do { try await body() } catch let error as FlightError
-            where isOptional && error.code == .notFound && error.reason != .transactionNotFound
+    private func perform(_ alteration: SQLAlteration) async throws -> Int64 {
+        let name = alteration.table
+        if case .rename(let other) = alteration.action, isView(name) {
+            try await perform(.renameView(name, to: other, ifExists: alteration.ifExists))
+            return 0
+        }
+        do {
+            return try await AlterTableRun(objects: objects, name: name, parameters: parameters)
+                .perform(alteration.action)
+        } catch let error as FlightError where alteration.ifExists && Self.isMissingTable(error) {
+            switch alteration.action {
+            case .rename, .partition, .options: break
+            case .retype, .addUnique: if error.reason != .tableNotFound { throw error }
+            // A table that a foreign key refers to isn't optional.
+            default: if (try? sql.table(name)) != nil { throw error }
+            }
+            return 0
+        }
+    }
+
+    private static func isMissingTable(_ error: FlightError) -> Bool {
+        error.code == .notFound && error.reason != .transactionNotFound
             && error.reason != .tableAltered
-        {}
     }
 
-    @discardableResult
-    func apply(_ change: CatalogChange) async throws -> Int64 {
-        try await commitTransaction(before: change)
-        return try await host.apply(change)
-    }
-
-    /// Commits the client's transaction, unless it is already known that the change will be refused.
-    func commitTransaction(before change: CatalogChange) async throws {
-        guard transaction != nil else { return }
-        try change.check(in: host.database)
-        try await sql.commitImplicitly(transaction)
+    private func isView(_ name: String) -> Bool {
+        host.database.catalog.objects.object(.view, named: name) != nil
     }
 
     // MARK: CREATE TABLE
 
     private func perform(_ creation: SQLCreation) async throws -> Int64 {
         let old = try? sql.table(creation.table)
-        let isView: Bool = host.database.catalog.objects.object(.view, named: creation.table) != nil
-        if creation.ifNotExists, old != nil || isView { return 0 }
+        let (isView, isOptional) = (isView(creation.table), creation.ifExists == .keep)
+        if isOptional, old != nil || isView { return 0 }
         guard !isView else {
             throw FlightError(
                 .alreadyExists,
@@ -126,12 +104,13 @@ struct TableChangeRun: Sendable {
         let publication = TablePublication(
             host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing)
         let oldKeys: [String] = Array(foreignKeys.keys(of: publication.name).keys)
-        var newKeys: [ForeignKey] = []
+        var (newKeys, rowCount) = ([ForeignKey](), Int64(0))
         do {
-            let rowCount =
-                creation.reads == nil
-                ? try await createEmpty(creation, publication, replaces: old != nil, &newKeys)
-                : try await createFromQuery(creation, publication)
+            if let query = creation.query {
+                rowCount = try await create(creation, from: query, publication)
+            } else {
+                newKeys = try await createEmpty(creation, replacing: old == nil ? nil : publication)
+            }
             if publication.name != creation.table {
                 do {
                     try await host.apply(.rename(table: publication.name, to: creation.table))
@@ -141,70 +120,57 @@ struct TableChangeRun: Sendable {
             }
             try await foreignKeys.add(newKeys, replacing: oldKeys)
             return rowCount
-        } catch let error as FlightError where creation.ifNotExists && error.reason == .tableExists
-        {
+        } catch let error as FlightError where isOptional && error.reason == .tableExists {
             // Another client has just created it.
             return 0
         }
     }
 
-    private func search(_ creation: SQLCreation, result: String) -> SQLSearchSteps {
-        SQLSearchSteps(preparations: [], result: result, reads: creation.reads, tables: [])
+    /// Has DuckDB interpret the definitions of the columns.
+    private func table(of creation: SQLCreation) async throws -> ProposedTable {
+        let (name, text, types) = (creation.table, creation.trial, sql.namedTypes)
+        func find(_ search: SQLSearchSteps) async throws -> ArrowRecordBatch {
+            try await sql.process.findRows(text, search, parameters, in: nil)
+        }
+        let found = try await FlightSQLColumn.removed(from: find(creation.search()).schema)
+        let details = try await find(creation.search(SQLTableDefinition.query))
+        let definition = try SQLTableDefinition(details, types: types)
+        let key = definition.primaryKey(in: found)
+        var schema = ArrowSchema(types.noted(in: found.fields, definedBy: text))
+        schema = try await definition.schema(schema, of: creation, evaluator: host.expressions)
+        schema = try await creation.schema(schema, primaryKey: key, host)
+            .declaring(creation.declarations, table: name, sql)
+            .namingPrimaryKey(creation.primaryKeyName)
+        return ProposedTable(name: name, schema: schema, primaryKey: key)
     }
 
-    private func createEmpty(
-        _ creation: SQLCreation, _ publication: TablePublication, replaces: Bool,
-        _ keys: inout [ForeignKey]
-    ) async throws -> Int64 {
-        func find(_ result: String) async throws -> ArrowRecordBatch {
-            try await sql.process.findRows(
-                creation.text, search(creation, result: result), parameters, in: nil)
+    /// - Returns: the foreign keys that remain to be added.
+    private func createEmpty(_ creation: SQLCreation, replacing publication: TablePublication?)
+        async throws -> [ForeignKey]
+    {
+        let (table, declarations) = (try await table(of: creation), creation.declarations)
+        try host.access.requireSequences(of: table.schema.fields, after: nil)
+        let keys = try foreignKeys.resolve(declarations.foreignKeys, of: table, isNew: true)
+        if let publication {
+            let usesSequences = table.schema.fields.contains { !$0.sequenceNames.isEmpty }
+            try await objects.commitTransaction(
+                before: table.creation(), isCheckedFirst: usesSequences || !declarations.isEmpty)
+            _ = try await publication.run { name, _ in
+                try await host.apply(table.creation(as: name))
+            }
+        } else {
+            try await objects.apply(table.creation())
         }
-        let found: ArrowSchema = try await find("SELECT * FROM \(StatementTree.target)").schema
-        let columns = ArrowSchema(
-            sql.namedTypes.noted(
-                in: FlightSQLColumn.removed(from: found).fields, definedBy: creation.text))
-        let definition = try SQLTableDefinition(
-            try await find(SQLTableDefinition.query), types: sql.namedTypes)
-        let primaryKey = definition.primaryKey(in: columns)
-        let schema = try await creation.schema(
-            host.declaringTypes(
-                of: definition.schema(columns, of: creation, evaluator: host.expressions),
-                table: creation.table),
-            primaryKey: primaryKey
-        ).declaring(creation.declarations, table: creation.table, sql).namingPrimaryKey(
-            creation.primaryKeyName)
-        try host.access.requireSequences(of: schema.fields, after: nil)
-        keys = try foreignKeys.resolve(
-            creation.declarations.foreignKeys,
-            of: ForeignKeyRun.Table(name: creation.table, schema: schema, primaryKey: primaryKey),
-            isNew: true)
-        func change(_ name: String) -> CatalogChange {
-            .create(table: name, schema: schema, primaryKey: primaryKey)
-        }
-        try await commitTransaction(before: change(creation.table))
-        guard replaces else {
-            try await host.apply(change(creation.table))
-            return 0
-        }
-        if !creation.declarations.isEmpty
-            || schema.fields.contains(where: { !$0.sequenceNames.isEmpty })
-        {
-            try change(creation.table).check(in: host.database)
-        }
-        return try await publication.run { stagingTable, _ in
-            try await host.apply(change(stagingTable))
-            return 0
-        }
+        return keys
     }
 
     /// The rows stream into a staging table, so their number isn't limited by memory.
-    private func createFromQuery(
-        _ creation: SQLCreation, _ publication: TablePublication
+    private func create(
+        _ creation: SQLCreation, from query: SQLText, _ publication: TablePublication
     ) async throws -> Int64 {
-        if transaction != nil, let query = creation.reads {
+        if transaction != nil {
             // A query that can't be bound leaves the transaction as it is.
-            _ = try await sql.process.describe(SQLRequest(sql: query), from: .definitions)
+            _ = try await sql.process.describe(SQLRequest(sql: "\(query)"), from: .definitions)
         }
         try await sql.commitImplicitly(transaction)
         // The query of a temporary table reads the transaction's snapshot and changes, but takes no snapshot for it.
@@ -212,20 +178,18 @@ struct TableChangeRun: Sendable {
         if let transaction, transaction.hasSnapshot, sql.temporaryDefinition != nil {
             transactionScope = try await sql.scope(in: transaction.name)
         }
-        let search = search(creation, result: "SELECT * FROM \(StatementTree.target)")
+        let request = try SQLRequest(
+            sql: creation.trial, change: creation.search(), parameters: parameters)
         return try await publication.run { stagingTable, scope in
             try await host.load(into: stagingTable, operation: .upsert) { send in
                 var decoder = FlightBatchDecoder(validation: .structure)
-                let request = try SQLRequest(
-                    sql: creation.text, change: search, parameters: parameters)
                 try await sql.process.read(request, from: .scope(transactionScope ?? scope)) {
                     data in
                     if decoder.schema == nil {
                         _ = try decoder.decode(data)
                         guard let found = decoder.schema else { return }
                         let columns = FlightSQLColumn.removed(from: found).withoutNullType
-                        let schema = try creation.schema(
-                            host.declaringTypes(of: columns, table: creation.table), primaryKey: [])
+                        let schema = try creation.schema(columns, primaryKey: [], host)
                         try await host.apply(
                             .create(table: stagingTable, schema: schema, primaryKey: []))
                     }
@@ -235,29 +199,27 @@ struct TableChangeRun: Sendable {
             }
         }
     }
-
-    // MARK: ALTER TABLE
-
-    private func partition(_ table: DatabaseState.TableOutline, by key: SQLPartitionKey)
-        async throws
-    {
-        let value = try key.value(for: table.schema, primaryKey: table.primaryKey)
-        // The partition key's columns count in the order of the primary key.
-        let columns = table.primaryKey.filter(value.split(separator: ",").map(String.init).contains)
-        let current = try withStatus { () throws(DatabaseError) in
-            try host.database.table(named: table.name).partitionBy
-        }
-        guard current != columns else { return }
-        try await apply(.partition(table: table.name, by: value))
-    }
-
 }
 
 extension SQLCreation {
-    /// The schema of the new table, with its partition key and options.
-    fileprivate func schema(_ columns: ArrowSchema, primaryKey: [String]) throws -> ArrowSchema {
-        options.applied(
-            to: try partitionKey?.applied(to: columns, primaryKey: primaryKey) ?? columns)
+    /// The statement that creates a temporary table with this definition in DuckDB.
+    fileprivate var trial: String {
+        definition.reduce(into: "CREATE TEMP TABLE \(StatementTree.target)") { $0 += " \($1)" }
+    }
+
+    fileprivate func search(_ result: String = "SELECT * FROM \(StatementTree.target)")
+        -> SQLSearchSteps
+    {
+        SQLSearchSteps(preparations: [], result: result, reads: query?.description, tables: [])
+    }
+
+    /// The schema of the new table, with its declared types, partition key and options.
+    fileprivate func schema(_ columns: ArrowSchema, primaryKey: [String], _ host: any SQLHost)
+        throws -> ArrowSchema
+    {
+        let typed = try host.declaringTypes(of: columns, table: table)
+        return options.applied(
+            to: try partitionKey?.applied(to: typed, primaryKey: primaryKey) ?? typed)
     }
 }
 

@@ -5,23 +5,11 @@ internal import MarbleFlight
 /// Gives a table a definition that needs its rows to be written again. They are copied into a staging table, which then replaces
 /// the table, so their number isn't limited. If it is written or altered meanwhile, the copy is repeated while writes wait.
 struct TableRebuild: Sendable {
-    /// What the table becomes. Columns that it doesn't have yet get their defaults.
-    struct Definition: Sendable {
-        var schema: ArrowSchema
-        var primaryKey: [String]
-        /// Makes rows with the new columns of the table's; nil if their values stay.
-        var conversion: (@Sendable (ArrowRecordBatch) async throws -> ArrowRecordBatch)?
-
-        func creation(of table: String) -> CatalogChange {
-            .create(table: table, schema: schema, primaryKey: primaryKey)
-        }
-    }
-
     let host: any SQLHost
 
-    /// - Parameter define: derives the new definition from the table, in each attempt.
+    /// - Parameter define: derives the new definition from the table, in each attempt. New columns get their defaults.
     func run(
-        _ name: String, define: (DatabaseState.TableOutline) async throws -> Definition
+        _ name: String, define: (DatabaseState.TableOutline) async throws -> ProposedTable
     ) async throws {
         // An older leader can't validate the table's options.
         try host.require(.sqlObjects, for: "this change copies table \"\(name)\", which")
@@ -31,10 +19,9 @@ struct TableRebuild: Sendable {
             let table: DatabaseState.TableOutline = try scope.table(name)
             scope.recordScan(of: table, condition: nil)
             scope.recordSettings(of: table)
-            let definition: Definition = try await define(table)
-            try await host.apply(definition.creation(of: stagingTable))
-            let columns: ArrowSchema =
-                definition.conversion == nil ? table.schema : definition.schema
+            let definition = try await define(table)
+            try await host.apply(definition.creation(as: stagingTable))
+            let columns = definition.conversion == nil ? table.schema : definition.schema
             return try await host.load(into: stagingTable, operation: .insert) { send in
                 try await send(FlightData(schema: ArrowSchema(columns.fields)))
                 try await SnapshotRows(state, of: host.database)

@@ -59,13 +59,46 @@ struct ObjectChangeRun: Sendable {
         schema.sqlKey == QualifiedName.defaultSchema.sqlKey
     }
 
+    /// A stored name without its schema.
+    func ownName(of stored: String) -> String {
+        database.catalog.objects.qualifiedName(ofStored: stored).name
+    }
+
+    // MARK: Changing the catalog
+
+    /// Commits the client's transaction, unless it is already known that a change will be refused.
+    ///
+    /// - Parameter isCheckedFirst: whether this node checks the change even without a transaction.
+    func commitTransaction(before change: CatalogChange, isCheckedFirst: Bool = false) async throws
+    {
+        if isCheckedFirst || transaction != nil { try change.check(in: database) }
+        try await sql.commitImplicitly(transaction)
+    }
+
+    /// The same before `CASCADE` changes the tables that use a kind of object.
+    func commitTransaction(beforeCascadeTo tables: [String], using kind: String) async throws {
+        guard tables.allSatisfy({ sql.host.access.allows(.admin, table: $0) }) else {
+            throw sql.host.access.denial(
+                .admin, of: "a table that uses the \(kind)", for: "CASCADE")
+        }
+        try await sql.commitImplicitly(transaction)
+    }
+
     /// - Parameter ignored: the reason of a refusal which means that there is nothing to do.
-    func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
+    @discardableResult
+    func apply(
+        _ change: CatalogChange, isCheckedFirst: Bool = false, ignoring ignored: ErrorReason? = nil
+    ) async throws -> Int64 {
         do {
-            try CatalogChange.object(change).check(in: database)
-            try await sql.commitImplicitly(transaction)
-            try await sql.host.apply(.object(change))
-        } catch let error as FlightError where error.reason == ignored {}
+            try await commitTransaction(before: change, isCheckedFirst: isCheckedFirst)
+            return try await sql.host.apply(change)
+        } catch let error as FlightError where error.reason == ignored {
+            return 0
+        }
+    }
+
+    func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
+        try await apply(.object(change), isCheckedFirst: true, ignoring: ignored)
     }
 
     // MARK: Schemas
@@ -79,9 +112,8 @@ struct ObjectChangeRun: Sendable {
         }
         if ifExists == .replace, database.catalog.objects.object(.schema, named: name) != nil {
             // Only an empty schema can be replaced, and that changes nothing.
-            return try withStatus { () throws(DatabaseError) in
-                try database.check(.drop(.schema, name: name, isCascading: false))
-            }
+            let removal = ObjectChange.drop(.schema, name: name, isCascading: false)
+            return try CatalogChange.object(removal).check(in: database)
         }
         try await apply(
             .define(CatalogObject(kind: .schema, name: name), isReplacing: false),

@@ -97,7 +97,7 @@ extension SQLExplanation {
             query = try RowChangePlan(rows, of: sql.table(rows.table)).search(isDescribed: true)
                 .change.reads
         case .truncate(let table, isDelete: true): query = "SELECT count(*) FROM \(table.sqlName)"
-        case .create(let creation): query = creation.reads
+        case .create(let creation): query = creation.query?.description
         case .object(.createMaterializedView), .object(.refreshMaterializedView):
             guard words.sqlKey == "explain".sqlKey else {
                 throw FlightError(

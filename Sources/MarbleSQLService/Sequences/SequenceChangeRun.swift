@@ -60,19 +60,12 @@ struct SequenceChangeRun {
                 "sequence \"\(change.name)\" is in use by a default of \(host.access.shown(table: first)); drop that first, or use CASCADE, which drops the default",
                 reason: .objectInUse)
         }
-        guard users.allSatisfy({ host.access.allows(.admin, table: $0) }) else {
-            throw host.access.denial(.admin, of: "a table that uses the sequence", for: "CASCADE")
-        }
-        try await objects.sql.commitImplicitly(objects.transaction)
-        for table in try users.map({ try objects.sql.table($0) }) {
-            var fields: [ArrowField] = table.schema.fields
-            for position in fields.indices where uses(fields[position]) {
-                fields[position].sqlDefault = nil
-            }
-            if let change = ConstraintAlteration(sql: objects.sql, table: table).change(to: fields)
-            {
-                try await host.apply(change)
-            }
+        try await objects.commitTransaction(beforeCascadeTo: users, using: "sequence")
+        for table in try users.map(objects.sql.table) {
+            var fields = table.schema.fields.filter(uses)
+            for position in fields.indices { fields[position].sqlDefault = nil }
+            let change = TableAlteration(sql: objects.sql, table: table).replacing(fields)
+            if let change { try await host.apply(change) }
         }
     }
 }

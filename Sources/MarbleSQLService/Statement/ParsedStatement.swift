@@ -56,7 +56,7 @@ extension StatementTree {
         case .type(let change): change.onlyCreates ? .writer : .admin
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
-        case .drop, .alter, .rename, .partition, .options, .index: .admin
+        case .drop, .alter, .index: .admin
         }
     }
 
@@ -90,9 +90,8 @@ extension StatementTree {
     /// The table whose columns it defines by their types.
     var definedTable: String? {
         switch self {
-        case .create(let creation): creation.reads == nil ? creation.table : nil
+        case .create(let creation): creation.query == nil ? creation.table : nil
         case .alter(let alteration): alteration.table
-        case .type(let change): change.altersTable ? change.name : nil
         default: nil
         }
     }

@@ -28,8 +28,7 @@ struct TemporaryDefinition: Sendable {
             // CASCADE removes the defaults that use the sequence.
             guard case .drop(isCascading: true) = sequence.action else { break }
             alteredTables = catalog.temporaryNames.filter { $0.session == session }.map(\.stored)
-        case .object: break
-        case .type(let type) where !type.altersTable: break
+        case .object, .type: break
         default: alteredTables = table.map { [$0] } ?? []
         }
     }

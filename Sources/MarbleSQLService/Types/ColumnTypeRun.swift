@@ -11,10 +11,9 @@ internal import NIOCore
 /// If Arrow's conversion loses nothing, the replicas convert their own rows. Otherwise DuckDB computes the column, batch by
 /// batch, for a copy that then replaces the table. The other columns of the copy don't pass through DuckDB.
 struct ColumnTypeRun: Sendable {
-    let sql: SQLService
+    let objects: ObjectChangeRun
     let retyping: SQLRetyping
     let name: String
-    let transaction: SQLTransaction?
 
     private struct Plan: Sendable {
         var table: DatabaseState.TableOutline
@@ -26,13 +25,10 @@ struct ColumnTypeRun: Sendable {
         var new: ArrowField { schema.fields[position] }
         var isKey: Bool { table.primaryKey.contains(old.name) }
         var hasConversion: Bool { ArrowConversion(from: old.type, to: new.type) != nil }
-
-        var conversion: CatalogChange {
-            .alter(
-                table: table.name, schema: schema, renamed: [:], defaults: nil, writeID: table.id)
-        }
+        var conversion: CatalogChange { .alter(table, to: schema) }
     }
 
+    private var sql: SQLService { objects.sql }
     private var host: any SQLHost { sql.host }
 
     func perform() async throws {
@@ -44,16 +40,15 @@ struct ColumnTypeRun: Sendable {
                 isAltered: true)
         }
         if isConversion(plan) {
-            try plan.conversion.check(in: host.database)
-            try await sql.commitImplicitly(transaction)
+            try await objects.commitTransaction(before: plan.conversion, isCheckedFirst: true)
             do {
                 if try await convert() { return }
             } catch let error as FlightError where error.code == .invalidArgument && !plan.isKey {
                 // A value would change, and DuckDB decides whether it is rounded or refused.
             }
         }
-        try definition(plan).creation(of: plan.table.name).check(in: host.database)
-        try await sql.commitImplicitly(transaction)
+        try await objects.commitTransaction(
+            before: definition(plan).creation(), isCheckedFirst: true)
         try await TableRebuild(host: host).run(plan.table.name) { table in
             guard let plan = try await self.plan(for: table) else {
                 throw FlightError(
@@ -69,27 +64,22 @@ struct ColumnTypeRun: Sendable {
 
     /// Nil if the column stays as it is.
     private func plan(for table: DatabaseState.TableOutline) async throws -> Plan? {
-        let after: ArrowField = try await column(of: .empty(table.schema), table).schema.fields[0]
-        let before: ArrowField = try await column(of: .empty(table.schema), table, isAltered: false)
-            .schema.fields[0]
+        let empty = ArrowRecordBatch.empty(table.schema)
+        let after = try await column(of: empty, table).schema.fields[0]
+        let before = try await column(of: empty, table, isAltered: false).schema.fields[0]
         guard before != after || retyping.kind == .expression,
-            let position = table.schema.fields.firstIndex(where: {
-                $0.name.sqlKey == retyping.column.sqlKey
-            })
+            let position = table.schema.fields.map(\.name.sqlKey).firstIndex(
+                of: retyping.column.sqlKey)
         else { return nil }
         var fields: [ArrowField] = table.schema.fields
-        if before != after { fields[position] = retyped(fields[position], as: after, in: table) }
+        if before != after { fields[position] = retyped(fields[position], as: after) }
         let schema = ArrowSchema(fields, metadata: table.schema.metadata)
         return Plan(
             table: table, position: position,
             schema: try host.declaringTypes(of: schema, table: table.name))
     }
 
-    private func retyped(
-        _ old: ArrowField, as found: ArrowField, in table: DatabaseState.TableOutline
-    )
-        -> ArrowField
-    {
+    private func retyped(_ old: ArrowField, as found: ArrowField) -> ArrowField {
         var field: ArrowField = old
         field.type = found.type
         field.extensionName = found.extensionName
@@ -97,25 +87,21 @@ struct ColumnTypeRun: Sendable {
         field.metadata[DeclaredType.metadataKey] = found.metadata[DeclaredType.metadataKey]
         guard retyping.kind != .field else { return field }
         field.metadata[NamedTypes.metadataKey] = nil
-        return sql.namedTypes.noted(in: [field], definedBy: statement(for: table))[0]
+        return sql.namedTypes.noted(in: [field], definedBy: statement(for: StatementTree.target))[0]
     }
 
-    /// The table's name without its schema, which `USING` may qualify columns with.
-    private func ownName(of table: DatabaseState.TableOutline) -> String {
-        host.database.catalog.objects.qualifiedName(ofStored: table.name).name.sqlName
-    }
-
-    private func statement(for table: DatabaseState.TableOutline) -> String {
-        "ALTER TABLE \(ownName(of: table)) \(retyping.action)"
+    private func statement(for table: String) -> String {
+        "ALTER TABLE \(table) \(retyping.action)"
     }
 
     /// Has DuckDB alter a table with some rows, and returns the column.
     private func column(
         of rows: ArrowRecordBatch, _ table: DatabaseState.TableOutline, isAltered: Bool = true
     ) async throws -> ArrowRecordBatch {
-        let (input, own): (String, String) = (StatementTree.target, ownName(of: table))
+        // `USING` may qualify columns with the table's name.
+        let (input, own) = (StatementTree.target, objects.ownName(of: table.name).sqlName)
         let search = SQLSearchSteps(
-            preparations: [], steps: isAltered ? [statement(for: table)] : [],
+            preparations: [], steps: isAltered ? [statement(for: own)] : [],
             result: "SELECT \(retyping.column.sqlName) FROM \(own)", reads: nil, tables: [input])
         let query: String = table.pruned(
             "FROM \(input)", for: SQLColumnUse(by: [retyping.action], alias: own))
@@ -193,10 +179,9 @@ struct ColumnTypeRun: Sendable {
         }
     }
 
-    private func definition(_ plan: Plan) throws -> TableRebuild.Definition {
+    private func definition(_ plan: Plan) throws -> ProposedTable {
         try checkRewrite(plan)
-        var definition = try ConstraintAlteration(sql: sql, table: plan.table)
-            .rebuilt(plan.schema.fields, primaryKey: plan.table.primaryKey)
+        var definition = try ProposedTable(rebuilding: plan.table, plan.schema.fields)
         definition.schema = try host.declaringTypes(of: definition.schema, table: plan.table.name)
         definition.conversion = { try await converted($0, plan) }
         return definition

@@ -86,11 +86,4 @@ struct NamedTypes: Sendable {
             try? JSONDecoder().decode([String].self, from: Data($0.utf8))
         } ?? []
     }
-
-    /// The first column of a table that was defined with a type.
-    static func column(ofType stored: String, in table: TableDescription) -> String? {
-        table.schema.fields.first { field in
-            names(of: field).contains { $0.exact == stored.exact }
-        }?.name
-    }
 }

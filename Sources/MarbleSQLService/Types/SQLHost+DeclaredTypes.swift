@@ -34,12 +34,7 @@ extension SQLHost {
         let typed: ArrowSchema = try declaringTypes(of: schema, table: table.name)
         if typed.hasDeclaredTypes, !table.options.declaresTypes {
             let hasInertTypes: Bool = try database.table(named: table.name).schema.hasDeclaredTypes
-            if hasInertTypes {
-                try await apply(
-                    .alter(
-                        table: table.name, schema: table.schema, renamed: [:], defaults: nil,
-                        writeID: table.id))
-            }
+            if hasInertTypes { try await apply(.alter(table, to: table.schema)) }
             let option: String = TableOptions.Name.sqlTypes.rawValue
             try await apply(.options(table: table.name, [(option, "true")]))
         }

@@ -9,11 +9,11 @@ internal import MarbleSQLSyntax
 /// A definition is stored in terms of DuckDB's own types, and a column has a copy of it. No stored value therefore depends on
 /// a name.
 struct TypeChangeRun: Sendable {
-    let sql: SQLService
+    let objects: ObjectChangeRun
     let change: SQLTypeChange
     let parameters: ArrowRecordBatch?
-    let transaction: SQLTransaction?
 
+    private var sql: SQLService { objects.sql }
     private var host: any SQLHost { sql.host }
     private var old: CatalogObject? {
         host.database.catalog.objects.object(.type, named: change.name)
@@ -29,14 +29,6 @@ struct TypeChangeRun: Sendable {
             if isReplacing { try checkUnused(remedy: "drop or alter that first") }
             let type = CatalogObject(kind: .type, name: change.name, definition: expanded)
             try await apply(.define(type, isReplacing: isReplacing), ignoring: .objectExists)
-        case .retype(let retyping):
-            do {
-                try await ColumnTypeRun(
-                    sql: sql, retyping: retyping, name: change.name, transaction: transaction
-                ).perform()
-            } catch let error as FlightError
-                where change.isConditional && error.reason == .tableNotFound
-            {}
         case .drop(let isCascading):
             if isCascading { try await dropUsers() }
             try checkUnused(remedy: "drop or alter that first, or drop the table too with CASCADE")
@@ -47,21 +39,22 @@ struct TypeChangeRun: Sendable {
 
     /// - Parameter reason: the refusal that `IF [NOT] EXISTS` suppresses, if another client was faster.
     private func apply(_ object: ObjectChange, ignoring reason: ErrorReason) async throws {
-        try await ObjectChangeRun(sql: sql, transaction: transaction).apply(
-            object, ignoring: change.isConditional ? reason : nil)
+        try await objects.apply(object, ignoring: change.isConditional ? reason : nil)
     }
 
     /// The type as DuckDB prints it, which names no other type and no table.
-    private func expanded(_ definition: String, query: String?) async throws -> String {
-        let name: String = host.database.catalog.objects.qualifiedName(ofStored: change.name).name
+    private func expanded(_ definition: SQLText, query: SQLText?) async throws -> String {
+        let name = objects.ownName(of: change.name)
         let search = SQLSearchSteps(
             preparations: [],
             result: """
                 SELECT typeof(NULL::marble_type), EXISTS (FROM system.main.duckdb_types() \
                 WHERE database_name = 'system' AND lower(type_name) = lower(\(name.sqlText)))
-                """, reads: query, tables: [])
+                """, reads: query?.description, tables: [])
         var scope: StatementScope?
-        if let transaction, query != nil { scope = try await StatementScope(host, in: transaction) }
+        if let transaction = objects.transaction, query != nil {
+            scope = try await StatementScope(host, in: transaction)
+        }
         let found: ArrowRecordBatch = try await sql.process.findRows(
             "CREATE TEMP TYPE marble_type AS \(definition)", search, parameters, in: scope)
         guard found.rowCount == 1, found.columns[1].value(at: 0) == .bool(false),
@@ -82,7 +75,9 @@ struct TypeChangeRun: Sendable {
     private var users: [(table: String, column: String)] {
         guard let old else { return [] }
         return host.database.tables.compactMap { table in
-            NamedTypes.column(ofType: old.name, in: table).map { (table.name, $0) }
+            table.schema.fields.first {
+                NamedTypes.names(of: $0).map(\.exact).contains(old.name.exact)
+            }.map { (table.name, $0.name) }
         }
     }
 
@@ -98,11 +93,8 @@ struct TypeChangeRun: Sendable {
 
     private func dropUsers() async throws {
         let tables: [String] = users.map(\.table)
-        guard tables.allSatisfy({ host.access.allows(.admin, table: $0) }) else {
-            throw host.access.denial(.admin, of: "a table that uses the type", for: "CASCADE")
-        }
         guard !tables.isEmpty else { return }
-        try await sql.commitImplicitly(transaction)
+        try await objects.commitTransaction(beforeCascadeTo: tables, using: "type")
         for table in tables { try await host.apply(.drop(table: table)) }
         try await host.linearize()
     }

@@ -5,18 +5,11 @@ struct ColumnClauses {
     /// All are reserved words, so none can be a name without quotes.
     private static let refusals: [String: (name: String, remedy: String)] = [
         "COLLATE": ("COLLATE for a column", "specify the collation where values are compared"),
-
         "REFERENCES": (
             "FOREIGN KEY (REFERENCES) in this place", "use ADD FOREIGN KEY … NOT ENFORCED"
         ),
         "USING": ("USING for a column", "omit the clause"),
     ]
-
-    /// DuckDB's functions that return another value for each row.
-    private static let volatileFunctions: Set = Set(
-        [
-            "random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "setseed", "nextval",
-        ].map(\.sqlKey))
 
     /// - Parameter depth: the nesting of the definitions; deeper tokens belong to types and expressions.
     func check(_ range: Range<Int>, depth: Int) throws(SQLError) {
@@ -26,7 +19,11 @@ struct ColumnClauses {
             else { continue }
             throw .unsupported(refusal.name, refusal.remedy)
         }
+    }
 
+    func beginsConstraint(_ position: Int) -> Bool {
+        tokens.areWords(position, ["NOT", "NULL"])
+            || tokens.isWord(position, "PRIMARY", "UNIQUE", "CHECK", "REFERENCES")
     }
 
     /// The names of a kind of constraint in the definitions of a `CREATE TABLE`, in order; empty for one without a name.
@@ -37,37 +34,17 @@ struct ColumnClauses {
     }
 
     /// The definitions in their parentheses, without the table's name before columns: DuckDB knows the table by another name.
-    func text(_ range: Range<Int>, table: String) -> String {
-        let keys: Set<[UInt8]> = [
-            table.sqlKey, String(table.split(separator: ".").last ?? "").sqlKey,
-        ]
-        let named: [Int] = range.filter { tokens.name($0).map { keys.contains($0.sqlKey) } == true }
+    func unqualified(_ range: Range<Int>, table: String) -> [SQLText] {
+        let keys = [table.sqlKey, String(table.split(separator: ".").last ?? "").sqlKey]
+        let named = range.filter { tokens.name($0).map { keys.contains($0.sqlKey) } == true }
         // A column with the table's name may be a struct.
-        guard
-            !named.contains(where: {
-                tokens.tokens[$0].depth == 1 && !tokens.isWord($0 - 1, "CONSTRAINT")
-            })
-        else {
-            return tokens.text(range)
+        let isColumn = named.contains {
+            tokens.tokens[$0].depth == 1 && !tokens.isWord($0 - 1, "CONSTRAINT")
         }
-        var pieces: [String] = []
-        var start: Int = range.lowerBound
-        for position in named
-        where tokens.isSymbol(position + 1, ".") && !tokens.isSymbol(position - 1, ".") {
-            pieces.append(tokens.text(start..<position))
-            start = position + 2
+        let qualifiers = named.filter {
+            !isColumn && tokens.isSymbol($0 + 1, ".") && !tokens.isSymbol($0 - 1, ".")
         }
-        return (pieces + [tokens.text(start..<range.upperBound)]).joined(separator: " ")
-    }
-
-    /// The first of some functions that is called.
-    private func call(of functions: Set<[UInt8]>, in range: Range<Int>) -> String? {
-        range.lazy.filter { tokens.isSymbol($0 + 1, "(") }.compactMap { tokens.name($0) }
-            .first { functions.contains($0.sqlKey) }
-    }
-
-    /// Whether an expression has another value for each row.
-    func isVolatile(_ range: Range<Int>) -> Bool {
-        call(of: Self.volatileFunctions, in: range) != nil
+        let starts = [range.lowerBound] + qualifiers.map { $0 + 2 }
+        return zip(starts, qualifiers + [range.upperBound]).map { tokens[$0..<$1] }
     }
 }

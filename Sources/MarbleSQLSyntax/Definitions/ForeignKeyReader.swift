@@ -2,55 +2,44 @@ internal import MarbleQuery
 
 /// Reads the foreign keys of a table, and refuses those that would have to be enforced.
 struct ForeignKeyReader {
-    let tokens: SQLTokens
-    let path: SQLSearchPath
+    let input: DefinitionCursor
     /// The stored name.
     let table: String
     /// Its name in a `CREATE TABLE`, under which the search path doesn't find it yet.
     var createdAs: [String] = []
 
-    /// `[CONSTRAINT name] FOREIGN KEY (…) REFERENCES …`; nil for another item.
+    /// `[CONSTRAINT name] FOREIGN KEY (…) REFERENCES …`; nil for another item, at whose start the cursor then is.
     func constraint(_ item: Range<Int>) throws(SQLError) -> ForeignKey? {
-        var position: Int = item.lowerBound
-        let name: String = name(at: &position)
-        guard tokens.skip(["FOREIGN", "KEY"], at: &position) else { return nil }
-        let columns: [String] = try names(at: &position)
-        guard !columns.isEmpty, let key = try references(name, columns, at: &position),
-            position == item.upperBound
-        else {
-            throw .syntax(
-                "expected FOREIGN KEY (columns) REFERENCES table (columns) NOT ENFORCED, but found \(tokens.text(item))"
-            )
+        input.position = item.lowerBound
+        guard let name = takeName(before: "FOREIGN", "KEY") else { return nil }
+        let columns = try takeColumns()
+        if !columns.isEmpty, input.skip("REFERENCES") {
+            let key = try references(name, columns)
+            if input.position == item.upperBound { return key }
         }
-        return key
+        throw .syntax(
+            "expected FOREIGN KEY (columns) REFERENCES table (columns) NOT ENFORCED, but found \(input.tokens[item])"
+        )
     }
 
     /// `[CONSTRAINT name] REFERENCES …` in a column's definition; nil for another clause.
-    func clause(of column: String, at position: inout Int) throws(SQLError) -> ForeignKey? {
-        var next: Int = position
-        guard let key = try references(name(at: &next), [column], at: &next) else { return nil }
-        position = next
-        return key
+    func clause(of column: String) throws(SQLError) -> ForeignKey? {
+        guard let name = takeName(before: "REFERENCES") else { return nil }
+        return try references(name, [column])
     }
 
-    private func references(_ name: String, _ columns: [String], at position: inout Int)
-        throws(SQLError) -> ForeignKey?
-    {
-        guard tokens.skip(["REFERENCES"], at: &position) else { return nil }
-        guard let (parts, next) = tokens.dottedName(at: position) else {
-            throw .syntax("expected a table name after REFERENCES")
-        }
-        position = next
-        let referenced: [String] = try names(at: &position)
+    private func references(_ name: String, _ columns: [String]) throws(SQLError) -> ForeignKey {
+        let parts = try input.takeParts("a table name after REFERENCES")
+        let referenced = try takeColumns()
         let defaults: [[String]] = [
             ["MATCH", "SIMPLE"], ["ON", "DELETE", "NO", "ACTION"],
             ["ON", "UPDATE", "NO", "ACTION"], ["NOT", "DEFERRABLE"], ["INITIALLY", "IMMEDIATE"],
         ]
         var isDeclaration: Bool = false
         repeat {
-            if tokens.skip(["NOT", "ENFORCED"], at: &position) { isDeclaration = true }
-        } while defaults.contains(where: { tokens.skip($0, at: &position) })
-        guard !tokens.isWord(position, "ON", "MATCH", "DEFERRABLE", "INITIALLY") else {
+            if input.skip("NOT", "ENFORCED") { isDeclaration = true }
+        } while defaults.contains(where: { input.tokens.skip($0, at: &input.position) })
+        guard !input.isAt("ON", "MATCH", "DEFERRABLE", "INITIALLY") else {
             throw .unsupported(
                 "a FOREIGN KEY (REFERENCES) with an action, MATCH or DEFERRABLE",
                 "omit the clause, and declare the key with NOT ENFORCED")
@@ -63,25 +52,19 @@ struct ForeignKeyReader {
         return ForeignKey(
             name: name, table: table, columns: columns,
             referencedTable: try parts.map(\.sqlKey) == createdAs.map(\.sqlKey)
-                ? table : path.existing(parts), referencedColumns: referenced)
+                ? table : input.path.existing(parts), referencedColumns: referenced)
     }
 
-    private func name(at position: inout Int) -> String {
-        guard tokens.isWord(position, "CONSTRAINT"), let name = tokens.name(position + 1) else {
-            return ""
-        }
-        position += 2
-        return name
+    /// Takes `[CONSTRAINT name]` and some words. Nil without those words, and empty without a name.
+    private func takeName(before words: String...) -> String? {
+        let name = input.isAt("CONSTRAINT") ? input.tokens.name(input.position + 1) : nil
+        var next = input.position + (name == nil ? 0 : 2)
+        guard input.tokens.skip(words, at: &next) else { return nil }
+        input.position = next
+        return name ?? ""
     }
 
-    /// Empty if there is no list.
-    private func names(at position: inout Int) throws(SQLError) -> [String] {
-        guard tokens.isSymbol(position, "("), let close = tokens.closing(position) else {
-            return []
-        }
-        defer { position = close + 1 }
-        return try tokens.names(between: position, and: close) {
-            SQLError.syntax("expected a column name in a FOREIGN KEY, but found \($0)")
-        }
+    private func takeColumns() throws(SQLError) -> [String] {
+        try input.takeNames { "expected a column name in a FOREIGN KEY, but found \($0)" }
     }
 }

@@ -1,43 +1,47 @@
-internal import MarbleQuery
+package import MarbleQuery
 
-/// An `ALTER TABLE` of a column: `text` alters the temporary table.
+/// An `ALTER TABLE`.
 package struct SQLAlteration: Sendable, Equatable {
+    /// The name of an added constraint is empty if the statement has none.
+    package enum Action: Sendable, Equatable {
+        case rename(to: String)
+        /// An ordinary table becomes partitioned.
+        case partition(SQLPartitionKey)
+        /// Options are set or reset.
+        case options([SQLTableOption])
+        case column(ColumnChange)
+        case retype(SQLRetyping)
+        /// The expression is nil for `DROP DEFAULT`.
+        case setDefault(column: String, SQLText?)
+        case setNullable(column: String, Bool)
+        case identity(column: String, IdentityChange)
+        case addPrimaryKey([String], name: String)
+        case addUnique([String], name: String)
+        case addCheck(SQLText, name: String)
+        case addForeignKey(ForeignKey)
+        case dropConstraint(String, ifExists: Bool, isCascading: Bool)
+    }
+
+    /// A column is added, dropped or renamed.
+    package struct ColumnChange: Sendable, Equatable {
+        /// What follows the table's name, without the declarations, `DEFAULT` and `NOT NULL`.
+        package var action: SQLText
+        /// The name of an added column.
+        package var name: String?
+        package var defaultValue: SQLText?
+        /// Whether an added column is `NOT NULL`.
+        package var isRequired: Bool
+        package var declarations: SQLDeclarations
+    }
+
+    package enum IdentityChange: Sendable, Equatable {
+        case add(ColumnIdentity)
+        case drop(ifExists: Bool)
+        case restart(Int64?)
+        case setAlways(Bool)
+    }
+
     package var table: String
     package var ifExists: Bool
-    package var text: String
-    /// The `DEFAULT` expression of an added column, which later inserts also use. It isn't part of `text`.
-    package var defaultValue: String?
-    /// The column that has this default.
-    var defaultColumn: String?
-    /// Whether that default has another value for each row.
-    var hasVolatileDefault = false
-    /// Whether an added column is `NOT NULL`. That isn't part of `text` either.
-    package var isRequired = false
-    /// Set instead of `text` for a change of a default or a constraint.
-    package var constraint: SQLConstraintChange?
-    /// The name of an added primary key or check; empty if it has none.
-    package var constraintName: String = ""
-    /// Those of an added column.
-    package var declarations: SQLDeclarations = SQLDeclarations()
-
-    /// Whether the table's rows have to be copied.
-    package var rebuildsTable: Bool {
-        switch constraint {
-        case .addPrimaryKey?, .dropPrimaryKey?, .addCheck?: true
-        default: hasVolatileDefault || declarations.generatesValues
-        }
-    }
-
-    /// The statements that alter the temporary table. A default is set separately, because DuckDB 1.5 expands `ADD COLUMN`
-    /// with any default but a plain literal to several statements.
-    package var steps: [String] {
-        guard let defaultValue, let column = defaultColumn?.sqlName else { return [text] }
-        return [
-            text,
-            "ALTER TABLE \(StatementTree.target) ALTER \(column) SET DEFAULT (\(defaultValue))",
-        ]
-            // A trial must not use up a value of a sequence.
-            + (SequenceCall.arguments(in: defaultValue).isEmpty
-                ? ["UPDATE \(StatementTree.target) SET \(column) = DEFAULT"] : [])
-    }
+    package var action: Action
 }

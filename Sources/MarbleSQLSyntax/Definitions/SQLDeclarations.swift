@@ -5,7 +5,7 @@ package struct SQLDeclarations: Sendable, Equatable {
     /// By the `sqlKey` of their columns.
     package private(set) var identities: [[UInt8]: ColumnIdentity] = [:]
     /// The expressions of generated columns, likewise.
-    package private(set) var generations: [[UInt8]: String] = [:]
+    package private(set) var generations: [[UInt8]: SQLText] = [:]
     /// Those of them whose types DuckDB infers.
     package private(set) var untyped: Set<[UInt8]> = []
     package private(set) var foreignKeys: [ForeignKey] = []
@@ -13,71 +13,56 @@ package struct SQLDeclarations: Sendable, Equatable {
     package var generatesValues: Bool { !identities.isEmpty || !generations.isEmpty }
     package var isEmpty: Bool { !generatesValues && foreignKeys.isEmpty }
 
-    /// Reads the definitions of columns and constraints.
-    ///
-    /// - Returns: the statement without the declarations; nil if it has none.
-    mutating func read(_ items: [Range<Int>], by keys: ForeignKeyReader) throws(SQLError)
-        -> SQLTokens?
-    {
-        let tokens: SQLTokens = keys.tokens
-        var cuts: [(range: Range<Int>, text: String)] = []
+    init() {}
+
+    /// Reads the definitions of columns and constraints, and removes the declarations from the cursor's tokens.
+    init(removingFrom items: [Range<Int>], by keys: ForeignKeyReader) throws(SQLError) {
+        let (input, tokens) = (keys.input, keys.input.tokens)
+        var cuts: [SQLTokens.Replacement] = []
         for item in items where !item.isEmpty {
             if let key = try keys.constraint(item) {
                 foreignKeys.append(key)
                 // DuckDB accepts a trailing comma.
-                cuts.append(
-                    (
-                        item.lowerBound..<item.upperBound
-                            + (tokens.isSymbol(item.upperBound, ",") ? 1 : 0), " "
-                    ))
+                _ = input.skip(symbol: ",")
+                cuts.append((item.lowerBound..<input.position, " "))
                 continue
             }
-            guard let column = tokens.name(item.lowerBound),
-                !tokens.isWord(item.lowerBound, "CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK")
+            guard !input.isAt("CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK"),
+                let column = input.takeName()
             else { continue }
-            var position: Int = item.lowerBound + 1
-            while position < item.upperBound {
-                let start: Int = position
-                if let key = try keys.clause(of: column, at: &position) {
+            while input.position < item.upperBound {
+                let start = input.position
+                if let key = try keys.clause(of: column) {
                     foreignKeys.append(key)
-                    cuts.append((start..<position, " "))
-                } else if try readGeneration(of: column, tokens, at: &position) {
-                    let expression: String? =
-                        start == item.lowerBound + 1 ? generations[column.sqlKey] : nil
+                    cuts.append((start..<input.position, " "))
+                } else if try readGeneration(of: column, input) {
+                    let expression = start == item.lowerBound + 1 ? generations[column.sqlKey] : nil
                     if expression != nil { untyped.insert(column.sqlKey) }
-                    cuts.append((start..<position, expression.map { " AS (\($0)) " } ?? " "))
+                    cuts.append((start..<input.position, expression.map { " AS (\($0)) " } ?? " "))
                 } else {
-                    position = (tokens.closing(position) ?? position) + 1
+                    input.position = (tokens.closing(start) ?? start) + 1
                 }
             }
         }
-        return cuts.isEmpty ? nil : tokens.replacing(cuts)
+        input.tokens = tokens.replacing(cuts)
     }
 
-    private mutating func readGeneration(
-        of column: String, _ tokens: SQLTokens, at position: inout Int
-    ) throws(SQLError) -> Bool {
-        var reader: SequenceOptionReader = SequenceOptionReader(tokens: tokens, position: position)
-        let isRepeated: Bool = identities[column.sqlKey] != nil || generations[column.sqlKey] != nil
-        if let identity = try reader.identity() {
+    private mutating func readGeneration(of column: String, _ input: DefinitionCursor)
+        throws(SQLError) -> Bool
+    {
+        let isRepeated = identities[column.sqlKey] != nil || generations[column.sqlKey] != nil
+        if let identity = try SequenceReader(input: input).identity() {
             identities[column.sqlKey] = identity
         } else {
-            guard reader.skip("GENERATED", "ALWAYS", "AS") || reader.skip("AS") else {
-                return false
-            }
-            guard tokens.isSymbol(reader.position, "("), let close = tokens.closing(reader.position)
-            else {
+            guard input.skip("GENERATED", "ALWAYS", "AS") || input.skip("AS") else { return false }
+            guard let expression = input.takeGroup() else {
                 throw .syntax(
                     "expected an expression in parentheses after AS in column \"\(column)\"")
             }
-            generations[column.sqlKey] = tokens.text(reader.position + 1..<close)
-            reader.position = close + 1
-            _ = reader.skip("STORED") || reader.skip("VIRTUAL")
+            generations[column.sqlKey] = input.tokens[expression]
+            _ = input.skip("STORED") || input.skip("VIRTUAL")
         }
-        guard !isRepeated else {
-            throw .syntax("column \"\(column)\" has two GENERATED clauses; keep one")
-        }
-        position = reader.position
+        if isRepeated { throw .syntax("column \"\(column)\" has two GENERATED clauses; keep one") }
         return true
     }
 }

@@ -54,8 +54,7 @@ package struct SQLView: Codable, Sendable, Equatable {
 
     /// The statement that shows the view to one connection.
     package var creation: String {
-        let list: String =
-            aliases.isEmpty ? "" : " (\(aliases.map(\.sqlName).joined(separator: ", ")))"
+        let list = aliases.isEmpty ? "" : " (\(aliases.sqlList))"
         return "CREATE TEMP VIEW \(name.sqlName)\(list) AS \(query)"
     }
 }

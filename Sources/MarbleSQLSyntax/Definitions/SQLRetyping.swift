@@ -15,37 +15,34 @@ package struct SQLRetyping: Sendable, Equatable {
     /// What follows the table's name.
     package let action: SQLText
 
-    /// Reads the action at a position; nil for an action of another kind.
-    init?(_ tokens: SQLTokens, action start: Int) throws(SQLError) {
-        let end: Int = tokens.tokens.count
-        var position: Int = start + 1
-        func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
-        _ = skip("COLUMN")
-        let isCast: Bool = tokens.isWord(start, "ALTER")
-        if !isCast { _ = skip("IF", "NOT", "EXISTS") || skip("IF", "EXISTS") }
-        guard let column = tokens.name(position) else { return nil }
-        position += 1
-        guard
+    /// Takes the action; nil for an action of another kind.
+    init?(_ input: DefinitionCursor) throws(SQLError) {
+        let (tokens, clauses) = (input.tokens, ColumnClauses(tokens: input.tokens))
+        action = input.rest
+        let isCast = input.skip("ALTER")
+        guard isCast || input.skip("ADD") || input.skip("DROP") || input.skip("RENAME") else {
+            return nil
+        }
+        _ = input.skip("COLUMN")
+        if !isCast { _ = input.skip("IF", "NOT", "EXISTS") || input.skip("IF", "EXISTS") }
+        guard let column = input.takeName(),
             isCast
-                ? skip("TYPE") || skip("SET", "DATA", "TYPE")
-                : tokens.isWord(start, "ADD", "DROP", "RENAME") && tokens.isSymbol(position, ".")
+                ? input.skip("TYPE") || input.skip("SET", "DATA", "TYPE") : input.skip(symbol: ".")
         else { return nil }
-        let expression: Int? = tokens.first([isCast ? "USING" : "DEFAULT"], from: position)
-        let definition: Range<Int> = position..<(expression ?? end)
-        try ColumnClauses(tokens: tokens).check(definition, depth: 0)
-        for place in position..<end where tokens.tokens[place].depth == 0 {
+        let expression = tokens.first([isCast ? "USING" : "DEFAULT"], from: input.position)
+        try clauses.check(input.position..<(expression ?? input.end), depth: 0)
+        for place in input.rest.range where tokens.tokens[place].depth == 0 {
             guard !tokens.isSymbol(place, ",") else {
                 throw .unsupported(
                     "ALTER TABLE with several actions", "run them as separate statements")
             }
             guard !isCast, !tokens.isWord(place - 1, "IS"), !tokens.isSymbol(place - 1, "."),
-                tokens.areWords(place, ["NOT", "NULL"])
-                    || tokens.isWord(place, "PRIMARY", "UNIQUE", "CHECK", "REFERENCES")
+                clauses.beginsConstraint(place)
             else { continue }
             throw .unsupported("a constraint on a field of a struct", "add the field without it")
         }
         kind = !isCast ? .field : expression == nil ? .cast : .expression
         self.column = column
-        action = tokens[start..<end]
+        input.position = input.end
     }
 }

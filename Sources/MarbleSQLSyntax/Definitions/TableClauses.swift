@@ -2,62 +2,57 @@
 ///
 /// DuckDB never receives them, because its versions differ in whether they reject or ignore them.
 struct TableClauses {
-    let tokens: SQLTokens
+    let input: DefinitionCursor
+    private var tokens: SQLTokens { input.tokens }
 
     private static let partitionOption = "partition_by"
+    private static let repeatedKey: SQLError = .syntax(
+        "the partition key is specified more than once; keep one of them")
+    private static let starWithColumns: SQLError = .syntax(
+        "a partition key can't combine * with columns; specify primary key columns, or only * for a table without a primary key"
+    )
 
-    /// Reads the clauses of a `CREATE TABLE` that begin at `position`, and advances it past them.
-    func take(at position: inout Int, among names: [String] = SQLTableOption.names)
-        throws(SQLError) -> (
-            key: SQLPartitionKey?, options: [SQLTableOption]
-        )
-    {
+    /// Takes the clauses of a `CREATE`, whose options may have some names.
+    func take(_ names: [String]) throws(SQLError) -> (SQLPartitionKey?, [SQLTableOption]) {
         var keys: [SQLPartitionKey] = []
         var options: [SQLTableOption] = []
         while true {
-            if isPartitionClause(position) {
-                position += 2
-                keys.append(try partitionKey(takeList(at: &position, after: "PARTITIONED BY")))
-            } else if tokens.isWord(position, "WITH"), tokens.isSymbol(position + 1, "(") {
-                position += 1
-                for item in try takeList(at: &position, after: "WITH") {
-                    if isPartitionOption(item) {
-                        keys.append(try partitionOption(item))
-                    } else {
-                        try options.add(
-                            SQLTableOption(item, in: tokens, hasValue: true, among: names))
-                    }
+            while input.skip("PARTITIONED", "BY") { keys.append(try takePartitionKey()) }
+            guard tokens.isSymbol(input.position + 1, "("), input.skip("WITH") else { break }
+            for item in try takeList(after: "WITH") {
+                if isPartitionOption(item) {
+                    keys.append(try partitionOption(item))
+                } else {
+                    try options.add(SQLTableOption(item, in: tokens, hasValue: true, among: names))
                 }
-            } else {
-                break
             }
         }
         guard keys.count <= 1 else { throw Self.repeatedKey }
         return (keys.first, options)
     }
 
-    /// Refuses a `CREATE TABLE … AS` whose partition key is misplaced, or needs a primary key.
-    func checkCreation(_ key: SQLPartitionKey?, query: Range<Int>) throws(SQLError) {
-        guard !query.contains(where: { tokens.tokens[$0].depth == 0 && isPartitionClause($0) })
-        else { throw .syntax("PARTITIONED BY follows the query; move it before AS") }
-        guard case .columns? = key else { return }
-        throw SQLError(
-            .invalid,
-            "CREATE TABLE … AS creates a table without a primary key, which can't be partitioned by columns; use PARTITIONED BY (*), or create the table with a PRIMARY KEY and fill it with INSERT … SELECT"
-        )
+    /// An action of `ALTER TABLE` that sets or resets the partition key or options; nil for another action.
+    func action() throws(SQLError) -> SQLAlteration.Action? {
+        let isSet = input.skip("SET")
+        guard isSet || input.skip("RESET") else { return nil }
+        if input.skip("PARTITIONED", "BY") { return try partitioning(by: [], isSet: isSet) }
+        guard tokens.isSymbol(input.position, "(") else { return nil }
+        let items = try takeList(after: isSet ? "SET" : "RESET")
+        if items.contains(where: isPartitionOption) {
+            return try partitioning(by: items, isSet: isSet)
+        }
+        var options: [SQLTableOption] = []
+        for item in items { try options.add(SQLTableOption(item, in: tokens, hasValue: isSet)) }
+        try expectEnd(after: "the options")
+        return .options(options)
     }
 
-    /// The partition key that an action of `ALTER TABLE` sets; nil for an action that isn't about the partition key.
-    func partitionKey(setAt action: Int) throws(SQLError) -> SQLPartitionKey? {
-        guard tokens.isWord(action, "SET", "RESET") else { return nil }
-        var position = action + 1
-        var options: [Range<Int>] = []
-        if !isPartitionClause(position) {
-            options = (try? takeList(at: &position, after: "SET")) ?? []
-            guard options.contains(where: isPartitionOption) else { return nil }
-        }
+    /// - Parameter options: empty after `PARTITIONED BY`.
+    private func partitioning(by options: [Range<Int>], isSet: Bool) throws(SQLError)
+        -> SQLAlteration.Action
+    {
         let clause = options.isEmpty ? "PARTITIONED BY" : "(\(Self.partitionOption))"
-        guard tokens.isWord(action, "SET") else {
+        guard isSet else {
             throw .unsupported(
                 "ALTER TABLE … RESET \(clause)",
                 "a table's partitioning can't be removed. Create an ordinary table, copy the rows into it, and rename it"
@@ -69,45 +64,17 @@ struct TableClauses {
                 "\(Self.partitionOption) can't be set together with \(other.name); run separate statements"
             )
         }
-        var keys = try options.map { (item) throws(SQLError) in try partitionOption(item) }
-        if options.isEmpty {
-            position += 2
-            keys = [try partitionKey(takeList(at: &position, after: clause))]
-        }
+        let keys = try options.isEmpty ? [takePartitionKey()] : options.map(partitionOption)
         guard keys.count == 1 else { throw Self.repeatedKey }
-        guard position == tokens.tokens.count else {
-            throw .syntax(
-                "expected the end of the statement after SET \(clause); run other actions as separate statements"
-            )
-        }
-        return keys.first
+        try expectEnd(after: "SET \(clause)")
+        return .partition(keys[0])
     }
 
-    /// The options of an action `SET (…)` or `RESET (…)` of `ALTER TABLE`; nil for another action.
-    func options(changedAt action: Int) throws(SQLError) -> [SQLTableOption]? {
-        guard tokens.isWord(action, "SET", "RESET"), tokens.isSymbol(action + 1, "(") else {
-            return nil
-        }
-        let isSet: Bool = tokens.isWord(action, "SET")
-        var position: Int = action + 1
-        var options: [SQLTableOption] = []
-        for item in try takeList(at: &position, after: isSet ? "SET" : "RESET") {
-            try options.add(SQLTableOption(item, in: tokens, hasValue: isSet))
-        }
-        guard position == tokens.tokens.count else {
-            throw .syntax(
-                "expected the end of the statement after the options; run other actions as separate statements"
-            )
-        }
-        return options
-    }
-
-    private static var repeatedKey: SQLError {
-        .syntax("the partition key is specified more than once; keep one of them")
-    }
-
-    private func isPartitionClause(_ position: Int) -> Bool {
-        tokens.areWords(position, ["PARTITIONED", "BY"])
+    private func expectEnd(after clause: String) throws(SQLError) {
+        guard !input.isAtEnd else { return }
+        throw .syntax(
+            "expected the end of the statement after \(clause); run other actions as separate statements"
+        )
     }
 
     private func isPartitionOption(_ item: Range<Int>) -> Bool {
@@ -115,22 +82,19 @@ struct TableClauses {
             && (item.count == 1 || tokens.isSymbol(item.lowerBound + 1, "="))
     }
 
-    /// The items of the parenthesized list at `position`, of which none is empty.
-    private func takeList(
-        at position: inout Int, after clause: String
-    ) throws(SQLError) -> [Range<Int>] {
-        guard tokens.isSymbol(position, "("), let close = tokens.closing(position),
-            tokens.isSymbol(close, ")")
+    /// The items of a list in parentheses, of which none is empty.
+    private func takeList(after clause: String) throws(SQLError) -> [Range<Int>] {
+        guard let list = input.takeGroup(), tokens.isSymbol(list.upperBound, ")")
         else { throw .syntax("expected a list in parentheses after \(clause)") }
-        let items = tokens.items(position + 1..<close, depth: 1)
+        let items = tokens.items(list, depth: 1)
         guard !items.contains(where: \.isEmpty) else {
             throw .syntax("the list after \(clause) is empty, or has an empty item")
         }
-        position = close + 1
         return items
     }
 
-    private func partitionKey(_ items: [Range<Int>]) throws(SQLError) -> SQLPartitionKey {
+    private func takePartitionKey() throws(SQLError) -> SQLPartitionKey {
+        let items = try takeList(after: "PARTITIONED BY")
         var names: [String] = []
         for item in items {
             if item.count == 1, tokens.isSymbol(item.lowerBound, "*") {
@@ -152,12 +116,6 @@ struct TableClauses {
     private func isNumber(_ position: Int) -> Bool {
         guard case .word(let word) = tokens.tokens[position].kind else { return false }
         return word.utf8.first.map("0123456789".utf8.contains) == true
-    }
-
-    private static var starWithColumns: SQLError {
-        .syntax(
-            "a partition key can't combine * with columns; specify primary key columns, or only * for a table without a primary key"
-        )
     }
 
     /// `partition_by = 'a, b'`.
