@@ -69,7 +69,7 @@ struct MarbleCommand: ParsableCommand {
                 name: "Administration",
                 subcommands: [
                     MembersCommand.self, BalanceCommand.self, ConfigCommand.self, StoreCommand.self,
-                    TransactionsCommand.self, ManualCommand.self,
+                    TransactionsCommand.self, ManualCommand.self, PrintSQLCommand.self,
                 ]),
             CommandGroup(
                 name: "Backup and recovery",
