@@ -164,8 +164,7 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
                 }
             }
         } catch var error as FlightError {
-            // The excerpt shows the generated statement.
-            error.message = "\(subject) can't be evaluated: \(error.withoutExcerpt.message)"
+            error.message = "\(subject) can't be evaluated: \(error.message)"
             throw error
         }
     }

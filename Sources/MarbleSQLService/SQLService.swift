@@ -37,7 +37,7 @@ package struct SQLService: Sendable {
 
     var namedTypes: NamedTypes { NamedTypes(resolver, owner: names.typeOwner) }
 
-    var resolver: NameResolver { NameResolver(database, access: host.access) }
+    var resolver: NameResolver { NameResolver(host) }
 
     /// The service with the client's session, which is opened if it has none.
     func withSession() throws -> SQLService {
@@ -63,17 +63,17 @@ package struct SQLService: Sendable {
         return sql
     }
 
-    /// Runs `body`, and has its error name tables as the client does.
+    /// Runs `body`, and has its error quote the client's text, and name tables as the client does.
     func showingOwnNames<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch {
             guard var named = error.knownStatus else { throw error }
-            if names.isRewritten { named = named.withoutExcerpt }
-            let prefix: String = QualifiedName.prefix(
-                ofSession: session?.id ?? NameSession.placeholderID)
-            guard session != nil || names.isRewritten || named.message.contains(prefix) else {
-                throw error
+            let original = named.message
+            named.message.replace(
+                QualifiedName.prefix(ofSession: session?.id ?? NameSession.placeholderID), with: "")
+            if let excerpt = names.excerpt(for: named) {
+                (named.message, named.cause) = ("\(named.message)\n\n\(excerpt)", nil)
             }
-            named.message.replace(prefix, with: "")
+            guard session != nil || named.message != original else { throw error }
             throw named
         }
     }

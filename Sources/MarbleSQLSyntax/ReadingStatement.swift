@@ -14,17 +14,21 @@ package struct ReadingStatement {
         if isPragma, !pragmas.contains(tokens.name(start + 1)?.lowercased() ?? "") {
             throw UnsupportedStatement.error(sql)
         }
-        var words: [String] = []
-        for position in 0..<(isPragma ? end : start) {
-            guard
-                tokens.name(position) != nil || tokens.string(position) != nil
-                    || "(),.".contains(where: { tokens.isSymbol(position, $0) })
-            else { throw UnsupportedStatement.error(sql) }
-            words.append(tokens.text(position..<position + 1))
-        }
+        let words = try tokens.plainWords(before: isPragma ? end : start)
         query = isPragma ? nil : start == 0 ? sql.description : tokens.text(start..<end)
         text =
-            words.isEmpty
-            ? sql : SQLText((words + (query.map { [$0] } ?? [])).joined(separator: " "))
+            words.isEmpty ? sql : SQLText(SQLTokens(tokens, joining: words + [words.count..<end]))
+    }
+}
+
+extension SQLTokens {
+    /// A range for each of the first tokens. Refuses the statement unless they are names, plain strings and lists of those.
+    func plainWords(before end: Int) throws(SQLError) -> [Range<Int>] {
+        for position in 0..<end where name(position) == nil && string(position) == nil {
+            guard "(),.".contains(where: { isSymbol(position, $0) }) else {
+                throw UnsupportedStatement.error(SQLText(self))
+            }
+        }
+        return (0..<end).map { $0..<$0 + 1 }
     }
 }

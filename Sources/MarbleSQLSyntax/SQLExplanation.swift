@@ -1,6 +1,6 @@
 /// An `EXPLAIN`, divided into its own words and the statement that it explains.
 package struct SQLExplanation: Sendable, Equatable {
-    /// `EXPLAIN` with its options.
+    /// `EXPLAIN` with its options. They are checked, so that they can precede a statement of our own.
     package let words: String
     package let statement: SQLText
     /// Whether the statement runs.
@@ -10,11 +10,11 @@ package struct SQLExplanation: Sendable, Equatable {
     package enum Format: Sendable { case text, json, other }
 
     /// Nil for any other statement, and for one that explains an `EXPLAIN`.
-    package init?(_ written: SQLText) {
+    package init?(_ written: SQLText) throws(SQLError) {
         guard case let tokens = written.tokens, tokens.isWord(0, "EXPLAIN") else { return nil }
         let start: Int = Self.start(ofStatementIn: tokens)
         guard start < tokens.tokens.count, !tokens.isWord(start, "EXPLAIN") else { return nil }
-        words = tokens.text(0..<start)
+        words = try tokens.plainWords(before: start).map(tokens.text).joined(separator: " ")
         statement = tokens[start..<tokens.tokens.count]
         // DuckDB disregards a value after the option.
         isAnalyzed = (1..<start).contains { tokens.isWord($0, "ANALYZE", "ANALYSE") }

@@ -28,7 +28,6 @@ package enum UnsupportedStatement {
 
     /// The same by the kind of object after `CREATE`, `ALTER` or `DROP`.
     private static let objectRemedies: [String: String] = byWord([
-
         (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
         (["TRIGGER"], "subscribe to the table's changes instead"),
         (["MATERIALIZED"], "use CREATE OR REPLACE MATERIALIZED VIEW"),
@@ -68,12 +67,7 @@ package enum UnsupportedStatement {
 
     /// The words that name a statement, and the specific remedy if there is one.
     private static func identify(_ tokens: SQLTokens) -> (name: String, remedy: String?) {
-        func word(_ position: Int) -> String {
-            guard position < tokens.tokens.count,
-                case .word(let word) = tokens.tokens[position].kind
-            else { return "" }
-            return word
-        }
+        func word(_ position: Int) -> String { tokens.word(position) ?? "" }
         func name(_ count: Int) -> String {
             tokens.text(0..<min(count, tokens.tokens.count)).uppercased()
         }

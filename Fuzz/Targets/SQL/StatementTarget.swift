@@ -14,7 +14,7 @@ enum StatementTarget {
         _ = SQLColumnUse(by: text.subqueries, alias: "t")
         _ = try? ReadingStatement(text, pragmas: ["version"])
         _ = CatalogReference.replace(in: text) { _ in "x" }
-        guard let statement = parse(SQLExplanation(text)?.statement ?? text) else {
+        guard let statement = parse((try? SQLExplanation(text))?.statement ?? text) else {
             return .refused
         }
         guard case .rows(let change) = statement else { return .accepted }

@@ -15,7 +15,7 @@ final class ParsedSQL: @unchecked Sendable {
         guard !sql.utf8.contains(0) else { throw .syntax("the statement contains a NUL character") }
         count = duckdb.extract_statements(connection.handle, sql, &handle)
         if count != 1, let message = duckdb.extract_statements_error(handle), message.pointee != 0 {
-            throw SQLFailure.error(message)
+            throw SQLFailure.error(message, in: sql)
         }
     }
 

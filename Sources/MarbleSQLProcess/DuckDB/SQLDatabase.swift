@@ -105,6 +105,7 @@ package final class SQLDatabase: @unchecked Sendable {
             "CREATE MACRO date_bin(width, moment, origin := TIMESTAMP '1970-01-01') AS time_bucket(width, moment, origin)"
         )
         guard !limits.reachesFiles else { return }
+        try connection.run("SET GLOBAL errors_as_json = true")
         try SQLFileGuard.install(on: connection)
         try SequenceFunction.register(on: connection, for: self)
         try connection.run("SET enable_external_access = false")

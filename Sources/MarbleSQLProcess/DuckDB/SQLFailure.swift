@@ -1,10 +1,13 @@
 internal import CMarbleDuckDB
+internal import Foundation
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 
 /// Translates DuckDB's errors to statuses and reasons.
 ///
 /// This is the only place that reads DuckDB's messages. Its C API returns the errors of parsing and preparing as strings only, in
-/// the form `<type> Error: <message>`. Only the beginning counts, as the rest can quote a client's data.
+/// the form `<type> Error: <message>`. Only the beginning counts, as the rest can quote a client's data. With
+/// `errors_as_json`, most messages are JSON objects, which have the error's offset instead of an excerpt of the statement.
 enum SQLFailure {
     /// All other types are errors in the statement.
     private static let types: [(name: String, code: FlightStatusCode, reason: ErrorReason?)] = [
@@ -16,11 +19,33 @@ enum SQLFailure {
         ("INTERNAL", .internal, .sqlEngineFailed), ("FATAL", .internal, .sqlEngineFailed),
     ]
 
-    static func error(_ message: UnsafePointer<CChar>?) -> FlightError {
+    /// - Parameter sql: the text that has failed. The error's details then have its `SQLErrorPlace`, for the node.
+    static func error(_ message: UnsafePointer<CChar>?, in sql: String = "") -> FlightError {
         let text =
             message.map { String(cString: $0) } ?? "DuckDB reported an error without a message"
+        let head = text.prefix { $0 != "{" }
+        guard
+            let fields = try? JSONDecoder().decode(
+                [String: String].self, from: Data(text[head.endIndex...].utf8)),
+            let type = fields["exception_type"], let message = fields["exception_message"],
+            head.isEmpty || head == "\(type) Error: "
+        else { return status(of: text) }
+        var error = status(of: "\(type) Error: \(message)")
+        // The location has the form `[offset,length]`, and DuckDB 1 omits it.
+        let length = fields["location"]?.split { !$0.isNumber }.last.flatMap { Int($0) }
+        if [.invalidArgument, .unimplemented].contains(error.code),
+            let offset = fields["position"].flatMap({ Int($0) }),
+            var place = SQLErrorPlace(offset: offset, length: length, in: sql)
+        {
+            place.isOfEvaluation = !["Parser", "Binder", "Catalog"].contains(type)
+            error.details = try? Array(JSONEncoder().encode(place))
+        }
+        return error
+    }
+
+    private static func status(of text: String) -> FlightError {
         // Further lines suggest DuckDB's own tables, or settings that a statement can't change here.
-        if isOfMissingTable(text) {
+        if text.hasPrefix("Catalog Error: Table with name"), text.contains("does not exist") {
             return FlightError(.notFound, firstLine(text), reason: .tableNotFound)
         }
         if text.hasPrefix("Invalid Input Error: \(SQLFileGuard.refusal)") {
@@ -40,14 +65,7 @@ enum SQLFailure {
             type.code, type.reason == .outOfMemory ? firstLine(text) : text, reason: type.reason)
     }
 
-    private static func isOfMissingTable(_ text: String) -> Bool {
-        text.hasPrefix("Catalog Error: Table with name") && text.contains("does not exist")
-    }
-
-    private static func firstLine(_ text: String) -> String {
-        let lines = text.split(separator: "\n", maxSplits: 1)
-        return lines.first.map { String($0) } ?? text
-    }
+    private static func firstLine(_ text: String) -> String { String(text.prefix { $0 != "\n" }) }
 
     static func check(_ data: duckdb_error_data?) throws(FlightError) {
         guard data != nil else { return }

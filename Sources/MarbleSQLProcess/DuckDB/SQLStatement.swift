@@ -16,6 +16,8 @@ final class SQLStatement {
     private static let binderError: Int32 = 24
 
     private let connection: SQLConnection
+    /// The text to which the offsets of errors refer.
+    private let sql: String
     /// Empty for a statement without a client's parameters.
     private(set) var text: SQLText = .empty
     private(set) lazy var sites: ParameterSites = ParameterSites(parameterCount > 0 ? text : .empty)
@@ -57,6 +59,7 @@ final class SQLStatement {
         _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm(),
         isOnlyRun: Bool = false
     ) throws(FlightError) {
+        self.sql = sql
         self.form = form
         self.connection = connection
         let known = isOnlyRun ? ParsedSQL.recent[sql] : nil
@@ -75,7 +78,7 @@ final class SQLStatement {
         }
         guard duckdb.prepare_extracted_statement(connection.handle, parsed.handle, 0, &handle) == 0
         else {
-            throw SQLFailure.error(duckdb.prepare_error(handle))
+            throw SQLFailure.error(duckdb.prepare_error(handle), in: sql)
         }
     }
 
@@ -203,7 +206,7 @@ final class SQLStatement {
         defer { withExtendedLifetime(values) {} }
         for (position, value) in values.enumerated() {
             guard duckdb.bind_value(handle, idx_t(position + 1), value.handle) == 0 else {
-                throw SQLFailure.error(duckdb.prepare_error(handle))
+                throw SQLFailure.error(duckdb.prepare_error(handle), in: sql)
             }
         }
     }
@@ -232,7 +235,10 @@ final class SQLStatement {
             ? ScanHooks.execute(parsed.handle, on: connection, into: &result)
             : duckdb.execute_prepared_streaming(handle, &result) == 0
         guard !isStarted else { return nil }
-        return (SQLFailure.error(duckdb.result_error(&result)), duckdb.result_error_type(&result))
+        return (
+            SQLFailure.error(duckdb.result_error(&result), in: sql),
+            duckdb.result_error_type(&result)
+        )
     }
 
     /// Executes the statement with the first form of its parameters that DuckDB accepts.
@@ -283,7 +289,7 @@ final class SQLStatement {
             guard chunk != nil else { break }
             duckdb.destroy_data_chunk(&chunk)
         }
-        if let message = duckdb.result_error(&result) { throw SQLFailure.error(message) }
+        if let message = duckdb.result_error(&result) { throw SQLFailure.error(message, in: sql) }
     }
 
     /// The next rows of the result; nil at its end.
@@ -292,7 +298,9 @@ final class SQLStatement {
         var chunk = ScanHooks.fetchChunk(&result)
         defer { duckdb.destroy_data_chunk(&chunk) }
         guard chunk != nil else {
-            if let message = duckdb.result_error(&result) { throw SQLFailure.error(message) }
+            if let message = duckdb.result_error(&result) {
+                throw SQLFailure.error(message, in: sql)
+            }
             return nil
         }
         return try resultColumns.batch(of: chunk, options: options)

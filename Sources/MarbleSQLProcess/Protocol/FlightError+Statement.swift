@@ -1,3 +1,4 @@
+internal import Foundation
 package import MarbleFlight
 package import MarbleSQLSyntax
 
@@ -18,6 +19,15 @@ extension SQLError {
 extension FlightError {
     package static func unsupported(_ what: String, _ remedy: String) -> FlightError {
         SQLError.unsupported(what, remedy).status
+    }
+
+    /// An error of the SQL process with its `SQLErrorPlace` as the cause, because clients must not receive it in the details.
+    package var withPlace: FlightError {
+        guard let details else { return self }
+        var error = self
+        error.cause = try? JSONDecoder().decode(SQLErrorPlace.self, from: Data(details))
+        error.details = nil
+        return error
     }
 
     static func syntax(_ message: String) -> FlightError { SQLError(.syntax, message).status }

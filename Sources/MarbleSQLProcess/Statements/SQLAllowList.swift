@@ -23,7 +23,7 @@ enum SQLAllowList {
                 "table_info", "user_agent", "version",
             ].map { "pragma_\($0)" })
     /// Those that DuckDB expands to a query of the catalog.
-    private static let pragmas: Set = [
+    static let pragmas: Set = [
         "collations", "database_list", "database_size", "extension_versions", "functions",
         "metadata_info", "platform", "show", "show_databases", "show_tables",
         "show_tables_expanded", "table_info", "user_agent", "version",
@@ -63,18 +63,5 @@ enum SQLAllowList {
             .permissionDenied,
             "the function \(function)() isn't available: statements can't access the node's files, extensions or settings. Load files with marble import"
         )
-    }
-
-    /// The checked words of an `EXPLAIN`, to put before a statement of our own.
-    static func explanation(_ words: String) throws(FlightError) -> String {
-        let query: String = "SELECT 1"
-        let reading = try reading("\(words) \(query)")
-        guard reading.query == query else { throw UnsupportedStatement.error(reading.text).status }
-        return String(reading.text.description.dropLast(query.count))
-    }
-
-    /// Reads a statement that is claimed to only read.
-    static func reading(_ sql: String) throws(FlightError) -> ReadingStatement {
-        try parsing { () throws(SQLError) in try ReadingStatement(SQLText(sql), pragmas: pragmas) }
     }
 }

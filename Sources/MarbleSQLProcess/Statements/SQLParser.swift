@@ -1,7 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleSQLSyntax
-internal import NIOConcurrencyHelpers
 
 /// A request's statement, and for a change the one that reads its rows.
 typealias CheckedTexts = (statement: SQLText, result: SQLText?)
@@ -11,12 +10,9 @@ final class SQLParser: Sendable {
     private let database: SQLDatabase
     private let threads: StatementThreads
     /// The checked trees of recent queries: programs repeat them with other parameters.
-    private let cache = NIOLockedValueBox<
-        (trees: [ExactText: [SQLSyntaxTree]], textByteCount: Int)
-    >(([:], 0))
-    /// A tree is far larger than its text.
-    private static let cacheByteCountMax: Int = 256 << 10
-    private static let cacheCountMax = 1000
+    ///
+    /// A tree is far larger than its text, which the limit counts.
+    private let cache = BoundedCache<ExactText, [SQLSyntaxTree]>(costMax: 256 << 10)
     private static let cachedTextByteCountMax = 10_000
 
     init(database: SQLDatabase, threads: StatementThreads) {
@@ -34,8 +30,12 @@ final class SQLParser: Sendable {
         for view in request.names?.views ?? [] {
             views.append(try await requiredTrees(of: view.query))
         }
+        let further = request.change.map { $0.preparations + $0.steps + [$0.result] } ?? []
+        let texts = ([request.sql] + further).map { SQLText($0) }
         guard let change = request.change else {
-            let reading = try SQLAllowList.reading(request.sql)
+            let reading = try parsing { () throws(SQLError) in
+                try ReadingStatement(texts[0], pragmas: SQLAllowList.pragmas)
+            }
             guard let query = reading.query else { return ((reading.text, nil), .pragma) }
             guard let trees = try await trees(of: query) else {
                 throw UnsupportedStatement.error(reading.text).status
@@ -43,9 +43,6 @@ final class SQLParser: Sendable {
             return ((reading.text, nil), SQLSyntax(trees, views: views, parameters: parameters))
         }
         // DuckDB serializes only queries. Outside the main one, a client's SQL can read only in subqueries, as of RETURNING.
-        let texts = ([request.sql] + change.preparations + change.steps + [change.result]).map {
-            SQLText($0)
-        }
         let unparsed = texts.dropFirst(change.reads == nil ? 0 : 1)
         for text in unparsed { try SQLAllowList.checkFunctions(in: text) }
         let subqueries = unparsed.flatMap(\.subqueries).map(\.description)
@@ -61,8 +58,7 @@ final class SQLParser: Sendable {
 
     /// The checked tree of a query; nil for any other statement, such as `EXPLAIN`.
     func tree(ofQuery sql: String) async throws -> SQLSyntaxTree? {
-        guard try SQLAllowList.reading(sql).query?.exact == sql.exact else { return nil }
-        return try await trees(of: sql)?.first
+        try await trees(of: sql)?.first
     }
 
     private func requiredTrees(of query: String) async throws -> [SQLSyntaxTree] {
@@ -74,7 +70,7 @@ final class SQLParser: Sendable {
 
     /// The tree of a query, followed by those of the strings that it passes to `query()`; nil if it is no query.
     private func trees(of query: String) async throws -> [SQLSyntaxTree]? {
-        if let known = cache.withLockedValue({ $0.trees[query.exact] }) { return known }
+        if let known = cache[query.exact] { return known }
         let parsed = try await threads.run { [database] in
             try SQLSyntaxTree.parse(query, in: database)
         }
@@ -90,15 +86,7 @@ final class SQLParser: Sendable {
         }
         for text in nested { trees += try await requiredTrees(of: text) }
         guard query.utf8.count <= Self.cachedTextByteCountMax else { return trees }
-        cache.withLockedValue { cache in
-            if cache.trees.count >= Self.cacheCountMax
-                || cache.textByteCount > Self.cacheByteCountMax
-            {
-                cache = ([:], 0)
-            }
-            cache.trees[query.exact] = trees
-            cache.textByteCount += query.utf8.count
-        }
+        cache.insert(trees, for: query.exact, cost: max(query.utf8.count, 256))
         return trees
     }
 }

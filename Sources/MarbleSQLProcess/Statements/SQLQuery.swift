@@ -58,7 +58,7 @@ final class SQLQuery: @unchecked Sendable {
             sql = try workspace.defineNames(for: sql)
             // Parsing already evaluates a `PRAGMA`, so statements about the catalog are never reused.
             statement = try SQLStatement(
-                sql, after: try change?.explanation.map(SQLAllowList.explanation) ?? "",
+                sql, after: change?.explanation.map { $0 + " " } ?? "",
                 on: workspace.connection, form: form, isOnlyRun: isOnlyRun && inputs.catalog == nil)
         } catch {
             throw workspace.callbackFailure ?? error

@@ -10,11 +10,20 @@ struct NameResolver: Sendable {
         let objects: CatalogObjects
         /// Schemas and views that the caller may not read don't exist for it.
         let access: TableAccess
-        /// The stored name of the table that a name stands for, in any case.
-        let table: @Sendable (String) -> String?
-        let schemaMessage: @Sendable (_ table: String) -> ByteBuffer?
+        let current: SharedCatalog
+        let snapshot: DatabaseState?
+        let systemTables: any SystemTableSource
         /// A view that is about to be created or replaced.
         var pending: SQLView?
+
+        private func outline(_ name: String) -> DatabaseState.TableOutline? {
+            try? snapshot?.outline(of: name) ?? current.outline(of: name)
+        }
+
+        /// The stored name of the table that a name stands for, in any case.
+        private func table(_ name: String) -> String? {
+            snapshot == nil && current.hasTable(named: name) ? name : outline(name)?.name
+        }
 
         func schema(named name: String) -> String? {
             access.shows(schema: name) ? objects.object(.schema, named: name)?.name : nil
@@ -29,6 +38,10 @@ struct NameResolver: Sendable {
         func hasRelation(_ stored: String) -> Bool {
             isPending(stored) || objects.object(.view, named: stored) != nil || table(stored) != nil
                 || !objects.materializedViews.named(stored).isEmpty
+        }
+
+        func hasSystemTable(_ name: String) -> Bool {
+            systemTables.definitions(for: access).contains { $0.name.name.sqlKey == name.sqlKey }
         }
 
         func hasObject(_ stored: String, in namespace: SQLNamespace) -> Bool {
@@ -68,7 +81,7 @@ struct NameResolver: Sendable {
         func hasSources(of view: ViewDefinition, reading relations: Set<String>) -> Bool {
             let sources = Set<[UInt8]>(view.sources.map(\.sqlKey))
             var messages: [String: ByteBuffer] = [:]
-            for name in view.sources { messages[name] = schemaMessage(name) }
+            for name in view.sources { messages[name] = outline(name)?.schemaMessage }
             return relations.allSatisfy { sources.contains($0.sqlKey) || !hasRelation($0) }
                 && ViewBinder.digest(of: view.sources, schemaMessages: messages, objects)
                     == view.digest
@@ -91,24 +104,12 @@ struct NameResolver: Sendable {
     private var catalog: Catalog
     private let session: NameSession?
 
-    /// Uses the catalog as it is now.
-    init(_ database: Database, access: TableAccess) {
-        session = access.session
+    /// - Parameter snapshot: one of all tables; nil for the catalog as it is now.
+    init(_ host: any SQLHost, snapshot: DatabaseState? = nil) {
+        session = host.access.session
         catalog = Catalog(
-            objects: database.catalog.objects, access: access,
-            table: { name in
-                database.catalog.hasTable(named: name)
-                    ? name : (try? database.catalog.outline(of: name))?.name
-            }, schemaMessage: { (try? database.catalog.outline(of: $0))?.schemaMessage })
-    }
-
-    /// Uses the catalog of a snapshot of all tables.
-    init(_ state: DatabaseState, access: TableAccess) {
-        session = access.session
-        catalog = Catalog(
-            objects: state.objects, access: access,
-            table: { (try? state.outline(of: $0))?.name },
-            schemaMessage: { (try? state.outline(of: $0))?.schemaMessage })
+            objects: snapshot?.objects ?? host.database.catalog.objects, access: host.access,
+            current: host.database.catalog, snapshot: snapshot, systemTables: host.systemTables)
     }
 
     /// Without a session, new temporary names get a placeholder for its ID.
@@ -131,9 +132,7 @@ struct NameResolver: Sendable {
     var hasTypes: Bool { catalog.objects.contains(.type) }
 
     func names(of text: SQLResolvedText) throws(FlightError) -> StatementNames {
-        try expand(
-            text.relations,
-            into: StatementNames(spellings: text.spellings, isRewritten: text.isRewritten))
+        try expand(text.relations, into: StatementNames(spellings: text.spellings))
     }
 
     /// The names of a query of a view that isn't in the catalog yet.
@@ -191,7 +190,6 @@ struct NameResolver: Sendable {
         view.query = text.text
         expansion.names.views.append(view)
         expansion.names.spellings.formUnion(text.spellings)
-        expansion.names.isRewritten = true
         return depth
     }
 

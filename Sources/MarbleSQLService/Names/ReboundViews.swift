@@ -1,6 +1,6 @@
 internal import Foundation
 internal import MarbleArrow
-internal import NIOConcurrencyHelpers
+internal import MarbleSQLProcess
 
 /// The current columns of views whose sources have changed since their creation.
 ///
@@ -28,28 +28,16 @@ final class ReboundViews: Sendable {
         var visibility: [[ExactText]]?
     }
 
-    private struct Known {
-        var entries: [Key: Entry] = [:]
-        var byteCount: Int = 0
-    }
-
     /// As much as the definitions of all views can take.
-    private static let byteCountMax: Int = 64 << 20
-
-    private let known = NIOLockedValueBox<Known>(Known())
+    private let known = BoundedCache<Key, Entry>(costMax: 64 << 20)
 
     /// - Parameter view: a stored name.
     func find(_ view: String, for access: TableAccess) -> Entry? {
-        let key = Key(view: view.exact, visibility: access.visibility)
-        return known.withLockedValue { $0.entries[key] }
+        known[Key(view: view.exact, visibility: access.visibility)]
     }
 
     func remember(_ entry: Entry, of view: String, for access: TableAccess) {
         let key = Key(view: view.exact, visibility: access.visibility)
-        known.withLockedValue { known in
-            if known.byteCount > Self.byteCountMax { known = Known() }
-            let replaced: Entry? = known.entries.updateValue(entry, forKey: key)
-            known.byteCount += entry.byteCount - (replaced?.byteCount ?? 0)
-        }
+        known.insert(entry, for: key, cost: entry.byteCount)
     }
 }

@@ -12,8 +12,18 @@ struct StatementNames: Sendable {
     /// The table whose columns it defines. That table's schema is searched first for their types.
     var typeOwner: String?
     var spellings = SQLSpellings()
-    /// Whether DuckDB sees a text that the client hasn't written.
-    var isRewritten: Bool = false
+    /// The client's text, which errors quote; nil unless it is a query or a change of rows.
+    var written: String?
+    /// Whether DuckDB may evaluate the defaults of a table.
+    var isInsert: Bool = false
+
+    /// The client's line that an error is about, if that is known.
+    func excerpt(for error: FlightError) -> String? {
+        guard let place = error.cause as? SQLErrorPlace,
+            !place.isOfEvaluation || views.isEmpty && !isInsert
+        else { return nil }
+        return written.flatMap(place.excerpt)
+    }
 
     /// A result's columns, with the client's names of tables in their own.
     func respelled(_ schema: ArrowSchema) -> ArrowSchema {

@@ -16,20 +16,14 @@ struct ViewBinder: Sendable {
         let names: StatementNames = try sql.resolver.names(ofNew: view)
         let binder: SQLService = try sql.bound(to: names)
         // Before the binding, so that a concurrent change leaves the definition outdated, not wrong.
-        let (sources, digest) = try sources(of: view, names)
+        let (sources, digest) = sources(of: view, names)
         let query: String = "SELECT * FROM \(view.name.sqlName)"
         let schema: ArrowSchema = try await binder.process.describe(
             SQLRequest(sql: query), from: .definitions
         ).schema
-        var types: [String] = []
-        var decoder = FlightBatchDecoder(validation: .structure)
-        let request = try SQLRequest(sql: "SELECT column_type FROM (DESCRIBE \(query))")
-        try await binder.process.read(request, from: .definitions) { data in
-            guard let batch = try decoder.decode(data) else { return }
-            for row in 0..<batch.rowCount {
-                if case .text(let type) = batch.columns[0].value(at: row) { types.append(type) }
-            }
-        }
+        let types = try await binder.process.texts(
+            of: "SELECT column_type FROM (DESCRIBE \(query))"
+        ).compactMap { $0[0] }
         guard types.count == schema.fields.count else {
             throw FlightError(
                 .aborted,
@@ -49,18 +43,11 @@ struct ViewBinder: Sendable {
     /// The tables and other views that a view reads at any depth, and their digest.
     private func sources(
         of view: SQLView, _ names: StatementNames
-    ) throws -> (names: [String], digest: String) {
+    ) -> (names: [String], digest: String) {
         let database: Database = sql.host.database
         var tables: [String: DatabaseState.TableOutline] = [:]
-        for read in names.views {
-            let text = try parsing { () throws(SQLError) in
-                try SQLResolvedText(read.text, path: SQLSearchPath())
-            }
-            for name in text.relations {
-                if let table = try? database.catalog.outline(of: name) {
-                    tables[table.name] = table
-                }
-            }
+        for name in names.tables {
+            if let table = try? database.catalog.outline(of: name) { tables[table.name] = table }
         }
         let views: [String] = names.views.map(\.name).filter { $0.sqlKey != view.name.sqlKey }
         let sources: [String] = tables.keys.sorted() + views

@@ -21,7 +21,7 @@ package struct QueryDivision: Sendable {
         let statement = try sql.parser(in: nil).current(prepared.parsed, ticket, in: nil)
         request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
         guard statement.names.views.isEmpty,
-            let found = try await sql.process.rowwiseScan(of: request),
+            let found = try await sql.bound(to: statement.names).process.rowwiseScan(of: request),
             let table = try? sql.table(found.table), database.isDistributed(table: table.name),
             // A lookup by key takes less time than pinning a snapshot.
             statement.pointQuery?.request(for: table, ticket.parameters) == nil

@@ -61,6 +61,7 @@ package struct SQLSession: Sendable {
     ) async throws {
         try await track(ticket) {
             let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
+            let sql = try sql.bound(to: StatementNames(written: ticket.sql))
             try await sql.process.read(request, from: .endpoint(shards)) {
                 try await take(SQLResultPart($0))
             }

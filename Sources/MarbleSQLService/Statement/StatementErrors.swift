@@ -35,29 +35,23 @@ extension FlightError {
             cause: self)
     }
 
-    /// DuckDB's error without its excerpt of the statement.
-    var withoutExcerpt: FlightError {
-        var error = self
-        if let text = message.range(of: "\n\nLINE ") {
-            error.message = String(message[..<text.lowerBound])
-        }
-        return error
-    }
-
-    /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
+    /// DuckDB's error for the statement that finds a change's rows, without the names of our scratch tables and columns.
     func about(_ change: StatementTree) -> FlightError {
-        var error: FlightError = withoutExcerpt
+        var error = self
         for name in [StatementTree.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")
         }
-        guard case .rows(.edit) = change, code == .invalidArgument else { return error }
+        guard case .rows(.edit(let edit)) = change, code == .invalidArgument else { return error }
         // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
         error.message.replace(
             #/"[^"\n]*marble:row", |(?:, |\nCandidate bindings: )"[^"\n]*marble:row"/#, with: "")
         // An aggregate turns the search into a grouped query, and DuckDB then blames that column.
-        error.message.replace(
-            #/column "marble:row" must appear in the GROUP BY (?s:.*)/#,
-            with: "a new value can't be an aggregate function; compute it in a subquery")
+        if (cause as? SQLErrorPlace)?.isAt("\(edit.alias).\(SQLNumberedRows.column.sqlName)")
+            == true
+        {
+            error.message =
+                "Binder Error: a new value can't be an aggregate function; compute it in a subquery"
+        }
         return error
     }
 

@@ -83,17 +83,18 @@ struct StatementParser: Sendable {
     private func resolve(
         _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?
     ) throws(FlightError) -> ParsedStatement {
-        let resolver: NameResolver =
-            snapshot.map { NameResolver($0, access: host.access) } ?? sql.resolver
+        let resolver = NameResolver(host, snapshot: snapshot)
         let (path, whole) = (resolver.path, SQLText(written))
-        let explanation = SQLExplanation(whole)
-        let (text, change) = try parsing { () throws(SQLError) in
+        let (explanation, text, change) = try parsing { () throws(SQLError) in
+            let explanation = try SQLExplanation(whole)
             let text = try SQLResolvedText(explanation?.statement ?? whole, path: path)
-            return (text, try StatementTree(text, path: path))
+            return (explanation, text, try StatementTree(text, path: path))
         }
         if case .rows(.edit(let edit)) = change, !edit.isMerge { try checkExists(edit.table) }
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
+        if change == .query || change.changesRows { names.written = written }
+        if case .rows(.insert) = change { names.isInsert = true }
         let statement = ParsedStatement(
             text, change: change, names: names, catalogVersion: catalogVersion)
         return try explanation?.explaining(statement, sql) ?? statement

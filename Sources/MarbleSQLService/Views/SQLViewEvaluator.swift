@@ -34,7 +34,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
             refresh.view, try ViewProgram(refresh.view)
         )
         let names: StatementNames = StatementNames(
-            views: try Self.hidingAddedColumns(from: program.views, in: refresh), isRewritten: true)
+            views: try Self.hidingAddedColumns(from: program.views, in: refresh))
         let workspace: RefreshWorkspace = RefreshWorkspace(
             refresh, sql: try sql.bound(to: names), timeZone: program.timeZone)
         func table(_ name: String) throws -> PlanRun.Table {

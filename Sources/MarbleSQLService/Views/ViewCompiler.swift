@@ -216,7 +216,7 @@ struct ViewCompiler {
         } catch let error as FlightError where error.code == .invalidArgument {
             // DuckDB has accepted the whole query.
             construct =
-                "an expression that can't be evaluated apart from its query (\(error.withoutExcerpt.message))"
+                "an expression that can't be evaluated apart from its query (\(error.message))"
         }
         throw FlightError(
             .unimplemented,

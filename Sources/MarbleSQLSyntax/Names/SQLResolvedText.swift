@@ -3,7 +3,6 @@
 /// DuckDB can show tables to a single statement only in its schema `temp.main`, so it must not see any other schema.
 package struct SQLResolvedText: Sendable {
     package var text: String { tokens.text(replacing: []) }
-    package private(set) var isRewritten: Bool = false
     /// The tokens of `text`.
     private(set) var tokens: SQLTokens
     /// The stored names that it reads, which needn't exist.
@@ -27,10 +26,7 @@ package struct SQLResolvedText: Sendable {
     private init(
         _ written: SQLTokens, path: SQLSearchPath, isOuterCommonTable: ([String]) -> Bool
     ) throws(SQLError) {
-        tokens = written
-        if let resolved = try SequenceReferences.resolved(in: tokens, path: path) {
-            (tokens, isRewritten) = (resolved, true)
-        }
+        tokens = try SequenceReferences.resolved(in: written, path: path)
         guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
         let found = TableReferences(tokens, from: start)
         for schema in found.listedSchemas { try path.checkAccess(toSchema: schema) }
@@ -87,9 +83,7 @@ package struct SQLResolvedText: Sendable {
                 replacements.append((reference.range, text + " "))
             }
         }
-        guard !replacements.isEmpty else { return }
         tokens = tokens.replacing(replacements)
-        isRewritten = true
     }
 
     /// `main.t` and `temp.t` may be temporary tables, but `memory.t` is not.

@@ -11,6 +11,8 @@ package protocol SQLNameCatalog: Sendable {
     func hasRelation(_ stored: String) -> Bool
     /// The same for a type or sequence.
     func hasObject(_ stored: String, in namespace: SQLNamespace) -> Bool
+    /// Whether the schema `marble` has a table that the caller may read.
+    func hasSystemTable(_ name: String) -> Bool
     /// Whether the caller has grants, and nothing that it may read has a stored name.
     func isOutOfSight(_ stored: String, in namespace: SQLNamespace) -> Bool
     /// The name of the materialized view with a stored name, in any case; nil unless the caller may drop it.
@@ -83,7 +85,16 @@ package struct SQLSearchPath: Sendable {
     func relation(_ parts: [String], isChanged: Bool = false) throws(SQLError) -> Relation? {
         let name: String = parts.last ?? ""
         let found: Relation
-        switch try qualifier(of: parts) {
+        var qualifier = try qualifier(of: parts)
+        // Any other object of the system schema is missing, so `IF EXISTS` applies to it.
+        if case .system = qualifier, isChanged,
+            namespace != .relations || catalog?.hasSystemTable(name) == false
+        {
+            try catalog?.checkAccess(toSchema: SystemTableName.schema)
+            guard !exists("\(SystemTableName.schema).\(name)") else { throw Self.builtIn(parts) }
+            qualifier = .schema(SystemTableName.schema)
+        }
+        switch qualifier {
         case .builtIn: return nil
         case .system:
             return Relation(stored: SystemTableName.stored(name), schema: SystemTableName.schema)

@@ -5,8 +5,8 @@ package enum SequenceReferences {
     package static let needsLiteral: SQLError = .unsupported(
         "nextval() with this argument", "pass the sequence's name as a string literal")
 
-    /// The text with stored names; nil if it has them.
-    static func resolved(in tokens: SQLTokens, path: SQLSearchPath) throws(SQLError) -> SQLTokens? {
+    /// The text with stored names.
+    static func resolved(in tokens: SQLTokens, path: SQLSearchPath) throws(SQLError) -> SQLTokens {
         var replacements: [(range: Range<Int>, text: String)] = []
         for position in tokens.tokens.indices {
             guard tokens.isSymbol(position + 1, "("),
@@ -30,6 +30,6 @@ package enum SequenceReferences {
                     (position + 2..<position + 3, SequenceCall.argument(for: [stored])))
             }
         }
-        return replacements.isEmpty ? nil : tokens.replacing(replacements)
+        return tokens.replacing(replacements)
     }
 }

@@ -144,35 +144,21 @@ struct MergeReader {
             action: action)
     }
 
+    /// The actions that consist of keywords only.
+    private static let fixedActions: [String: SQLEdit.Action] = [
+        "DELETE": .delete, "DO NOTHING": .nothing, "ERROR": .error(message: nil),
+        "UPDATE": .update(.byPosition), "UPDATE SET *": .update(.byPosition),
+        "UPDATE BY POSITION": .update(.byPosition), "UPDATE BY NAME": .update(.byName),
+        "INSERT": .insert(.byPosition), "INSERT *": .insert(.byPosition),
+        "INSERT BY POSITION": .insert(.byPosition), "INSERT BY POSITION *": .insert(.byPosition),
+        "INSERT BY NAME": .insert(.byName), "INSERT BY NAME *": .insert(.byName),
+        "INSERT DEFAULT VALUES": .insert(.listed(columns: [], expressions: [])),
+    ]
+
     private func action(_ range: Range<Int>) throws(SQLError) -> SQLEdit.Action {
-        func consists(of words: String...) -> Bool {
-            range.count == words.count
-                && zip(range, words).allSatisfy {
-                    $1 == "*" ? tokens.isSymbol($0, "*") : tokens.isWord($0, $1)
-                }
-        }
+        let words = range.map { tokens.word($0) ?? tokens.text($0..<$0 + 1) }
+        if let action = Self.fixedActions[words.joined(separator: " ")] { return action }
         let start: Int = range.lowerBound
-        if consists(of: "DELETE") { return .delete }
-        if consists(of: "DO", "NOTHING") { return .nothing }
-        if consists(of: "ERROR") { return .error(message: nil) }
-        if consists(of: "UPDATE") || consists(of: "UPDATE", "SET", "*")
-            || consists(of: "UPDATE", "BY", "POSITION")
-        {
-            return .update(.byPosition)
-        }
-        if consists(of: "UPDATE", "BY", "NAME") { return .update(.byName) }
-        if consists(of: "INSERT") || consists(of: "INSERT", "*")
-            || consists(of: "INSERT", "BY", "POSITION")
-            || consists(of: "INSERT", "BY", "POSITION", "*")
-        {
-            return .insert(.byPosition)
-        }
-        if consists(of: "INSERT", "BY", "NAME") || consists(of: "INSERT", "BY", "NAME", "*") {
-            return .insert(.byName)
-        }
-        if consists(of: "INSERT", "DEFAULT", "VALUES") {
-            return .insert(.listed(columns: [], expressions: []))
-        }
         if range.count > 1, tokens.isWord(start, "ERROR") {
             return .error(message: try expression(start + 1..<range.upperBound).description)
         }

@@ -32,11 +32,13 @@ package struct SQLKeyedUpdate {
         let used = Set(own.values).sorted()
         let renumbered = Dictionary(uniqueKeysWithValues: zip(used, 1...))
         let digits = Set(sites.flatMap { $0.tokens.dropFirst() })
-        func parameter(at position: Int) -> String? {
-            digits.contains(position) ? "" : own[position].map { " $\(renumbered[$0] ?? 1) " }
-        }
-        expressions = assigned.map { "(\(text.text($0.range, replacing: parameter)))" }.joined(
-            separator: ", ")
+        expressions = assigned.map { value in
+            let parameters = value.range.enumerated().compactMap { offset, position in
+                (digits.contains(position) ? "" : own[position].map { " $\(renumbered[$0] ?? 1) " })
+                    .map { (offset..<offset + 1, $0) }
+            }
+            return "(\(value.tokens.text(replacing: parameters)))"
+        }.joined(separator: ", ")
         (self.values, positions) = (values, used.map { $0 - 1 })
     }
 }

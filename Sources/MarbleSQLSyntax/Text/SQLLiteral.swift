@@ -50,16 +50,14 @@ struct SQLLiteralReader {
     }
 
     mutating func takeName() -> String? {
-        switch kind {
-        case .name(let name):
-            position += 1
-            return name
-        case .word(let word)
-        where !Self.keywords.contains(word) && word.first?.isNumber == false:
-            position += 1
-            return tokens.text(position - 1..<position)
-        default: return nil
+        guard position < end, let name = tokens.name(position) else { return nil }
+        if let word = tokens.word(position),
+            Self.keywords.contains(word) || word.first?.isNumber != false
+        {
+            return nil
         }
+        position += 1
+        return name
     }
 
     /// A table's name, and steps over the alias that `SQLResolvedText` gives it.

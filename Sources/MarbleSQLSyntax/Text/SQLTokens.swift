@@ -24,47 +24,55 @@ struct SQLTokens {
 
     typealias Replacement = (range: Range<Int>, text: String)
 
-    private let bytes: [UInt8]
+    private var bytes: [UInt8] = []
     private(set) var tokens: [Token] = []
+    /// The positions of the parentheses that are open.
+    private var open: [Int] = []
+    private var isMalformed: Bool = false
+
     /// Whether a quote, comment or parenthesis is left open, or a parenthesis is closed too often.
-    private(set) var isUnbalanced = false
+    var isUnbalanced: Bool { isMalformed || !open.isEmpty }
 
     /// - Parameter keepsEnd: whether to keep semicolons at the beginning and the end, which a single statement doesn't need.
     init(_ sql: String, keepsEnd: Bool = false) {
-        bytes = Array(sql.utf8)
-        read(keepsStart: keepsEnd)
+        read(sql, keepsStart: keepsEnd)
         while !keepsEnd, tokens.last?.kind == .symbol(";") { tokens.removeLast() }
     }
 
-    /// A range of another text's tokens, without reading them again.
-    init(_ whole: SQLTokens, _ range: Range<Int>) {
-        let first = whole.tokens[range].first
-        let start = first?.range.lowerBound ?? 0
-        bytes = Array(whole.bytes[start..<(whole.tokens[range].last?.range.upperBound ?? 0)])
-        isUnbalanced = whole.isUnbalanced
-        tokens = whole.tokens[range].map { token in
-            Token(
-                kind: token.kind,
-                range: token.range.lowerBound - start..<token.range.upperBound - start,
-                depth: max(token.depth - (first?.depth ?? 0), 0),
-                closing: token.closing.flatMap { range.contains($0) ? $0 - range.lowerBound : nil })
+    /// Ranges of another text's tokens, separated by spaces, without reading them again.
+    init(_ whole: SQLTokens, joining ranges: [Range<Int>]) {
+        isMalformed = whole.isUnbalanced
+        for range in ranges where !range.isEmpty {
+            if !bytes.isEmpty { bytes.append(UInt8(ascii: " ")) }
+            copy(range, of: whole, in: whole.span(range))
         }
     }
 
+    init(_ whole: SQLTokens, _ range: Range<Int>) { self.init(whole, joining: [range]) }
+
     subscript(range: Range<Int>) -> SQLText { SQLText(self, range) }
 
-    /// The result of a rewrite. The ranges must not overlap or be empty.
+    /// The result of a rewrite, for which only the new texts are read. The ranges must not overlap or be empty.
     func replacing(_ replacements: [Replacement]) -> SQLTokens {
         guard !replacements.isEmpty else { return self }
-        return SQLTokens(
-            text(replacing: replacements.sorted { $0.range.lowerBound < $1.range.lowerBound }))
+        var result = SQLTokens(self, joining: [])
+        var (position, offset) = (0, 0)
+        for (range, text) in replacements.sorted(by: { $0.range.lowerBound < $1.range.lowerBound })
+        {
+            result.copy(position..<range.lowerBound, of: self, in: offset..<span(range).lowerBound)
+            result.read(text, keepsStart: true)
+            (position, offset) = (range.upperBound, span(range).upperBound)
+        }
+        result.copy(position..<tokens.count, of: self, in: offset..<bytes.count)
+        return result
     }
 
     /// The text of tokens, with everything between them.
-    func text(_ range: Range<Int>) -> String {
-        guard let first = tokens[range].first, let last = tokens[range].last else { return "" }
-        return String(
-            decoding: bytes[first.range.lowerBound..<last.range.upperBound], as: UTF8.self)
+    func text(_ range: Range<Int>) -> String { String(decoding: bytes[span(range)], as: UTF8.self) }
+
+    /// The offsets of that text.
+    private func span(_ range: Range<Int>) -> Range<Int> {
+        (tokens[range].first?.range.lowerBound ?? 0)..<(tokens[range].last?.range.upperBound ?? 0)
     }
 
     /// The whole text, with other texts in place of some ranges of tokens. The ranges ascend, and none is empty.
@@ -79,27 +87,20 @@ struct SQLTokens {
         return String(decoding: text + bytes[start...], as: UTF8.self)
     }
 
-    /// The same, with other texts for some of the tokens.
-    func text(_ range: Range<Int>, replacing replacement: (_ position: Int) -> String?) -> String {
-        guard let first = tokens[range].first, let last = tokens[range].last else { return "" }
-        var (text, start): ([UInt8], Int) = ([], first.range.lowerBound)
-        for position in range {
-            guard let other = replacement(position) else { continue }
-            text += bytes[start..<tokens[position].range.lowerBound] + Array(other.utf8)
-            start = tokens[position].range.upperBound
-        }
-        return String(decoding: text + bytes[start..<last.range.upperBound], as: UTF8.self)
-    }
-
     func isSymbol(_ position: Int, _ symbol: Character) -> Bool {
         tokens.indices.contains(position) && tokens[position].kind == .symbol(symbol)
     }
 
-    func isWord(_ position: Int, _ words: String...) -> Bool {
+    /// The unquoted word at a position, in capitals; nil for any other token.
+    func word(_ position: Int) -> String? {
         guard tokens.indices.contains(position), case .word(let word) = tokens[position].kind else {
-            return false
+            return nil
         }
-        return words.contains(word)
+        return word
+    }
+
+    func isWord(_ position: Int, _ words: String...) -> Bool {
+        word(position).map(words.contains) ?? false
     }
 
     func areWords(_ position: Int, _ words: [String]) -> Bool {
@@ -261,52 +262,54 @@ struct SQLTokens {
     private func followsDot(_ position: Int) -> Bool {
         guard isSymbol(position - 1, ".") else { return false }
         // `1. FROM t` ends a number.
-        guard position >= 2, case .word(let word) = tokens[position - 2].kind else { return true }
-        return word.first?.isNumber == false
+        return word(position - 2)?.first?.isNumber != true
     }
 
     // MARK: Reading
 
-    private mutating func read(keepsStart: Bool) {
-        var lexer = SQLLexer(bytes, dialect: .statement)
-        // The positions of the parentheses that are open.
-        var open: [Int] = []
+    /// Appends a text and its tokens.
+    private mutating func read(_ text: String, keepsStart: Bool) {
+        let (new, offset) = (Array(text.utf8), bytes.count)
+        bytes += new
+        var lexer = SQLLexer(new, dialect: .statement)
         while let lexeme = lexer.next() {
             // DuckDB reports an unterminated dollar quote.
-            if !lexeme.isWellFormed, lexeme.kind != .dollar { isUnbalanced = true }
-            let range: Range<Int> = lexeme.range
+            if !lexeme.isWellFormed, lexeme.kind != .dollar { isMalformed = true }
             let kind: Kind
             switch lexeme.kind {
             case .comment: continue
             case .string, .dollar: kind = .text
-            case .quotedName: kind = .name(String(unquoting: bytes[range]))
+            case .quotedName: kind = .name(String(unquoting: new[lexeme.range]))
             case .word, .number:
-                let capitals: [UInt8] = bytes[range].map {
-                    (0x61...0x7A).contains($0) ? $0 - 0x20 : $0
-                }
+                let capitals = new[lexeme.range].map { (0x61...0x7A).contains($0) ? $0 - 0x20 : $0 }
                 kind = .word(String(decoding: capitals, as: UTF8.self))
-            case .symbol:
-                let byte: UInt8 = bytes[range.lowerBound]
-                if byte != UInt8(ascii: ";") || keepsStart || !tokens.isEmpty {
-                    append(symbol: byte, at: range, open: &open)
-                }
-                continue
+            case .symbol: kind = .symbol(Character(UnicodeScalar(new[lexeme.range.lowerBound])))
             }
-            tokens.append(Token(kind: kind, range: range, depth: open.count))
+            guard keepsStart || !tokens.isEmpty || kind != .symbol(";") else { continue }
+            append(kind, at: lexeme.range, movedBy: offset)
         }
-        if !open.isEmpty { isUnbalanced = true }
     }
 
-    private mutating func append(symbol: UInt8, at range: Range<Int>, open: inout [Int]) {
-        if ")]}".utf8.contains(symbol) {
+    /// Appends a span of another text's bytes, and the tokens in it.
+    private mutating func copy(_ range: Range<Int>, of other: SQLTokens, in span: Range<Int>) {
+        let offset = bytes.count - span.lowerBound
+        bytes += other.bytes[span]
+        for token in other.tokens[range] { append(token.kind, at: token.range, movedBy: offset) }
+    }
+
+    private mutating func append(_ kind: Kind, at range: Range<Int>, movedBy offset: Int) {
+        let range = range.lowerBound + offset..<range.upperBound + offset
+        var depth = open.count
+        switch Unicode.Scalar(bytes[range.lowerBound]) {
+        case "(", "[", "{": open.append(tokens.count)
+        case ")", "]", "}":
             if let opening = open.popLast() {
-                tokens[opening].closing = tokens.count
+                (tokens[opening].closing, depth) = (tokens.count, depth - 1)
             } else {
-                isUnbalanced = true
+                isMalformed = true
             }
+        default: break
         }
-        tokens.append(
-            Token(kind: .symbol(Character(UnicodeScalar(symbol))), range: range, depth: open.count))
-        if "([{".utf8.contains(symbol) { open.append(tokens.count - 1) }
+        tokens.append(Token(kind: kind, range: range, depth: depth))
     }
 }

@@ -83,6 +83,8 @@ actor SQLProcess: SQLProcessCalling {
                 "the SQL process exited while running the statement, most likely because statements used too much memory (sql_memory_bytes); the next statement restarts it",
                 reason: .outOfMemory,
                 cause: error)
+        } catch let error as FlightError {
+            throw error.withPlace
         }
     }
 

@@ -133,6 +133,7 @@ def test_changes_read_system_tables_and_a_transaction_sees_them_live(root):
         "merge into marble.pins using shop.items on true when matched then delete",
         "truncate marble.pins",
         "drop table marble.pins",
+        "drop table if exists marble.pins",
         "alter table marble.pins add column n int",
         "create index i on marble.pins (purpose)",
         "create or replace table marble.pins (n int)",
@@ -142,6 +143,30 @@ def test_changes_read_system_tables_and_a_transaction_sees_them_live(root):
 def test_a_change_is_refused(root, statement):
     with pytest.raises(REFUSED, match=r'"marble\.pins" is in a system schema'):
         root.sql(statement)
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        *(f"drop {kind} if exists marble.x" for kind in ["table", "view", "materialized view", "index", "sequence", "type"]),
+        "drop type if exists marble.pins",
+        "alter table if exists memory.marble.x add column n int",
+        "alter table if exists marble.x rename to y",
+        "alter view if exists marble.x rename to y",
+        "alter sequence if exists marble.x restart",
+    ],
+)
+def test_if_exists_skips_a_missing_object_of_the_schema(root, statement):
+    root.sql(statement)
+    with pytest.raises(REFUSED):
+        root.sql(statement.replace("if exists", ""))
+
+
+def test_if_exists_does_not_reach_a_table_of_main(root):
+    write(root, "marble.own", ROW.to_batches())
+    with pytest.raises(REFUSED, match="is in a system schema"):
+        root.sql("drop table if exists marble.own")
+    drop_table(root, "marble.own")
 
 
 def test_other_refusals_have_a_remedy(root):
