@@ -5,6 +5,7 @@ internal import MarbleEnvironment
 /// A statement outside a transaction, which the engine retries. Each attempt computes its changes from the rows of a new snapshot.
 ///
 /// Only the last attempt enters the history. If an earlier one took effect too, no request would explain its log entry.
+/// Faults seldom hide the outcome of a commit and still leave time for another attempt, so some answers are lost on purpose.
 final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
     // Unchecked: a simulation has one thread.
 
@@ -13,6 +14,8 @@ final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
     private let context: WorkloadContext
     private let draws: WorkloadDraws
     private var attemptCount: Int = 0
+    /// Whether the current attempt has committed, and the engine has received an unknown outcome instead.
+    private var isAnswerLost: Bool = false
     /// Nil until the current attempt has something to commit.
     private var latest: (transaction: WorkloadTransaction, work: WorkloadTransaction.Work)?
 
@@ -26,9 +29,9 @@ final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
 
     func run() async {
         let start = context.start(on: node)
-        let answer = await node.perform(timeout: WorkloadContext.timeout) { [self] engine in
+        var answer = await node.perform(timeout: WorkloadContext.timeout) { [self] engine in
             _ = try await engine.statements.run { _ in
-                (attemptCount, latest) = (attemptCount + 1, nil)
+                (attemptCount, latest, isAnswerLost) = (attemptCount + 1, nil, false)
                 return self
             } execute: { _ in
                 ((), try await execute(on: engine))
@@ -36,6 +39,7 @@ final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
                 try await send($0, reservation: $1, on: engine)
             }
         }
+        if isAnswerLost, answer != nil { answer = .success(()) }
         if case .failure(let error) = answer, latest == nil || error.reason == .conflict {
             // So few competitors can't exhaust the attempts, so a conflict must never reach the client.
             return context.observe(
@@ -66,6 +70,12 @@ final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
         if reservation != nil {
             context.history.count(
                 attemptCount > 2 ? "commits with reserved tables" : "commits with reserved reads")
+        }
+        // This draws no random number and releases no reservation, so it changes only the runs of an engine that retries.
+        if reservation == nil, context.cluster.committedIndex.isMultiple(of: 2) {
+            isAnswerLost = true
+            context.history.count("statements with lost answers")
+            throw EngineError(.unavailable, "the answer was lost", reason: .outcomeUnknown)
         }
         return rowCount ?? 0
     }
