@@ -3,23 +3,26 @@ internal import NIOConcurrencyHelpers
 
 /// Keeps the server from closing a connection as idle while a transaction or a session depends on it.
 final class ConnectionHolds: Sendable {
-    /// The names of what depends on each connection.
-    private let holders = NIOLockedValueBox<[FlightServerConnection: Set<String>]>([:])
+    /// Keeps a connection open until the last reference to the hold is released.
+    final class Hold: Sendable {
+        private let holds: ConnectionHolds
+        private let connection: FlightServerConnection
 
-    /// The caller must release the hold, at the latest when the connection closes.
-    func hold(_ connection: FlightServerConnection, for holder: String) {
-        holders.withLockedValue { holders in
-            if holders[connection] == nil { connection.setKeptOpen(true) }
-            holders[connection, default: []].insert(holder)
+        init(_ connection: FlightServerConnection, in holds: ConnectionHolds) {
+            (self.holds, self.connection) = (holds, connection)
+            holds.add(1, to: connection)
         }
+
+        deinit { holds.add(-1, to: connection) }
     }
 
-    func release(_ connection: FlightServerConnection, for holder: String) {
-        holders.withLockedValue { holders in
-            holders[connection]?.remove(holder)
-            guard holders[connection]?.isEmpty == true else { return }
-            holders[connection] = nil
-            connection.setKeptOpen(false)
+    private let counts: NIOLockedValueBox<[FlightServerConnection: Int]> = NIOLockedValueBox([:])
+
+    private func add(_ change: Int, to connection: FlightServerConnection) {
+        counts.withLockedValue { counts in
+            let count = counts[connection, default: 0] + change
+            counts[connection] = count > 0 ? count : nil
+            connection.setKeptOpen(count > 0)
         }
     }
 }

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
 package import MarbleFlight
+internal import MarbleProtobuf
 internal import MarbleSQLProcess
 internal import MarbleSQLService
 package import MarbleSQLSyntax
@@ -9,18 +10,13 @@ internal import NIOCore
 
 /// Arrow Flight SQL: what drivers such as ADBC's and JDBC's call.
 package struct FlightSQLService: SQLTransactionControl {
-    /// ADBC's driver opens a connection by querying whether transactions are supported. Programs can't make it send this request.
-    private static let openingRequest: FlightSQLMetadata = .sqlInfo(codes: [8])
-
     private let tickets: TicketService
-    private let caller: ClientTransactions.Caller
 
     /// - Parameter tickets: the service of the same call, which runs the statements in Flight SQL's tickets.
-    package init(_ tickets: TicketService) {
-        (self.tickets, caller) = (tickets, ClientTransactions.Caller(tickets.call.context))
-    }
+    package init(_ tickets: TicketService) { self.tickets = tickets }
 
     private var call: FlightCaller { tickets.call }
+    private var caller: CallOrigin { call.origin }
     private var session: SQLSession { tickets.session }
     private var prepared: PreparedStatements { call.resources.prepared }
     private var transactions: ClientTransactions { call.resources.transactions }
@@ -32,8 +28,8 @@ package struct FlightSQLService: SQLTransactionControl {
         transactions.endAbandoned(by: caller)
         var hasSucceeded = false
         defer {
-            transactions.setCookie(of: caller, in: call.context)
-            let marker = SessionMarker(call: call, caller: caller)
+            transactions.setCookie(of: caller)
+            let marker = SessionMarker(call: call)
             if marker.isReturned { marker.update(afterSuccess: hasSucceeded) }
         }
         let result = try await body()
@@ -98,20 +94,17 @@ package struct FlightSQLService: SQLTransactionControl {
     ) async throws {
         switch command {
         case .metadata(let metadata):
-            var catalog = SQLCatalog()
-            if metadata.needsCatalog {
-                // Drivers list the catalogs and table types when they connect, which works without a leader.
-                if metadata != .catalogs, metadata != .tableTypes {
-                    try await session.host.linearize()
-                }
-                catalog = try await session.catalog(rebindsViews: metadata.needsColumns)
-            }
+            if metadata.source >= .currentCatalog { try await session.host.linearize() }
+            let catalog =
+                metadata.source == .constants
+                ? SQLCatalog()
+                : try await session.catalog(rebindsViews: metadata.source == .currentColumns)
             let batch = try metadata.answer(catalog, version: session.host.version)
             try await writer.write(contentsOf: [
                 FlightData(schema: batch.schema), FlightData(batch: batch),
             ])
-            guard metadata == Self.openingRequest else { return }
-            let marker = SessionMarker(call: call, caller: caller, isOpening: true)
+            guard metadata.opensConnection else { return }
+            let marker = SessionMarker(call: call, isOpening: true)
             if !caller.hasCookie, marker.isReturned { marker.update(afterSuccess: true) }
         case .statementTicket(let handle):
             if let rows = try call.resources.returnedRows.find(handle) {
@@ -173,48 +166,46 @@ package struct FlightSQLService: SQLTransactionControl {
 
     /// - Returns: nil for an action that isn't Flight SQL's.
     package func perform(_ action: FlightAction) async throws -> [FlightResult]? {
-        guard let action = try FlightSQLAction(action) else { return nil }
-        if case .closeSession = action { return try await perform(action) }
-        return try await inSession { try await perform(action) }
+        guard let type = FlightSQLAction(rawValue: action.type) else { return nil }
+        if type == .closeSession { return try await perform(type, action) }
+        return try await inSession { try await perform(type, action) }
     }
 
-    private func perform(_ action: FlightSQLAction) async throws -> [FlightResult] {
-        switch action {
-        case .createPreparedStatement(let text, let transaction):
-            let statement = try await session.prepare(
-                SQLTicket(
-                    sql: text, transaction: transaction ?? transactions.transaction(of: caller)))
-            if !statement.controlsTransaction { transactions.associate(transaction, with: caller) }
-            let description = try await session.describe(statement)
-            // ADBC's driver may miss the mark in the response to an update, but not in this one.
-            if statement.changesRows, let transaction {
-                try session.transaction(transaction).notePreparedChange()
-            }
-            // It reads the mark at once if it sends the statement as a query.
-            let needsMark =
-                caller.isADBC && (statement.controlsTransaction || statement.setsUpSession)
-            return [
-                FlightSQLResult.preparedStatement(
-                    handle: prepared.add(SQLTicket(sql: text, transaction: transaction)),
-                    schema: ByteBuffer(encapsulating: description.schema),
-                    parameterSchema: ByteBuffer(
-                        encapsulating: ParameterTimeUnits(call.context).applied(
-                            to: description.parameterSchema)),
-                    isUpdate: !statement.returnsRows && !needsMark)
-            ]
-        case .closePreparedStatement(let handle):
-            prepared.remove(handle)
+    private func perform(_ type: FlightSQLAction, _ action: FlightAction) async throws
+        -> [FlightResult]
+    {
+        // Flight SQL wraps its requests in a `google.protobuf.Any`.
+        func request() throws -> ProtobufFields { try .init(ProtobufFields(action.body).bytes(2)) }
+        switch type {
+        case .createPreparedStatement:
+            let fields = try request()
+            return [try await prepare(fields.text(1), in: fields.optionalText(2))]
+        case .closePreparedStatement:
+            prepared.remove(try request().bytes(1))
             return []
         case .beginTransaction:
             let name = try session.begin(SQLTransactionMode(), owners: caller.owners)
             try session.transaction(name).noteBeginByDriver()
-            return [FlightSQLResult.transaction(name)]
-        case .endTransaction(let transaction, let commits):
+            let body = FlightSQLCommand.encode("ActionBeginTransactionResult") {
+                $0.string(1, name)
+            }
+            return [FlightResult(body: body)]
+        case .endTransaction:
+            let fields = try request()
+            let (commit, rollback): (UInt64, UInt64) = (1, 2)
+            guard [commit, rollback].contains(fields.number(2)) else {
+                throw FlightError(
+                    .invalidArgument, "EndTransaction specifies neither commit nor rollback")
+            }
+            let transaction = try fields.text(1)
             try transactions.all.checkUser(of: transaction, call.identity)
             if caller.isADBC { transactions.forget(transaction, of: caller) }
-            _ = try await tickets.end(transaction, commits: commits)
+            _ = try await tickets.end(transaction, commits: fields.number(2) == commit)
             return []
-        case .setSessionOptions(let options):
+        case .setSessionOptions:
+            guard case .setSessionOptions(let options)? = try FlightStandardAction(action) else {
+                return []
+            }
             return [try await SessionOptions(call: call, session: session).set(options)]
         case .getSessionOptions:
             try call.checkSession(isSettingUp: false, isQualified: false)
@@ -222,12 +213,36 @@ package struct FlightSQLService: SQLTransactionControl {
         case .closeSession:
             transactions.prepareToClose(caller)
             session.close(owners: caller.owners)
-            call.resources.sessions.close(call.lookup, call.context)
-            transactions.setCookie(of: caller, in: call.context)
-            SessionMarker(call: call, caller: caller).clear()
-            return [FlightSQLResult.sessionClosed]
-        case .other(let type): throw FlightError(.unimplemented, "\(type) isn't supported")
+            call.resources.sessions.close(call.lookup, caller)
+            transactions.setCookie(of: caller)
+            SessionMarker(call: call).clear()
+            return [FlightResult(FlightSessionCloseStatus.closed)]
+        case .createPreparedSubstraitPlan, .beginSavepoint, .endSavepoint, .cancelQuery:
+            throw FlightError(.unimplemented, "\(action.type) isn't supported")
         }
+    }
+
+    private func prepare(_ text: String, in transaction: String?) async throws -> FlightResult {
+        let statement = try await session.prepare(
+            SQLTicket(
+                sql: text, transaction: transaction ?? transactions.transaction(of: caller)))
+        if !statement.controlsTransaction { transactions.associate(transaction, with: caller) }
+        let description = try await session.describe(statement)
+        // ADBC's driver may miss the mark in the response to an update, but not in this one.
+        if statement.changesRows, let transaction {
+            try session.transaction(transaction).notePreparedChange()
+        }
+        // It reads the mark at once if it sends the statement as a query.
+        let needsMark =
+            caller.isADBC && (statement.controlsTransaction || statement.setsUpSession)
+        let parameters = ParameterTimeUnits(call.context).applied(to: description.parameterSchema)
+        let result = FlightSQLCommand.encode("ActionCreatePreparedStatementResult") {
+            $0.bytes(1, prepared.add(SQLTicket(sql: text, transaction: transaction)))
+            $0.bytes(2, ByteBuffer(encapsulating: description.schema))
+            $0.bytes(3, ByteBuffer(encapsulating: parameters))
+            $0.flag(4, !statement.returnsRows && !needsMark)  // is_update
+        }
+        return FlightResult(body: result)
     }
 
     // MARK: BEGIN, COMMIT and ROLLBACK, whose transaction the node remembers for the client
@@ -241,12 +256,14 @@ package struct FlightSQLService: SQLTransactionControl {
         try checkNotOfDriver(transaction)
         guard let transaction else {
             // A COMMIT that has failed has ended the transaction, and programs then roll back.
-            if !commits, transactions.takeFailedCommit(of: caller) { return 0 }
+            if !commits, caller.client.flatMap(transactions.failedCommits.remove) != nil {
+                return 0
+            }
             throw FlightError(.failedPrecondition, "the connection has no transaction")
         }
         transactions.forget(transaction, of: caller)
         do { return try await tickets.end(transaction, commits: commits) } catch {
-            transactions.noteFailedCommit(of: caller)
+            if let client = caller.client { transactions.failedCommits.set((), for: client) }
             throw error
         }
     }
@@ -294,32 +311,34 @@ package struct FlightSQLService: SQLTransactionControl {
         _ command: FlightSQLCommand, _ messages: some AsyncSequence<FlightData, any Error>
     ) async throws -> FlightPutResult {
         try await inSession {
+            // Its only field is the number of rows, or the handle that has received parameters.
+            var result = ProtobufWriter()
             switch command {
             case .statementUpdate(let text, let transaction):
-                return FlightSQLResult.updated(
-                    rowCount: try await update(ticket(text, transaction)))
+                result.signed(1, try await update(ticket(text, transaction)))
             case .preparedStatementUpdate(let handle):
                 var ticket = try statement(handle)
                 let byteCountMax = session.host.statementByteCountMax
                 ticket.parameters =
                     try await parameters(messages, byteCountMax: byteCountMax) ?? ticket.parameters
-                return FlightSQLResult.updated(rowCount: try await update(ticket))
+                result.signed(1, try await update(ticket))
             case .preparedStatementQuery(let handle):
                 let byteCountMax = min(
                     session.host.statementByteCountMax, PreparedStatements.parameterByteCountMax)
                 try prepared.bind(
                     try await parameters(messages, byteCountMax: byteCountMax), to: handle)
-                return FlightSQLResult.bound(handle: handle)
+                result.bytes(1, handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? transactions.transaction(of: caller)
-                let run = try await IngestRun(
-                    session, ingest: ingest,
+                let rowCount = try await session.ingest(
+                    ingest, messages.map { ArrowStreamPart($0) },
                     driverTransaction: transactions.driverTransaction(of: caller))
-                return FlightSQLResult.updated(rowCount: try await run.perform(messages))
+                result.signed(1, rowCount)
             default:
                 throw FlightError(
                     .invalidArgument, "this Flight SQL message isn't valid for do_put")
             }
+            return FlightPutResult(appMetadata: result.buffer)
         }
     }
 

@@ -2,7 +2,6 @@ internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight
 internal import MarbleSQLService
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The results of `RETURNING`, from `get_flight_info`, which runs the statement, until the client fetches them.
@@ -18,12 +17,10 @@ final class ReturnedRows: Sendable {
     }
 
     private static let inlineByteCountMax = 256 << 10
-    /// Beyond this size, the oldest results are discarded. The newest is always kept.
-    private static let storedByteCountMax = 256 << 20
     private static let lifetime = Duration.seconds(300)
 
-    /// The oldest first.
-    private let stored = NIOLockedValueBox<[(id: String, rows: ArrowRecordBatch)]>([])
+    private let stored: RecentValues<String, ArrowRecordBatch> = RecentValues(
+        countMax: .max, byteCountMax: 256 << 20)
 
     /// Returns the handle of a ticket for the rows.
     func add(_ rows: ArrowRecordBatch) throws -> ByteBuffer {
@@ -33,20 +30,12 @@ final class ReturnedRows: Sendable {
             return handle
         }
         let id = RandomID.make()
-        stored.withLockedValue { stored in
-            var byteCount = stored.reduce(rows.byteCount) { $0 + $1.rows.byteCount }
-            while byteCount > Self.storedByteCountMax, !stored.isEmpty {
-                byteCount -= stored.removeFirst().rows.byteCount
-            }
-            stored.append((id, rows))
-        }
+        stored.set(rows, for: id, byteCount: rows.byteCount)
         Task { [weak self] in
             try? await Task.sleep(for: Self.lifetime)
-            self?.stored.withLockedValue { $0.removeAll { $0.id == id } }
+            self?.stored.remove(id)
         }
-        var handle = ByteBuffer(integer: Kind.stored.rawValue)
-        handle.writeString(id)
-        return handle
+        return ByteBuffer(bytes: [Kind.stored.rawValue] + id.utf8)
     }
 
     /// The rows of a handle; nil if it is the handle of a query.
@@ -58,8 +47,7 @@ final class ReturnedRows: Sendable {
         case .inline:
             return try ArrowRecordBatch(stream: ByteBuffer(bytes: handle.readableBytesView))
         case .stored:
-            let id = String(buffer: handle)
-            guard let rows = stored.withLockedValue({ $0.first { $0.id == id }?.rows }) else {
+            guard let rows = stored[String(buffer: handle)] else {
                 throw FlightError(
                     .notFound,
                     "the statement has run, but its RETURNING rows have expired or are on another node; don't run it again, but query the table"

@@ -1,5 +1,5 @@
-internal import Foundation
 internal import MarbleFlight
+internal import MarbleSQLService
 
 /// The state that a client relies on, as it returns it with each call. A node that lacks this state then refuses the client's
 /// statements, instead of running them on other tables or outside their transaction.
@@ -58,7 +58,7 @@ struct SessionMark: Sendable, Equatable {
     private static func name(in part: Substring, after prefix: String) -> String? {
         guard part.hasPrefix(prefix) else { return nil }
         let name = String(part.dropFirst(prefix.count))
-        return UUID(uuidString: name) == nil ? nil : name
+        return RandomID.isValid(name) ? name : nil
     }
 
     var text: String {
@@ -74,7 +74,6 @@ struct SessionMark: Sendable, Equatable {
     }
 
     func setCookie(in context: FlightCallContext) {
-        let value: String = self == SessionMark() ? "; Max-Age=0" : text
-        context.addResponseHeader("set-cookie", "\(Self.cookieName)=\(value)")
+        context.setCookie(Self.cookieName, to: self == SessionMark() ? nil : text)
     }
 }

@@ -6,10 +6,10 @@ internal import MarbleSQLService
 /// Keeps a client's `SessionMark` current. A client may miss a response, so any later call corrects its mark.
 struct SessionMarker: Sendable {
     let call: FlightCaller
-    let caller: ClientTransactions.Caller
     /// Whether this is the call with which ADBC's driver opens a connection.
     var isOpening: Bool = false
 
+    private var caller: CallOrigin { call.origin }
     private var context: FlightCallContext { call.context }
 
     /// Nil unless the mark is an `AuthorizationMark`.
@@ -37,7 +37,7 @@ struct SessionMarker: Sendable {
         let transactions = call.resources.transactions
         var mark: SessionMark = caller.mark
         // Without a session, the mark stays as it is: the client has none, or has lost it.
-        if let contents = call.resources.sessions.contents(of: caller, context) {
+        if let contents = call.resources.sessions.contents(of: caller) {
             (mark.hasNames, mark.hasTimeZone) = contents
             mark.isLossReported = false
         }
@@ -46,7 +46,7 @@ struct SessionMarker: Sendable {
         mark.driverTransaction = transactions.driverTransaction(of: caller).flatMap {
             transactions.all.mayChangeRows($0) ? $0 : nil
         }
-        if let name = transactions.lastAbandoned(by: caller) { mark.abandon(name) }
+        if let name = transactions.abandoned[caller.id] { mark.abandon(name) }
         if usesAuthorization { mark.clientID = caller.id }
         send(mark, afterSuccess: hasSucceeded)
     }

@@ -63,8 +63,6 @@ package struct TicketRequest: Sendable {
             }
         }
         let schema = ArrowSchema(columns.enumerated().map { ArrowField("\($0 + 1)", $1.0) })
-        var rows = ArrowRecordBatchBuilder(schema: schema)
-        for (builder, (_, value)) in zip(rows.columns, columns) { builder.append(value) }
-        return try rows.makeBatch()
+        return try ArrowRecordBatch(values: [columns.map(\.1)], in: schema)
     }
 }

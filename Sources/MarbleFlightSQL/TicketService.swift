@@ -10,13 +10,15 @@ package struct TicketService: SQLTransactionControl {
     package let session: SQLSession
     let call: FlightCaller
 
-    private static let changeSchema = ArrowSchema([ArrowField("rows", .int64, nullable: false)])
-    private static let beginSchema = ArrowSchema([
-        ArrowField("transaction", .utf8, nullable: false)
-    ])
+    private static let changeSchema: ArrowSchema = ArrowSchema([.required("rows", .int64)])
+    private static let beginSchema: ArrowSchema = ArrowSchema([.required("transaction", .utf8)])
 
     package init(_ resources: FlightSQLResources, _ context: FlightCallContext) {
-        self.init(FlightCaller(resources, context))
+        let origin = CallOrigin(context)
+        let lookup =
+            resources.unreadMarks.hasLostState(origin)
+            ? .lost(.unread) : resources.sessions.find(origin)
+        self.init(FlightCaller(resources, origin, lookup: lookup))
     }
 
     init(_ call: FlightCaller) {
@@ -51,9 +53,9 @@ package struct TicketService: SQLTransactionControl {
     func inSession(_ token: String?) throws -> TicketService {
         var lookup = ClientSessions.Lookup.none
         if let token {
-            lookup = .found(try call.resources.sessions.find(token: token, call.context))
+            lookup = .found(try call.resources.sessions.find(token: token, call.origin))
         }
-        return TicketService(FlightCaller(call.resources, call.context, lookup: lookup))
+        return TicketService(FlightCaller(call.resources, call.origin, lookup: lookup))
     }
 
     /// Runs a statement, and sends its result: rows, or how many were changed.
@@ -71,8 +73,7 @@ package struct TicketService: SQLTransactionControl {
     func finish(_ statement: PreparedStatement, _ outcome: SQLOutcome) throws -> ArrowRecordBatch? {
         if statement.isQuery { return nil }
         if !statement.controlsTransaction, call.session != nil || statement.setsUpSession {
-            SessionMarker(call: call, caller: ClientTransactions.Caller(call.context)).update(
-                afterSuccess: true)
+            SessionMarker(call: call).update(afterSuccess: true)
         }
         if let name = outcome.transaction {
             return try ArrowRecordBatch(.text(name), in: Self.beginSchema)
@@ -116,12 +117,7 @@ extension FlightWriter<FlightData> {
         for part in rows.parts(byteCountMax: 2 << 20) { try await write(FlightData(batch: part)) }
     }
 
-    func write(part: SQLResultPart) async throws {
-        switch part {
-        case .schema(let schema): try await gather(FlightData(schema: schema))
-        case .rows(let rows): try await gather(FlightData(batch: rows))
-        case .encoded(let header, let body, let summary):
-            try await write(FlightData(dataHeader: header, appMetadata: summary, dataBody: body))
-        }
+    func write(part: ArrowStreamPart) async throws {
+        try await write(part.message, isFollowed: !part.isEncoded)
     }
 }

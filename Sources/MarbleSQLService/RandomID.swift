@@ -9,4 +9,6 @@ package enum RandomID {
         bytes.8 = bytes.8 & 0x3f | 0x80
         return UUID(uuid: bytes).uuidString
     }
+
+    package static func isValid(_ text: String) -> Bool { UUID(uuidString: text) != nil }
 }

@@ -23,13 +23,4 @@ package final class SQLResources: Sendable {
         transactions = SQLTransactions(database)
         nameSessions = NameSessions(nodeID: nodeID)
     }
-
-    /// The oldest first.
-    package var openTransactions: [TransactionSummary] { transactions.summaries }
-
-    /// Returns false if no open transaction has the ID. One that is already committing isn't open.
-    package func rollBackTransaction(id: UInt64) -> Bool { transactions.end(id: id) }
-
-    /// Rolls back abandoned transactions, whose snapshots keep obsolete files. To be called regularly.
-    package func endIdleTransactions() { transactions.endIdle(now: .now) }
 }

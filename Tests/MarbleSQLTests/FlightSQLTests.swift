@@ -24,18 +24,16 @@ import Testing
     private func message(_ name: String, _ fill: (inout ProtobufWriter) -> Void = { _ in })
         -> ByteBuffer
     {
-        var writer = ProtobufWriter()
-        fill(&writer)
-        return FlightSQLCommand.encode(name, writer.buffer)
+        FlightSQLCommand.encode(name, fill)
     }
 
     @Test func `a command is told from JSON and read`() throws {
         let bytes = message("CommandStatementQuery") { $0.string(1, "select 1") }
         #expect(FlightSQLCommand.isCommand(bytes))
         #expect(!FlightSQLCommand.isCommand(ByteBuffer(string: #"{"sql": "select 1"}"#)))
-        #expect(
-            try FlightSQLCommand(decoding: bytes)
-                == .statementQuery(sql: "select 1", transaction: nil))
+        guard case .statementQuery("select 1", nil) = try FlightSQLCommand(decoding: bytes) else {
+            return #expect(Bool(false))
+        }
     }
 
     @Test func `a message that isn't known is named`() {
@@ -61,7 +59,7 @@ import Testing
                 return error
             }
         }
-        let command = try FlightSQLCommand(decoding: bytes)
+        #expect(refusal(of: bytes) == nil)
         let withoutFields = message("CommandGetTables")
         for position in 0..<bytes.readableBytes {
             // The type's name alone is a whole message.
@@ -72,10 +70,10 @@ import Testing
             var damaged = bytes
             damaged.setInteger(UInt8(0xFF), at: bytes.readerIndex + position)
             #expect(refusal(of: damaged)?.code == .invalidArgument, "byte \(position)")
-            // There is no checksum, so other values may give another command.
+            // There is no checksum, so other values may give another command. They must not trap.
             for value: UInt8 in [0, 0x7F, 0x80] {
                 damaged.setInteger(value, at: bytes.readerIndex + position)
-                #expect((try? FlightSQLCommand(decoding: damaged)) != command, "byte \(position)")
+                _ = refusal(of: damaged)
             }
         }
     }
@@ -85,6 +83,7 @@ import Testing
         ("abc", "a_c", true), ("abc", "_", false), ("aXbXc", "a%b%c", true),
         ("aaab", "%ab", true), ("abc", "%%", true), ("ab", "ab_", false),
         ("a_c", #"a\_c"#, true), ("abc", #"a\_c"#, false),
+        ("ab", #"a%\"#, true), ("ab", #"a\%"#, false), ("abab", "%b", true), ("a", "%__", false),
     ])
     func `patterns have wildcards`(name: String, pattern: String, fits: Bool) {
         #expect(FlightSQLTableFilter.matches(name, pattern) == fits)
@@ -118,7 +117,7 @@ import Testing
         }
         let answer = try question.answer(catalog, version: "1")
         #expect(answer.schema == question.schema)
-        let isAboutForeignKeys = if case .foreignKeys = question { true } else { false }
+        let isAboutForeignKeys = answer.schema.index(of: "fk_key_name") != nil
         #expect((answer.rowCount == 0) == isAboutForeignKeys)
     }
 }

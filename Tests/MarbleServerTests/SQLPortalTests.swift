@@ -41,11 +41,11 @@ struct SQLPortalTests {
         SQLPortal(isBounded: isBounded) { take in
             try await running.track("count", of: caller) {
                 try await RunningStatements.interruptibly {
-                    try await take(SQLResultPart(FlightData(schema: batch(0..<0).schema)))
+                    try await take(ArrowStreamPart(FlightData(schema: batch(0..<0).schema)))
                     for number in 0..<batchCount {
                         producedCount.withLockedValue { $0 += 1 }
                         try await take(
-                            SQLResultPart(FlightData(batch: batch(3 * number..<3 * number + 3))))
+                            ArrowStreamPart(FlightData(batch: batch(3 * number..<3 * number + 3))))
                     }
                     try await take(.rows(batch(0..<0)))
                     return SQLOutcome()

@@ -5,7 +5,7 @@ package import MarbleSQLService
 package import NIOCore
 
 /// What clients ask for by Arrow Flight SQL: the messages in descriptors and tickets (Arrow, `format/FlightSql.proto`).
-package enum FlightSQLCommand: Sendable, Equatable {
+package enum FlightSQLCommand: Sendable {
     case statementQuery(sql: String, transaction: String?)
     case statementUpdate(sql: String, transaction: String?)
     case preparedStatementQuery(handle: ByteBuffer)
@@ -47,27 +47,22 @@ package enum FlightSQLCommand: Sendable, Equatable {
         case "CommandStatementIngest": self = .statementIngest(try IngestRequest(fields))
         case "TicketStatementQuery":
             self = .statementTicket(handle: fields.bytes(1))
-        default:
-            guard let metadata = try FlightSQLMetadata(name, fields) else {
-                throw FlightError(.unimplemented, "\(name) isn't supported")
-            }
-            self = .metadata(metadata)
+        default: self = .metadata(try FlightSQLMetadata(name, fields))
         }
     }
 
-    /// A message as a client sends it.
-    static func encode(_ name: String, _ value: ByteBuffer) -> ByteBuffer {
-        var writer = ProtobufWriter()
-        writer.string(1, typePrefix + name)
-        writer.bytes(2, value)
-        return writer.buffer
+    /// A message of Flight SQL, wrapped in a `google.protobuf.Any`.
+    static func encode(_ name: String, _ fill: (inout ProtobufWriter) -> Void) -> ByteBuffer {
+        var (message, any) = (ProtobufWriter(), ProtobufWriter())
+        fill(&message)
+        any.string(1, typePrefix + name)
+        any.bytes(2, message.buffer)
+        return any.buffer
     }
 
     /// A ticket by which a query's result is read.
-    package static func ticket(handle: ByteBuffer) -> FlightTicket {
-        var writer = ProtobufWriter()
-        writer.bytes(1, handle)
-        return FlightTicket(encode("TicketStatementQuery", writer.buffer))
+    static func ticket(handle: ByteBuffer) -> FlightTicket {
+        FlightTicket(encode("TicketStatementQuery") { $0.bytes(1, handle) })
     }
 }
 
@@ -96,125 +91,35 @@ extension IngestRequest {
     }
 }
 
-/// The actions of Flight SQL and the messages in them.
-package enum FlightSQLAction: Sendable, Equatable {
-    case createPreparedStatement(sql: String, transaction: String?)
-    case closePreparedStatement(handle: ByteBuffer)
-    case beginTransaction
-    case endTransaction(String, commits: Bool)
-    case setSessionOptions([String: FlightSessionValue])
-    case getSessionOptions
-    case closeSession
-    /// One that this version doesn't have.
-    case other(String)
+/// The actions of Flight SQL.
+package enum FlightSQLAction: String, Sendable {
+    case createPreparedStatement = "CreatePreparedStatement"
+    case closePreparedStatement = "ClosePreparedStatement"
+    case beginTransaction = "BeginTransaction"
+    case endTransaction = "EndTransaction"
+    case setSessionOptions = "SetSessionOptions"
+    case getSessionOptions = "GetSessionOptions"
+    case closeSession = "CloseSession"
+    case createPreparedSubstraitPlan = "CreatePreparedSubstraitPlan"
+    case beginSavepoint = "BeginSavepoint"
+    case endSavepoint = "EndSavepoint"
+    case cancelQuery = "CancelQuery"
 
-    package static let types = [
-        FlightActionType(
-            type: "sql",
-            description:
-                "Runs a statement, for a few rows as JSON: {\"sql\", \"params\": [value, …]}."),
-        FlightActionType(
-            type: "CreatePreparedStatement",
-            description: "Flight SQL: prepares a statement, to be run with parameters."),
-        FlightActionType(
-            type: "ClosePreparedStatement", description: "Flight SQL: closes a prepared statement."
+    /// The supported ones, and `SQLAction`.
+    package static let types: [FlightActionType] = [
+        ("sql", "Runs a statement, for a few rows as JSON: {\"sql\", \"params\": [value, …]}."),
+        ("CreatePreparedStatement", "Flight SQL: prepares a statement, to be run with parameters."),
+        ("ClosePreparedStatement", "Flight SQL: closes a prepared statement."),
+        ("BeginTransaction", "Flight SQL: begins a transaction."),
+        ("EndTransaction", "Flight SQL: commits a transaction, or rolls it back."),
+        (
+            "SetSessionOptions",
+            "Flight: sets the session options schema (the default schema) and timezone."
         ),
-        FlightActionType(
-            type: "BeginTransaction", description: "Flight SQL: begins a transaction."),
-        FlightActionType(
-            type: "EndTransaction",
-            description: "Flight SQL: commits a transaction, or rolls it back."),
-        FlightActionType(
-            type: "SetSessionOptions",
-            description:
-                "Flight: sets the session options schema (the default schema) and timezone."),
-        FlightActionType(
-            type: "GetSessionOptions",
-            description: "Flight: returns the session options catalog, schema and timezone."),
-        FlightActionType(
-            type: "CloseSession",
-            description:
-                "Flight: rolls back the session's transactions, and drops its temporary tables."),
-    ]
-
-    /// Nil for an action that isn't Flight SQL's.
-    package init?(_ action: FlightAction) throws(FlightError) {
-        switch action.type {
-        case "CreatePreparedStatement":
-            let fields = try Self.fields(action)
-            self = .createPreparedStatement(
-                sql: try fields.text(1), transaction: try fields.optionalText(2))
-        case "BeginTransaction": self = .beginTransaction
-        case "EndTransaction":
-            let fields = try Self.fields(action)
-            let (commit, rollback): (UInt64, UInt64) = (1, 2)
-            guard let action = fields.number(2), [commit, rollback].contains(action) else {
-                throw FlightError(
-                    .invalidArgument, "EndTransaction specifies neither commit nor rollback")
-            }
-            self = .endTransaction(try fields.text(1), commits: action == commit)
-        case "SetSessionOptions":
-            guard case .setSessionOptions(let options)? = try FlightStandardAction(action) else {
-                return nil
-            }
-            self = .setSessionOptions(options)
-        case "GetSessionOptions": self = .getSessionOptions
-        case "CloseSession": self = .closeSession
-        case "ClosePreparedStatement":
-            self = .closePreparedStatement(handle: try Self.fields(action).bytes(1))
-        case "CreatePreparedSubstraitPlan", "BeginSavepoint", "EndSavepoint", "CancelQuery":
-            self = .other(action.type)
-        default: return nil
-        }
-    }
-
-    private static func fields(_ action: FlightAction) throws(FlightError) -> ProtobufFields {
-        try ProtobufFields(ProtobufFields(action.body).bytes(2))
-    }
-}
-
-/// What the server answers with.
-package enum FlightSQLResult {
-    /// Answers `CreatePreparedStatement`.
-    package static func preparedStatement(
-        handle: ByteBuffer, schema: ByteBuffer, parameterSchema: ByteBuffer, isUpdate: Bool
-    ) -> FlightResult {
-        var writer = ProtobufWriter()
-        writer.bytes(1, handle)
-        writer.bytes(2, schema)
-        writer.bytes(3, parameterSchema)
-        writer.flag(4, isUpdate)
-        return FlightResult(
-            body: FlightSQLCommand.encode("ActionCreatePreparedStatementResult", writer.buffer))
-    }
-
-    /// Answers `BeginTransaction`.
-    package static func transaction(_ name: String) -> FlightResult {
-        var writer = ProtobufWriter()
-        writer.string(1, name)
-        return FlightResult(
-            body: FlightSQLCommand.encode("ActionBeginTransactionResult", writer.buffer))
-    }
-
-    /// Answers `CloseSession`.
-    package static var sessionClosed: FlightResult {
-        let closed: UInt64 = 1
-        var answer = ProtobufWriter()
-        answer.unsigned(1, closed)
-        return FlightResult(body: answer.buffer)
-    }
-
-    /// Answers a `DoPut` that has changed rows.
-    package static func updated(rowCount: Int64) -> FlightPutResult {
-        var writer = ProtobufWriter()
-        writer.signed(1, rowCount)
-        return FlightPutResult(appMetadata: writer.buffer)
-    }
-
-    /// Answers a `DoPut` that has brought parameters.
-    package static func bound(handle: ByteBuffer) -> FlightPutResult {
-        var writer = ProtobufWriter()
-        writer.bytes(1, handle)
-        return FlightPutResult(appMetadata: writer.buffer)
-    }
+        ("GetSessionOptions", "Flight: returns the session options catalog, schema and timezone."),
+        (
+            "CloseSession",
+            "Flight: rolls back the session's transactions, and drops its temporary tables."
+        ),
+    ].map { FlightActionType(type: $0, description: $1) }
 }

@@ -15,14 +15,14 @@ enum FlightSQLInfo {
                         entries: ArrowField(
                             "entries",
                             .struct([
-                                ArrowField("key", .int32, nullable: false),
+                                .required("key", .int32),
                                 ArrowField("value", .list(ArrowField("item", .int32))),
                             ]), nullable: false), keysSorted: false)),
             ], typeIDs: [0, 1, 2, 3, 4, 5]))
 
     static let schema = ArrowSchema([
-        ArrowField("info_name", .uint32, nullable: false),
-        ArrowField("value", type, nullable: false),
+        .required("info_name", .uint32),
+        .required("value", type),
     ])
 
     private static func text(_ value: String) -> ArrowValue { .union(typeID: 0, .text(value)) }
@@ -117,18 +117,18 @@ enum FlightSQLInfo {
 /// What `GetXdbcTypeInfo` says about the types of SQL.
 enum FlightSQLTypeInfo {
     static let schema = ArrowSchema([
-        ArrowField("type_name", .utf8, nullable: false),
-        ArrowField("data_type", .int32, nullable: false), ArrowField("column_size", .int32),
+        .required("type_name", .utf8),
+        .required("data_type", .int32), ArrowField("column_size", .int32),
         ArrowField("literal_prefix", .utf8), ArrowField("literal_suffix", .utf8),
-        ArrowField("create_params", .list(ArrowField("item", .utf8, nullable: false))),
-        ArrowField("nullable", .int32, nullable: false),
-        ArrowField("case_sensitive", .bool, nullable: false),
-        ArrowField("searchable", .int32, nullable: false),
+        ArrowField("create_params", .list(.required("item", .utf8))),
+        .required("nullable", .int32),
+        .required("case_sensitive", .bool),
+        .required("searchable", .int32),
         ArrowField("unsigned_attribute", .bool),
-        ArrowField("fixed_prec_scale", .bool, nullable: false),
+        .required("fixed_prec_scale", .bool),
         ArrowField("auto_increment", .bool), ArrowField("local_type_name", .utf8),
         ArrowField("minimum_scale", .int32), ArrowField("maximum_scale", .int32),
-        ArrowField("sql_data_type", .int32, nullable: false),
+        .required("sql_data_type", .int32),
         ArrowField("datetime_subcode", .int32), ArrowField("num_prec_radix", .int32),
         ArrowField("interval_precision", .int32),
     ])

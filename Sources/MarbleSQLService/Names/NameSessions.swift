@@ -1,5 +1,5 @@
 internal import Foundation
-package import MarbleFlight
+internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
 /// A client's own state: its temporary tables and views, its default schema and its time zone.
@@ -19,24 +19,39 @@ package struct NameSession: Sendable, Hashable {
 
 /// The sessions of this node's clients that have temporary tables, a default schema or a time zone. Other clients have none.
 package final class NameSessions: Sendable {
+    private struct Owner: Hashable {
+        /// Nil if only the token identifies the session.
+        var client: SQLClient?
+        /// Several users may share a connection.
+        let user: String?
+    }
+
     private struct Entry {
         var session: NameSession
-        let user: String?
-        let ended: @Sendable (_ token: String) -> Void
+        var owner: Owner
+        var hold: (any Sendable)?
         var lastUse: ContinuousClock.Instant = .now
-        var hasConnection: Bool = false
         var hasTemporaryObjects: Bool = false
     }
 
     private struct State {
         /// By token.
         var entries: [String: Entry] = [:]
+        var tokens: [Owner: String] = [:]
         var endCount: Int = 0
 
-        mutating func remove(_ token: String) -> Entry? {
-            if entries[token] != nil { endCount += 1 }
-            return entries.removeValue(forKey: token)
+        mutating func insert(_ entry: Entry) {
+            entries[entry.session.token] = entry
+            if entry.owner.client != nil { tokens[entry.owner] = entry.session.token }
         }
+
+        mutating func remove(_ token: String) -> Entry? {
+            guard let entry = entries.removeValue(forKey: token) else { return nil }
+            if tokens[entry.owner] == token { tokens[entry.owner] = nil }
+            return entry
+        }
+
+        mutating func end(_ token: String) { if remove(token) != nil { endCount += 1 } }
     }
 
     private static let countMax: Int = 10_000
@@ -48,27 +63,39 @@ package final class NameSessions: Sendable {
 
     init(nodeID: @escaping @Sendable () -> UInt64) { self.nodeID = nodeID }
 
-    /// - Parameter ended: is called when the session has ended, for whatever reason.
-    package func open(for user: String?, ended: @escaping @Sendable (_ token: String) -> Void)
-        throws(FlightError) -> NameSession
+    /// The session of a client, which is new unless it has one. That of a connection doesn't expire, so its adapter must end it.
+    ///
+    /// - Parameter hold: is released when a new session ends, or moves to another client.
+    package func open(for client: SQLClient, user: String?, retaining hold: (any Sendable)? = nil)
+        throws -> NameSession
     {
+        let owner = Owner(client: client, user: user)
         let session = NameSession(id: Self.makeID(nodeID: nodeID()), token: RandomID.make())
-        let isOpen = state.withLockedValue { state in
-            guard state.entries.count < Self.countMax else { return false }
-            state.entries[session.token] = Entry(session: session, user: user, ended: ended)
-            return true
+        return try state.withLockedValue { state in
+            if let token = state.tokens[owner], let open = state.entries[token] {
+                return open.session
+            }
+            guard state.entries.count < Self.countMax else {
+                throw FlightError(
+                    .resourceExhausted,
+                    "\(Self.countMax) sessions on this node have temporary tables, a default schema or a time zone, which is the limit; close some of them"
+                )
+            }
+            state.insert(Entry(session: session, owner: owner, hold: hold))
+            return session
         }
-        if isOpen { return session }
-        throw FlightError(
-            .resourceExhausted,
-            "\(Self.countMax) sessions on this node have temporary tables, a default schema or a time zone, which is the limit; close some of them"
-        )
+    }
+
+    package func isOpen(_ token: String) -> Bool { contents(of: token) != nil }
+
+    package func token(of client: SQLClient, user: String?) -> String? {
+        state.withLockedValue { $0.tokens[Owner(client: client, user: user)] }
     }
 
     /// Nil if the session has ended, or belongs to another user.
     package func use(_ token: String, by user: String?) -> NameSession? {
         state.withLockedValue { state in
-            guard let entry = state.entries[token], entry.user == user else { return nil }
+            guard let entry = state.entries[token], entry.owner.user == user else { return nil }
             state.entries[token]?.lastUse = .now
             return entry.session
         }
@@ -81,9 +108,15 @@ package final class NameSessions: Sendable {
         }
     }
 
-    /// A session with a connection doesn't expire, so its adapter must end it.
-    package func setHasConnection(_ hasConnection: Bool, of token: String) {
-        state.withLockedValue { $0.entries[token]?.hasConnection = hasConnection }
+    /// Changes the client that a session belongs to.
+    package func move(_ session: NameSession, to client: SQLClient?) {
+        state.withLockedValue { state in
+            guard state.entries[session.token]?.owner.client != client,
+                var entry = state.remove(session.token)
+            else { return }
+            (entry.owner.client, entry.hold) = (client, nil)
+            state.insert(entry)
+        }
     }
 
     func setSchemas(_ schemas: [String], of session: NameSession) {
@@ -107,7 +140,7 @@ package final class NameSessions: Sendable {
 
     func ids(of user: String) -> Set<String> {
         state.withLockedValue {
-            Set($0.entries.values.filter { $0.user == user }.map(\.session.id))
+            Set($0.entries.values.filter { $0.owner.user == user }.map(\.session.id))
         }
     }
 
@@ -116,20 +149,19 @@ package final class NameSessions: Sendable {
 
     /// Ends the sessions that have no connection, and have been unused for an hour.
     package func endIdle(now: ContinuousClock.Instant) {
-        end { !$0.hasConnection && now - $0.lastUse > Self.idleTimeMax }
+        end { $0.owner.client?.isConnection != true && now - $0.lastUse > Self.idleTimeMax }
     }
 
     package func end(id: String) { end { $0.session.id == id } }
 
-    package func end(token: String) {
-        state.withLockedValue { $0.remove(token) }?.ended(token)
-    }
+    package func end(token: String) { state.withLockedValue { $0.end(token) } }
+
+    package func endAll(of client: SQLClient) { end { $0.owner.client == client } }
 
     private func end(where isEnded: (Entry) -> Bool) {
-        let ended = state.withLockedValue { state in
-            state.entries.filter { isEnded($0.value) }.keys.compactMap { state.remove($0) }
+        state.withLockedValue { state in
+            for token in state.entries.filter({ isEnded($0.value) }).keys { state.end(token) }
         }
-        for entry in ended { entry.ended(entry.session.token) }
     }
 
     // MARK: IDs

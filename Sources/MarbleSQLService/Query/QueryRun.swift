@@ -9,7 +9,7 @@ struct QueryRun: Sendable {
     /// Passes the parts of the result to `take`.
     func read(
         _ statement: ParsedStatement,
-        _ take: (SQLResultPart) async throws -> Void
+        _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         guard let transaction = ticket.transaction else {
             try await sql.host.linearize()
@@ -34,14 +34,14 @@ struct QueryRun: Sendable {
 
     private func read(
         _ statement: ParsedStatement, in scope: StatementScope?,
-        _ take: (SQLResultPart) async throws -> Void
+        _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             statement, ticket, in: scope)
         if let (explanation, change) = statement.explained {
             return try await ExplainRun(
                 sql: sql, statement: statement, parameters: ticket.parameters, scope: scope
-            ).read(explanation, of: change) { try await take(SQLResultPart($0)) }
+            ).read(explanation, of: change) { try await take(ArrowStreamPart($0)) }
         }
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {
@@ -52,7 +52,7 @@ struct QueryRun: Sendable {
         let request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
         try await sql.bound(to: statement.names).process.read(request, from: StatementSource(scope))
         {
-            try await take(SQLResultPart($0))
+            try await take(ArrowStreamPart($0))
         }
     }
 }

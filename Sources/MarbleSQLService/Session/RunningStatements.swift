@@ -1,39 +1,25 @@
 package import Foundation
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
-internal import NIOCore
 
 /// The SQL statements that a node is running, with their cancellation and timeout.
 ///
 /// A statement is interrupted only while it waits for the SQL process. A change is committed after that, so a cancelled
 /// statement has changed nothing, and one that is already committing completes.
 package final class RunningStatements: Sendable {
-    package struct Summary: Sendable {
-        package let id: UInt64
-        package let sql: String
-        /// Nil where the node doesn't authenticate clients.
-        package let user: String?
-        package let client: String?
-        package let started: Date
-        package let duration: Duration
-        package let isCancelled: Bool
-    }
-
     /// How a statement has ended.
     package enum Outcome: String, Sendable, CaseIterable {
         case ok, failed, conflict, cancelled, timeout
     }
 
     private struct State {
-        var statements: [UInt64: Statement] = [:]
+        var statements: [UInt64: RunningStatement] = [:]
         /// It begins with the time, so that an ID from before a restart names no other statement.
         var lastID = UInt64(max(Date().timeIntervalSince1970, 0)) * 1_000_000
         var timeout: Duration?
     }
 
-    private static let textByteCountMax = 16 << 10
-
-    @TaskLocal private static var current: Statement?
+    @TaskLocal private static var current: RunningStatement?
 
     private let state = NIOLockedValueBox(State())
     private let ended: @Sendable (Outcome, Duration) -> Void
@@ -50,34 +36,26 @@ package final class RunningStatements: Sendable {
     package var count: Int { state.withLockedValue { $0.statements.count } }
 
     /// The oldest first.
-    package var summaries: [Summary] {
-        state.withLockedValue { Array($0.statements.values) }.sorted { $0.id < $1.id }.map {
-            Summary(
-                id: $0.id,
-                sql: String(decoding: $0.sql.utf8.prefix(Self.textByteCountMax), as: UTF8.self),
-                user: $0.caller.identity?.name, client: $0.caller.address?.ipAddress,
-                started: $0.started,
-                duration: .now - $0.start, isCancelled: $0.interruption != nil)
-        }
+    package var all: [RunningStatement] {
+        state.withLockedValue { Array($0.statements.values) }.sorted { $0.id < $1.id }
     }
 
     /// Returns false if no statement with the ID is running.
     package func cancel(_ id: UInt64) -> Bool {
-        guard let statement = state.withLockedValue({ $0.statements[id] }) else { return false }
-        statement.interrupt(
-            FlightError(
-                .cancelled,
-                "the statement was cancelled with cancel_statement, and changed nothing",
-                reason: .statementCancelled))
-        return true
+        let statement = state.withLockedValue { $0.statements[id] }
+        statement?.interrupt(Self.cancelled("with cancel_statement"))
+        return statement != nil
     }
 
     func cancelAll(of caller: any SQLCaller) {
-        let error = FlightError(
-            .cancelled, "the statement was cancelled by its client, and changed nothing",
-            reason: .statementCancelled)
-        let own = state.withLockedValue { $0.statements.values.filter { $0.caller === caller } }
-        for statement in own { statement.interrupt(error) }
+        for own in all where own.caller === caller {
+            own.interrupt(Self.cancelled("by its client"))
+        }
+    }
+
+    private static func cancelled(_ cause: String) -> FlightError {
+        let message = "the statement was cancelled \(cause), and changed nothing"
+        return FlightError(.cancelled, message, reason: .statementCancelled)
     }
 
     /// Runs a client's statement.
@@ -88,7 +66,7 @@ package final class RunningStatements: Sendable {
         guard Self.current == nil else { return try await body() }
         let statement = state.withLockedValue { state in
             state.lastID += 1
-            let statement = Statement(id: state.lastID, sql, caller, timeout: state.timeout)
+            let statement = RunningStatement(id: state.lastID, sql, caller, timeout: state.timeout)
             state.statements[statement.id] = statement
             return statement
         }
@@ -142,15 +120,15 @@ package final class RunningStatements: Sendable {
     }
 }
 
-private final class Statement: @unchecked Sendable {
+package final class RunningStatement: @unchecked Sendable {
     // Sendable: `lock` guards the mutable state. The task is valid between `attach` and `detach`, and any thread may cancel it.
 
-    let id: UInt64
+    package let id: UInt64
     let sql: String
-    let caller: any SQLCaller
+    package let caller: any SQLCaller
     let timeout: Duration?
-    let started = Date()
-    let start = ContinuousClock.now
+    package let started = Date()
+    package let start = ContinuousClock.now
 
     private let lock = NIOLock()
     private var task: UnsafeCurrentTask?
@@ -163,7 +141,9 @@ private final class Statement: @unchecked Sendable {
         self.timeout = timeout
     }
 
-    var interruption: FlightError? { lock.withLock { error } }
+    /// The beginning of its text, for lists.
+    package var excerpt: String { String(decoding: sql.utf8.prefix(16 << 10), as: UTF8.self) }
+    package var isCancelled: Bool { lock.withLock { error != nil } }
 
     func interrupt(_ interruption: FlightError) {
         lock.withLock {

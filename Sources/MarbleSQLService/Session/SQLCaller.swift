@@ -1,12 +1,14 @@
 package import MarbleFlight
-internal import MarbleSQLProcess
 package import MarbleSQLSyntax
 package import NIOCore
+
+/// The result of the node's authentication, which all protocols share. An adapter only passes it on.
+package typealias SQLIdentity = FlightIdentity
 
 /// A client, as the adapter of its protocol knows it. The adapter decides how the client's state is found again.
 package protocol SQLCaller: AnyObject, Sendable {
     /// Nil where the node doesn't authenticate clients.
-    var identity: FlightIdentity? { get }
+    var identity: SQLIdentity? { get }
     var address: SocketAddress? { get }
     /// Nil until the client needs temporary objects, a default schema or a time zone.
     var session: NameSession? { get }
@@ -22,6 +24,10 @@ package protocol SQLCaller: AnyObject, Sendable {
     ///   - isSettingUp: whether the request begins a new session.
     ///   - isQualified: whether it names the schema of each of its tables.
     func checkSession(isSettingUp: Bool, isQualified: Bool) throws
+}
+
+extension SQLCaller {
+    package var user: String? { identity?.name }
 }
 
 /// A protocol's rules for `BEGIN`, `COMMIT` and `ROLLBACK`: when they are valid, and who remembers the transaction.

@@ -6,7 +6,7 @@ internal import MarbleFlight
 /// Only a query that may have to wait for a later fetch gets its own task. That task stays at most one batch ahead.
 package final class SQLPortal {
     typealias Execution =
-        @Sendable (_ take: (SQLResultPart) async throws -> Void) async throws -> SQLOutcome
+        @Sendable (_ take: (ArrowStreamPart) async throws -> Void) async throws -> SQLOutcome
 
     private enum State {
         case ready(Execution)
@@ -18,11 +18,11 @@ package final class SQLPortal {
     /// Runs a statement in a task that waits for demand after each part.
     private struct Producer {
         let task: Task<SQLOutcome, any Error>
-        private let parts: AsyncStream<SQLResultPart>
+        private let parts: AsyncStream<ArrowStreamPart>
         private let demand: AsyncStream<Void>.Continuation
 
         init(_ execute: @escaping Execution) {
-            let (parts, output) = AsyncStream.makeStream(of: SQLResultPart.self)
+            let (parts, output) = AsyncStream.makeStream(of: ArrowStreamPart.self)
             let (demands, demand) = AsyncStream.makeStream(of: Void.self)
             (self.parts, self.demand) = (parts, demand)
             task = Task {
@@ -38,7 +38,7 @@ package final class SQLPortal {
         }
 
         /// Nil once the task has ended.
-        func next() async throws -> SQLResultPart? {
+        func next() async throws -> ArrowStreamPart? {
             demand.yield()
             for await part in parts { return part }
             try Task.checkCancellation()
@@ -113,12 +113,12 @@ package final class SQLPortal {
         }
     }
 
-    private func receive(_ part: SQLResultPart) throws {
+    private func receive(_ part: ArrowStreamPart) throws {
         switch part {
         case .schema(let columns): schema = columns
         case .rows(let rows): if rows.rowCount > 0 { pending.append(rows) }
-        case .encoded(let header, let body, _):
-            let rows = try decoder.decode(FlightData(dataHeader: header, dataBody: body))
+        case .encoded:
+            let rows = try decoder.decode(part.message)
             schema = decoder.schema
             if let rows { try receive(.rows(rows)) }
         }

@@ -1,16 +1,27 @@
 package import MarbleArrow
-internal import MarbleFlight
+package import MarbleFlight
 package import NIOCore
 
-/// A part of a query's result, in the form in which it was produced. The first part has the schema.
-package enum SQLResultPart: Sendable {
-    /// The node has the whole result, so the next part or the end follows these two at once.
+/// A part of a query's result or of an ingestion, in the form in which it was produced. The first part has the schema.
+package enum ArrowStreamPart: Sendable {
+    /// These have no dictionaries. In a result, the next part or the end follows them at once.
     case schema(ArrowSchema), rows(ArrowRecordBatch)
-    /// An Arrow IPC message of the SQL process. The last one has a summary in JSON.
+    /// An Arrow IPC message. The last one from the SQL process has a summary in JSON.
     case encoded(header: ByteBuffer, body: ByteBuffer, summary: ByteBuffer)
 
-    init(_ data: FlightData) {
+    package init(_ data: FlightData) {
         self = .encoded(header: data.dataHeader, body: data.dataBody, summary: data.appMetadata)
+    }
+
+    package var isEncoded: Bool { if case .encoded = self { true } else { false } }
+
+    package var message: FlightData {
+        switch self {
+        case .schema(let schema): FlightData(schema: schema)
+        case .rows(let rows): FlightData(batch: rows)
+        case .encoded(let header, let body, let summary):
+            FlightData(dataHeader: header, appMetadata: summary, dataBody: body)
+        }
     }
 }
 

@@ -6,6 +6,7 @@ package import MarbleSQLSyntax
 /// Runs a client's statements, whichever protocol they come by.
 ///
 /// A value has the permissions and settings that its caller had when it was created, so an adapter creates one for each request.
+/// `EngineError(answering:)` gives each of its errors a code, a reason and a message.
 package struct SQLSession: Sendable {
     let sql: SQLService
     let caller: any SQLCaller
@@ -34,7 +35,7 @@ package struct SQLSession: Sendable {
     /// Runs a statement on the caller's task. A query passes its result to `take`, and waits while that is suspended.
     package func execute(
         _ statement: PreparedStatement, control: some SQLTransactionControl,
-        _ take: (SQLResultPart) async throws -> Void = { _ in }
+        _ take: (ArrowStreamPart) async throws -> Void = { _ in }
     ) async throws -> SQLOutcome {
         let (ticket, parsed) = (statement.ticket, statement.parsed)
         return try await track(ticket) {
@@ -57,15 +58,24 @@ package struct SQLSession: Sendable {
 
     /// Runs the query of a `QueryDivision` on some shards of a pinned snapshot.
     package func execute(
-        _ ticket: SQLTicket, on shards: ScanRequest, _ take: (SQLResultPart) async throws -> Void
+        _ ticket: SQLTicket, on shards: ScanRequest, _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         try await track(ticket) {
             let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
             let sql = try sql.bound(to: StatementNames(written: ticket.sql))
             try await sql.process.read(request, from: .endpoint(shards)) {
-                try await take(SQLResultPart($0))
+                try await take(ArrowStreamPart($0))
             }
         }
+    }
+
+    /// Writes a stream to a table, and returns how many rows it had. The stream must throw if it is incomplete.
+    package func ingest(
+        _ request: IngestRequest, _ parts: some AsyncSequence<ArrowStreamPart, any Error>,
+        driverTransaction: String? = nil
+    ) async throws -> Int64 {
+        try await IngestRun(self, ingest: request, driverTransaction: driverTransaction)
+            .perform(parts.map { $0.message })
     }
 
     /// A portal from which a statement's rows are fetched in steps. The first fetch runs the statement.

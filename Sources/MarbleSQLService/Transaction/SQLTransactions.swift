@@ -1,15 +1,16 @@
-internal import Foundation
+package import Foundation
 internal import MarbleDB
 package import MarbleFlight
-internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
-internal import NIOCore
+package import NIOCore
 
 /// How an adapter recognizes a client from call to call.
 package enum SQLClient: Hashable, Sendable {
     case id(String)
     case connection(any AnyObject & Sendable)
+
+    var isConnection: Bool { if case .connection = self { true } else { false } }
 
     package static func == (left: SQLClient, right: SQLClient) -> Bool {
         switch (left, right) {
@@ -37,19 +38,25 @@ package final class SQLTransactions: Sendable {
         case session
     }
 
-    private struct Entry {
+    package struct Entry: Sendable {
         let transaction: SQLTransaction
         /// Random, so that it names no transaction on another node or after a restart. JSON represents it exactly.
-        let id: UInt64 = UInt64.random(in: 1..<(1 << 48))
-        let started: Date = Date()
-        let address: SocketAddress?
+        /// Unlike the transaction's name, it is no secret: statements can't use it.
+        package let id: UInt64 = UInt64.random(in: 1..<(1 << 48))
+        package let started: Date = Date()
+        package let address: SocketAddress?
         /// Nil where the node doesn't authenticate clients.
-        let user: String?
+        package let user: String?
         let isOfReader: Bool
         var owners: [SQLClient]
         let ownership: Ownership
-        let begin: ContinuousClock.Instant
-        var lastUse: ContinuousClock.Instant
+        package let begin: ContinuousClock.Instant
+        /// When its last statement began.
+        package var lastUse: ContinuousClock.Instant
+
+        /// Nil until a statement has taken the snapshot.
+        package var snapshotIndex: UInt64? { transaction.snapshot?.index }
+        package var changedByteCount: Int { transaction.byteCount }
     }
 
     /// It applies separately to readers, so that they can't keep writers from beginning transactions.
@@ -119,30 +126,19 @@ package final class SQLTransactions: Sendable {
     }
 
     /// Gives a user's transaction to the connection on which its client continues.
-    package func move(
-        _ name: String, to connection: any AnyObject & Sendable, of identity: FlightIdentity?
-    ) {
+    package func move(_ name: String, to connection: any AnyObject & Sendable, of user: String?) {
         entries.withLockedValue { entries in
-            guard let entry = entries[name], entry.user == identity?.name,
+            guard let entry = entries[name], entry.user == user,
                 !entry.owners.contains(.connection(connection))
             else { return }
-            let ids = entry.owners.filter { if case .id = $0 { true } else { false } }
-            entries[name]?.owners = ids + [.connection(connection)]
+            entries[name]?.owners =
+                entry.owners.filter { !$0.isConnection } + [.connection(connection)]
         }
     }
 
     /// The oldest first.
-    var summaries: [TransactionSummary] {
-        let open: [Entry] = entries.withLockedValue { Array($0.values) }
-        let now = ContinuousClock.now
-        return open.sorted { $0.begin < $1.begin }.map { entry in
-            TransactionSummary(
-                id: entry.id, user: entry.user, client: entry.address?.ipAddress,
-                started: entry.started,
-                duration: now - entry.begin, idleTime: now - entry.lastUse,
-                snapshotIndex: entry.transaction.snapshot?.index,
-                changedByteCount: entry.transaction.byteCount)
-        }
+    package var all: [Entry] {
+        entries.withLockedValue { $0.values }.sorted { $0.begin < $1.begin }
     }
 
     /// The name of a client's newest open transaction of a kind.
@@ -178,11 +174,11 @@ package final class SQLTransactions: Sendable {
     /// Rolls back what a client has left open.
     func endAll(of client: SQLClient) { endAll { $0.owners.contains(client) } }
 
-    /// Rolls back a transaction for an administrator. False if it isn't open.
-    func end(id: UInt64) -> Bool { endAll { $0.id == id } > 0 }
+    /// Rolls back a transaction for an administrator. False if it isn't open, or is already committing.
+    package func end(id: UInt64) -> Bool { endAll { $0.id == id } > 0 }
 
-    /// Rolls back the transactions that have been unused for an hour.
-    func endIdle(now: ContinuousClock.Instant) { endAll { now - $0.lastUse > Self.idleTimeMax } }
+    /// Rolls back the transactions that have been unused for an hour. To be called regularly.
+    package func endIdle() { endAll { .now - $0.lastUse > Self.idleTimeMax } }
 
     @discardableResult
     private func endAll(where isEnded: (Entry) -> Bool) -> Int {

@@ -133,7 +133,7 @@ struct DiagnosticActions: Sendable {
         let given = try reader.count("id")
         try reader.finish()
         guard let id = given.map({ UInt64($0) }) else { throw reader.missing("id") }
-        guard observations.sql.rollBackTransaction(id: id) else {
+        guard observations.sql.transactions.end(id: id) else {
             throw FlightError(
                 .notFound,
                 "transaction \(id) isn't open on node \(router.nodeID); the system flight transactions lists each node's own",

@@ -108,7 +108,7 @@ final class NodeServices: Sendable {
             $0.check(self.router)
         }
         engine.jobs.start("review of reads", every: .seconds(1), with: RetiredFiles()) { [self] in
-            sql.endIdleTransactions()
+            sql.transactions.endIdle()
             stalledReads.review(&$0, on: engine.node, timeout: settings.read(\.stalledReadTimeout))
         }
         Task {

@@ -111,8 +111,7 @@ struct DatabaseFlightService: FlightService {
         _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         if services.router.isWitness,
-            action.type == "sql"
-                || FlightSQLAction.types.contains(where: { $0.type == action.type })
+            FlightSQLAction.types.contains(where: { $0.type == action.type })
         {
             throw await WitnessProxy(router: services.router).needsTables("SQL")
         }

@@ -107,28 +107,31 @@ struct SystemFlightRows {
     }
 
     private func statements() throws -> ArrowRecordBatch {
-        let visible = sources.statements.summaries.filter {
-            access.isUnrestricted || $0.user?.exact == access.restrictedName?.exact
+        let visible = sources.statements.all.filter {
+            access.isUnrestricted || $0.caller.user?.exact == access.restrictedName?.exact
         }
         return try batch(of: visible) {
             [
-                .uint($0.id), .text($0.sql), $0.user.map(ArrowValue.text),
-                $0.client.map(ArrowValue.text),
-                .int(Int64($0.started.timeIntervalSince1970 * 1000)), .seconds($0.duration),
+                .uint($0.id), .text($0.excerpt), $0.caller.user.map(ArrowValue.text),
+                $0.caller.address?.ipAddress.map(ArrowValue.text),
+                .int(Int64($0.started.timeIntervalSince1970 * 1000)),
+                .seconds($0.start.duration(to: .now)),
                 .text($0.isCancelled ? "cancelling" : "running"),
             ]
         }
     }
 
     private func transactions() throws -> ArrowRecordBatch {
-        let visible = sources.sql.openTransactions.filter {
+        let visible = sources.sql.transactions.all.filter {
             access.isUnrestricted || $0.user?.exact == access.restrictedName?.exact
         }
+        let now = ContinuousClock.now
         return try batch(of: visible) {
             [
-                .uint($0.id), $0.user.map(ArrowValue.text), $0.client.map(ArrowValue.text),
-                .int(Int64($0.started.timeIntervalSince1970 * 1000)), .seconds($0.duration),
-                .seconds($0.idleTime), $0.snapshotIndex.map(ArrowValue.uint),
+                .uint($0.id), $0.user.map(ArrowValue.text),
+                $0.address?.ipAddress.map(ArrowValue.text),
+                .int(Int64($0.started.timeIntervalSince1970 * 1000)), .seconds(now - $0.begin),
+                .seconds(now - $0.lastUse), $0.snapshotIndex.map(ArrowValue.uint),
                 .count($0.changedByteCount),
             ]
         }
