@@ -213,7 +213,7 @@ let package = Package(
             name: "MarbleSQLProcess",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
-                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleSQLSyntax",
+                "MarbleFlight", "MarbleJSON", "MarbleQuery", "MarbleSQLSyntax",
                 "MarbleStore", locks,
                 nioCore, nioPosix,
             ],

@@ -1,3 +1,4 @@
+internal import MarbleArrow
 internal import Synchronization
 
 /// A cache that is emptied when it is full.
@@ -15,5 +16,14 @@ package final class BoundedCache<Key: Hashable & Sendable, Value: Sendable>: Sen
             let replaced = state.entries.updateValue((value, cost), forKey: key)
             state.cost += cost - (replaced?.cost ?? 0)
         }
+    }
+}
+
+extension BoundedCache where Key == ExactText {
+    /// A cache for the trees of short SQL texts. A tree is far larger than its text, which the limit counts.
+    static func forTrees() -> BoundedCache { BoundedCache(costMax: 256 << 10) }
+
+    func insert(_ tree: Value, of sql: String) {
+        if sql.utf8.count <= 10_000 { insert(tree, for: sql.exact, cost: max(sql.utf8.count, 256)) }
     }
 }

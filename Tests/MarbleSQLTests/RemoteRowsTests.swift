@@ -20,8 +20,7 @@ struct RemoteRowsTests {
             _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
         ) async throws {
             var batches = try await writer.begin(rows.schema)
-            let place = ByteBuffer(
-                string: #"{"path": "/missing", "batch": 0, "row": 0, "rowCount": 1}"#)
+            let place = try ByteBuffer(message: SQLStoredRows(path: "/missing", columns: [0]))
             try await writer.write(FlightData(appMetadata: place))
             try await batches.write(rows)
         }

@@ -1,4 +1,5 @@
 internal import CMarbleDuckDB
+internal import MarbleArrow
 internal import MarbleFlight
 
 /// The statements of a text, as DuckDB has parsed them. Nothing is bound.
@@ -9,7 +10,7 @@ final class ParsedSQL: @unchecked Sendable {
     private(set) var count: idx_t = 0
 
     /// Recent statements that run without being prepared. Most of those that serve a change are the same each time.
-    static let recent: TextCache<ParsedSQL> = TextCache()
+    static let recent: BoundedCache<ExactText, ParsedSQL> = .forTrees()
 
     init(_ sql: String, on connection: SQLConnection) throws(FlightError) {
         guard !sql.utf8.contains(0) else { throw .syntax("the statement contains a NUL character") }

@@ -62,7 +62,7 @@ final class SQLStatement {
         self.sql = sql
         self.form = form
         self.connection = connection
-        let known = isOnlyRun ? ParsedSQL.recent[sql] : nil
+        let known = isOnlyRun ? ParsedSQL.recent[sql.exact] : nil
         parsed = if let known { known } else { try ParsedSQL(sql, on: connection) }
         let count = parsed.count
         guard count == 1 else {
@@ -73,7 +73,7 @@ final class SQLStatement {
         }
         duckdb.connection_get_arrow_options(connection.handle, &options)
         if isOnlyRun, ScanHooks.executableKind(of: parsed.handle) != nil {
-            if known == nil { ParsedSQL.recent.add(parsed, for: sql) }
+            if known == nil { ParsedSQL.recent.insert(parsed, of: sql) }
             return
         }
         guard duckdb.prepare_extracted_statement(connection.handle, parsed.handle, 0, &handle) == 0

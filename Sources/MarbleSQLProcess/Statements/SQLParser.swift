@@ -10,10 +10,7 @@ final class SQLParser: Sendable {
     private let database: SQLDatabase
     private let threads: StatementThreads
     /// The checked trees of recent queries: programs repeat them with other parameters.
-    ///
-    /// A tree is far larger than its text, which the limit counts.
-    private let cache = BoundedCache<ExactText, [SQLSyntaxTree]>(costMax: 256 << 10)
-    private static let cachedTextByteCountMax = 10_000
+    private let cache: BoundedCache<ExactText, [SQLSyntaxTree]> = .forTrees()
 
     init(database: SQLDatabase, threads: StatementThreads) {
         self.database = database
@@ -85,8 +82,7 @@ final class SQLParser: Sendable {
                 "write its query as a subquery")
         }
         for text in nested { trees += try await requiredTrees(of: text) }
-        guard query.utf8.count <= Self.cachedTextByteCountMax else { return trees }
-        cache.insert(trees, for: query.exact, cost: max(query.utf8.count, 256))
+        cache.insert(trees, of: query)
         return trees
     }
 }

@@ -1,13 +1,13 @@
-package import MarbleFlight
+internal import MarbleFlight
 internal import MarbleProtobuf
-package import NIOCore
+internal import NIOCore
 
 /// The fields of a small message. Of a field that comes again, the last value counts, and all of them in `repeated`.
-package struct ProtobufFields: Sendable {
+struct ProtobufFields: Sendable {
     private var repeated: [UInt64: [ByteBuffer]] = [:]
     private var repeatedNumbers: [UInt64: [UInt64]] = [:]
 
-    package init(_ message: ByteBuffer) throws(FlightError) {
+    init(_ message: ByteBuffer) throws(FlightError) {
         var reader = ProtobufReader(message, type: "Flight SQL")
         while let field = try reader.nextField() {
             switch field.type {
@@ -20,28 +20,28 @@ package struct ProtobufFields: Sendable {
     }
 
     /// Empty if there are none.
-    package func bytes(_ number: UInt64) -> ByteBuffer { repeated[number]?.last ?? ByteBuffer() }
-    package func number(_ number: UInt64) -> UInt64? { repeatedNumbers[number]?.last }
+    func bytes(_ number: UInt64) -> ByteBuffer { repeated[number]?.last ?? ByteBuffer() }
+    func number(_ number: UInt64) -> UInt64? { repeatedNumbers[number]?.last }
 
     /// Text; empty if there is none.
-    package func text(_ number: UInt64) throws(FlightError) -> String {
+    func text(_ number: UInt64) throws(FlightError) -> String {
         try optionalText(number) ?? ""
     }
 
-    package func optionalText(_ number: UInt64) throws(FlightError) -> String? {
+    func optionalText(_ number: UInt64) throws(FlightError) -> String? {
         try repeated[number]?.last.map(Self.text)
     }
 
-    package func texts(_ number: UInt64) throws(FlightError) -> [String] {
+    func texts(_ number: UInt64) throws(FlightError) -> [String] {
         try repeated[number, default: []].map(Self.text)
     }
 
-    package func messages(_ number: UInt64) throws(FlightError) -> [ProtobufFields] {
+    func messages(_ number: UInt64) throws(FlightError) -> [ProtobufFields] {
         try repeated[number, default: []].map(ProtobufFields.init)
     }
 
     /// Numbers of a repeated field, packed or not.
-    package func numberList(_ number: UInt64) throws(FlightError) -> [UInt64] {
+    func numberList(_ number: UInt64) throws(FlightError) -> [UInt64] {
         var list = repeatedNumbers[number] ?? []
         for packed in repeated[number] ?? [] {
             var reader = ProtobufReader(packed, type: "Flight SQL")
