@@ -71,7 +71,7 @@ package struct SQLService: Sendable {
             named.message.replace(
                 QualifiedName.prefix(ofSession: session?.id ?? NameSession.placeholderID), with: "")
             if let excerpt = names.excerpt(for: named) {
-                (named.message, named.cause) = ("\(named.message)\n\n\(excerpt)", nil)
+                named = named.quoting(excerpt)
             }
             guard session != nil || named.message != original else { throw error }
             throw named

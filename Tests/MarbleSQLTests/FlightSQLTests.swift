@@ -70,10 +70,13 @@ import Testing
             var damaged = bytes
             damaged.setInteger(UInt8(0xFF), at: bytes.readerIndex + position)
             #expect(refusal(of: damaged)?.code == .invalidArgument, "byte \(position)")
-            // There is no checksum, so other values may give another command. They must not trap.
-            for value: UInt8 in [0, 0x7F, 0x80] {
+            // There is no checksum, so other values may give another command.
+            for value: UInt8 in [0, 0x7F, 0x80]
+            where value != bytes.getInteger(at: bytes.readerIndex + position) {
                 damaged.setInteger(value, at: bytes.readerIndex + position)
-                _ = refusal(of: damaged)
+                #expect(
+                    String(reflecting: try? FlightSQLCommand(decoding: damaged))
+                        != String(reflecting: try? FlightSQLCommand(decoding: bytes)))
             }
         }
     }

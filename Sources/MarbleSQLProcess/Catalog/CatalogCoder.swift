@@ -2,7 +2,7 @@ internal import Foundation
 internal import MarbleFlight
 internal import NIOCore
 
-/// Reads or writes a catalog as one binary value, because JSON members would take most of a query's time with thousands of tables.
+/// Reads or writes a catalog as one binary value, because `Codable` would name each field of thousands of tables.
 ///
 /// Each method serves both directions. Fields have no tags, because a node and its SQL process are the same program.
 private struct CatalogCoder {

@@ -5,8 +5,8 @@ package import MarbleFlight
 internal import MarbleSQLSyntax
 package import NIOCore
 
-// What a node and its SQL process say to each other, over Flight on two sockets of the machine: JSON in actions and
-// tickets, Arrow as it always travels.
+// What a node and its SQL process say to each other, over Flight on two sockets of the machine: actions and tickets
+// have the form of `MessageCoding.swift`, and rows are Arrow.
 
 /// A statement for the SQL process: the ticket of a `do_get`, and the body of the action `describe`.
 package struct SQLRequest: Codable, Sendable {

@@ -38,6 +38,8 @@ package struct SQLRequestNames: Codable, Sendable {
             do throws(FlightError) { try connection.run(view.creation) } catch {
                 var named: FlightError = error
                 named.message = "view \"\(view.name)\": \(error.message)"
+                // The error's place is in the view's text, and not in the client's.
+                named.details = nil
                 throw named
             }
         }

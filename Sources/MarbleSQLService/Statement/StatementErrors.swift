@@ -35,8 +35,25 @@ extension FlightError {
             cause: self)
     }
 
+    /// The cause of an error that quotes the client's text, which no later step may edit.
+    private struct Quotation: Error {
+        let unquoted: FlightError
+        let excerpt: String
+    }
+
+    func quoting(_ excerpt: String) -> FlightError {
+        var error = self
+        (error.message, error.cause) = (
+            "\(message)\n\n\(excerpt)", Quotation(unquoted: self, excerpt: excerpt)
+        )
+        return error
+    }
+
     /// DuckDB's error for the statement that finds a change's rows, without the names of our scratch tables and columns.
     func about(_ change: StatementTree) -> FlightError {
+        if let quotation = cause as? Quotation {
+            return quotation.unquoted.about(change).quoting(quotation.excerpt)
+        }
         var error = self
         for name in [StatementTree.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")

@@ -38,6 +38,7 @@ def refusal(node, statement):
         "insert into s.keyed values (1, ^nope(2), 'x')",
         "insert into s.keyed values (1, 2, 'x') on conflict do update set n = ^nope(1)",
         "update s.keyed set n = ^nope where id > 1",
+        "update s.keyed set note = 'marble_rows', n = ^nope where id > 1",
         "update s.plain set n = 1 where ^nope",
         "update s.keyed set n = 1 where id > 1 returning ^nope",
         "delete from s.plain where n = 1 and ^nope",
