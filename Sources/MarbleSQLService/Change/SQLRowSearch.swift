@@ -87,7 +87,9 @@ extension SQLRowSearch {
         seen.subtract(fields.map(\.name.sqlKey))
         for column in assigned where seen.contains(column.sqlKey) {
             throw FlightError(
-                .invalidArgument, "Column \"\(column)\" not found in table \"\(table.name)\"")
+                .invalidArgument,
+                "Column \"\(column)\" not found in table \"\(table.name)\"; its columns are "
+                    + fields.prefix(32).map(\.name).joined(separator: ", "))
         }
         let positions = try SQLEditSearch.positions(of: assigned, in: table)
         let items = zip(edit.assignments, positions).map { assignment, position in

@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarbleSQLProcess
+internal import MarbleSQLSyntax
 
 /// Runs a query, in its transaction or on the newest rows.
 struct QueryRun: Sendable {
@@ -39,9 +40,11 @@ struct QueryRun: Sendable {
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             statement, ticket, in: scope)
         if let (explanation, change) = statement.explained {
-            return try await ExplainRun(
-                sql: sql, statement: statement, parameters: ticket.parameters, scope: scope
-            ).read(explanation, of: change) { try await take(ArrowStreamPart($0)) }
+            do {
+                return try await ExplainRun(
+                    sql: sql, statement: statement, parameters: ticket.parameters, scope: scope
+                ).read(explanation, of: change) { try await take(ArrowStreamPart($0)) }
+            } catch let error as FlightError where change.table != nil { throw error.about(change) }
         }
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {

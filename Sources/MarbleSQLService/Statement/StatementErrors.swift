@@ -59,10 +59,12 @@ extension FlightError {
             error.message.replace(name, with: change.table ?? "")
         }
         guard case .rows(.edit(let edit)) = change, code == .invalidArgument else { return error }
-        // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
+        // DuckDB suggests the search's own columns for a name that it doesn't find.
         error.message.replace(
-            #/"[^"\n]*marble:row", |(?:, |\nCandidate bindings: )"[^"\n]*marble:row"/#, with: "")
-        // An aggregate turns the search into a grouped query, and DuckDB then blames that column.
+            #/"[^"\n]*marble:(?:row|clause|\d+)", /#, with: "")
+        error.message.replace(
+            #/(?:, |\nCandidate bindings: )"[^"\n]*marble:(?:row|clause|\d+)"/#, with: "")
+        // An aggregate turns the search into a grouped query, and DuckDB then blames the column with the rows' numbers.
         if (cause as? SQLErrorPlace)?.isAt("\(edit.alias).\(SQLNumberedRows.column.sqlName)")
             == true
         {

@@ -49,11 +49,17 @@ struct QualifiedColumns {
             }
         }
         let ambiguous: Set<[UInt8]> = matches.isEmpty ? [] : ambiguousNames(among: sources)
+        let target = sources.first { $0.reference.isTarget }?.relation.stored.sqlKey
         for match in matches {
             let (name, relation): (String, SQLSearchPath.Relation) = (
                 match.parts.last ?? "", match.relation
             )
-            if relation.stored.sqlKey == name.sqlKey {
+            if relation.stored.sqlKey == name.sqlKey, name.sqlKey == target,
+                !ambiguous.contains(name.sqlKey)
+            {
+                // The search for a change's rows may read another relation under the table's name.
+                replacements.append((match.range, name.sqlName))
+            } else if relation.stored.sqlKey == name.sqlKey {
                 // It has no alias, and DuckDB finds it in its own schema main.
                 guard match.parts[0].sqlKey == SQLSearchPath.catalogName.sqlKey else { continue }
                 replacements.append((match.range, "\(SQLSearchPath.defaultSchema).\(name.sqlName)"))

@@ -73,3 +73,12 @@ def test_a_late_error_of_a_streamed_result_is_plain_text(node):
 def test_a_message_of_the_client_is_not_taken_for_an_error_of_duckdb(node):
     text = '{"exception_type": "FATAL", "exception_message": "x", "position": "-1"}'
     assert f"Invalid Input Error: {text}" in refusal(node, f"select error('{text}')")
+
+
+@pytest.mark.parametrize("statement", ["update s.plain set n = 1 returning nope", "explain update s.plain set n = nope"])
+def test_an_error_suggests_no_internal_column(node, statement):
+    assert "marble:" not in refusal(node, statement)
+
+
+def test_an_unknown_column_in_set_is_reported_with_the_known_ones(node):
+    assert "its columns are id, n, note" in refusal(node, "update s.keyed set nope = 1")
