@@ -214,7 +214,7 @@ let package = Package(
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
                 "MarbleFlight", "MarbleJSON", "MarbleQuery", "MarbleSQLSyntax",
-                "MarbleStore", locks,
+                "MarbleStore", "MarbleViews", locks,
                 nioCore, nioPosix,
             ],
             swiftSettings: settings),
@@ -234,7 +234,8 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
-            name: "MarbleViews", dependencies: ["MarbleJSON", "MarbleQuery", nioCore],
+            name: "MarbleViews",
+            dependencies: ["MarbleArrow", "MarbleJSON", "MarbleQuery", "MarbleStore", nioCore],
             swiftSettings: settings),
         .target(
             name: "MarbleSQLService",

@@ -5,6 +5,7 @@
 #include "duckdb/main/config.hpp"
 #include "duckdb/main/connection.hpp"
 #include "duckdb/optimizer/optimizer_extension.hpp"
+#include "kept_plans.hpp"
 #include "partial_aggregates.hpp"
 #include "result_stream.hpp"
 #include "statements.hpp"
@@ -105,4 +106,5 @@ bool Install(void *connection, void *function, const marble_scan_callbacks *give
 
 extern "C" __attribute__((visibility("default"))) const marble_scan_hooks_library marble_scan_hooks = {
     MARBLE_SCAN_HOOKS_VERSION, MARBLE_DUCKDB_VERSION, marble::Install, marble::FetchChunk,
-    marble::CreateView, marble::BeginReadOnly, marble::ExecutableType, marble::Execute};
+    marble::CreateView, marble::BeginReadOnly, marble::ExecutableType, marble::Execute,
+    marble::ReleaseExecution};

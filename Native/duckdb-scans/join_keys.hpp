@@ -54,7 +54,8 @@ inline void CollectJoinKeys(ClientContext &context, LogicalComparisonJoin &join)
   }
   if (keys.empty()) return;
   target->count_max = probe->scan.table.key_count_max;
-  target->keys = make_uniq<ColumnDataCollection>(BufferAllocator::Get(context), types);
+  target->types = types;
+  target->Clear(context);
   ScalarFunction function("marble_join_keys", types, LogicalType::BOOLEAN, KeyCollector::Collect);
   function.SetVolatile();
   function.SetNullHandling(FunctionNullHandling::SPECIAL_HANDLING);

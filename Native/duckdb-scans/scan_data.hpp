@@ -36,6 +36,7 @@ auto Checked(Function function, Arguments... arguments) {
 struct JoinKeys {
   // The table's columns.
   vector<idx_t> columns;
+  vector<LogicalType> types;
   idx_t count_max = 0;
   bool matches_nulls = false;
   mutex lock;
@@ -43,6 +44,11 @@ struct JoinKeys {
   unique_ptr<ColumnDataCollection> keys;
   // Whether a scan has used them. Further keys then belong to the next iteration of a recursive query.
   bool is_used = false;
+
+  void Clear(ClientContext &context) {
+    keys = make_uniq<ColumnDataCollection>(BufferAllocator::Get(context), types);
+    is_used = false;
+  }
 };
 
 struct ScanData : TableFunctionData {
@@ -63,8 +69,8 @@ struct ScanData : TableFunctionData {
   // Whether this scan returns the partial aggregates of other nodes instead of rows.
   bool is_partials = false;
 
-  // A plan depends on the table's rows and collects join keys, so it serves one execution. Preparing then only binds a statement.
-  bool SupportStatementCache() const override { return false; }
+  // A plan that depends on the table's rows serves one execution. Preparing then only binds a statement.
+  bool SupportStatementCache() const override { return table.is_reusable; }
 };
 
 inline optional_ptr<ScanData> ScanOf(LogicalOperator &op) {

@@ -2,7 +2,6 @@ internal import Foundation
 internal import MarbleArrow
 package import MarbleFlight
 internal import MarbleSQLSyntax
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The service of the SQL process: runs statements for its node, whose tables it reads.
@@ -15,6 +14,7 @@ package final class SQLProcessService: FlightService {
     /// Other nodes' statements wait for these, so they must never wait for a thread behind such a statement.
     private let holderQueries: Lane
     private let rowwiseQueries: RowwiseQueries
+    private let refreshes: RefreshService
 
     private typealias Lane = (threads: StatementThreads, parser: SQLParser)
 
@@ -23,9 +23,10 @@ package final class SQLProcessService: FlightService {
     ///   - parallelDatabase: has as many as a statement may take.
     ///   - node: a client of the node's socket for this process.
     ///   - statementCountMax: how many statements are worked on at a time; others wait.
+    ///   - refreshByteCountMax: the memory for the plans and intermediate results of materialized views.
     package init(
         database: SQLDatabase, parallelDatabase: SQLDatabase, node: FlightClient,
-        statementCountMax: Int
+        statementCountMax: Int, refreshByteCountMax: Int
     ) {
         self.database = database
         self.parallelDatabase = parallelDatabase
@@ -37,6 +38,9 @@ package final class SQLProcessService: FlightService {
         clients = lane(threadCount: statementCountMax)
         holderQueries = lane(threadCount: parallelDatabase.threadCount)
         rowwiseQueries = RowwiseQueries(database: database, threads: clients.threads)
+        refreshes = RefreshService(
+            database: database, parallelDatabase: parallelDatabase, node: self.node,
+            threads: clients.threads, memory: RefreshMemory(byteCountMax: refreshByteCountMax))
     }
 
     /// The address space that the thread of a statement reserves.
@@ -81,6 +85,13 @@ package final class SQLProcessService: FlightService {
     private static func constants(_ parameters: ArrowRecordBatch?) -> [SQLConstant?] {
         guard let parameters, parameters.rowCount == 1 else { return [] }
         return parameters.columns.map { SQLConstant($0) }
+    }
+
+    package func doExchange(
+        reader: FlightReader<FlightData>, writer: FlightWriter<FlightData>,
+        context: FlightCallContext
+    ) async throws {
+        try await refreshes.serve(RefreshCall(reader, writer))
     }
 
     package func doGet(
@@ -176,18 +187,8 @@ package final class SQLProcessService: FlightService {
     private func step<Result: Sendable>(
         _ query: SQLQuery, _ body: @escaping @Sendable () throws -> Result
     ) async throws -> Result {
-        let isRunning = NIOLockedValueBox(true)
-        defer { isRunning.withLockedValue { $0 = false } }
-        return try await withTaskCancellationHandler {
-            try Task.checkCancellation()
-            return try await (query.isHolderQuery ? holderQueries : clients).threads.run(body)
-        } onCancel: {
-            Task {
-                while isRunning.withLockedValue({ $0 }) {
-                    query.cancel()
-                    try? await Task.sleep(for: .milliseconds(20))
-                }
-            }
+        try await (query.isHolderQuery ? holderQueries : clients).threads.run(body) {
+            query.cancel()
         }
     }
 }

@@ -77,13 +77,7 @@ struct SQLProcessClient: Sendable {
         of query: String, from source: StatementSource = .definitions, timeZone: String? = nil
     ) async throws -> [[String?]] {
         var rows: [[String?]] = []
-        try await readStored(query, from: source, timeZone: timeZone) { batch in
-            rows += (0..<batch.rowCount).map { row in
-                batch.columns.map {
-                    if case .text(let text) = $0.value(at: row) { text } else { nil }
-                }
-            }
-        }
+        try await readStored(query, from: source, timeZone: timeZone) { rows += $0.textRows }
         return rows
     }
 

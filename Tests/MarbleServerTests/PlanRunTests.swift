@@ -1,3 +1,4 @@
+import MarbleArrow
 import Testing
 
 @testable import MarbleViews
@@ -10,8 +11,10 @@ struct PlanRunTests {
 
         init(isRemoved: Bool) {
             row = ScratchTable(
-                name: "row", rowCount: 1, insertedCount: isRemoved ? 0 : 1,
-                removedCount: isRemoved ? 1 : 0, columnsWithNulls: [])
+                name: "row",
+                .init(
+                    rowCount: 1, insertedCount: isRemoved ? 0 : 1,
+                    removedCount: isRemoved ? 1 : 0, columnsWithNulls: []))
         }
 
         func changes(of table: String) -> ScratchTable? { row }
@@ -24,8 +27,10 @@ struct PlanRunTests {
 
         func apply(_ changes: ScratchTable, to table: String) { calls.append("apply") }
         func insert(_ query: String, into table: String) { calls.append("insert") }
-        func replace(_ table: String, with query: String) { calls.append("replace") }
-        func replace(_ table: String, with query: String, key: [String]) { calls.append("replace") }
+        func store(_ rows: WeightedBatch) -> ScratchTable { store("") }
+        func rows(withKeys keys: ArrowRecordBatch, of table: String, columns: [String])
+            -> ArrowRecordBatch?
+        { nil }
     }
 
     @Test(arguments: [false, true])
@@ -35,8 +40,8 @@ struct PlanRunTests {
             Operator(kind: .source(table: "t", names: ["marble_c0": "id"]), columns: ["marble_c0"])
         ]
         let workspace = RecordingWorkspace(isRemoved: isRemoved)
-        _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [], in: workspace)
-            .refresh(isPartitioned: false, expiryMicroseconds: nil)
+        _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [])
+            .refresh(in: workspace, isPartitioned: false, expiryMicroseconds: nil)
         #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
     }
 }

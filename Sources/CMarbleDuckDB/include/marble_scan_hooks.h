@@ -7,7 +7,7 @@
 // to DuckDB's optimizer. docs/internals/scans.md describes the plan that passes through it.
 
 /// Changes with every change of this file or of the plan.
-#define MARBLE_SCAN_HOOKS_VERSION 5
+#define MARBLE_SCAN_HOOKS_VERSION 6
 /// Changes if a query for holders, or the states of its aggregates, get another meaning.
 #define MARBLE_HOLDER_QUERY_VERSION 3
 
@@ -23,6 +23,8 @@ typedef struct {
   bool has_bounds;
   /// Whether other nodes hold rows, and can run queries on them.
   bool has_holders;
+  /// Whether a plan stays right if the table gets other rows. That excludes the three flags above.
+  bool is_reusable;
 } marble_table_info;
 
 /// The range of a column, as 128-bit integers in the stored representation. For strings, the range of their first bytes.
@@ -77,4 +79,6 @@ typedef struct {
   int32_t (*executable_type)(void *statements);
   /// Like duckdb_execute_prepared_streaming, for that statement. Returns false if the duckdb_result has an error.
   bool (*execute)(void *connection, void *statements, void *result);
+  /// Frees what a completed execution has left in a duckdb_prepared_statement. Returns false if its plan must not run again.
+  bool (*release_execution)(void *connection, void *statement);
 } marble_scan_hooks_library;

@@ -28,6 +28,7 @@ final class SQLStatement {
     private var options: duckdb_arrow_options?
     private let form: SQLResultForm
     private var resultColumns: SQLResultColumns?
+    private var keepsPlan: Bool = false
     private var boundParameters: [SQLParameter] = []
     /// The latest parameters whose types alone have decided in which form the statement ran, and that form.
     private(set) var acceptedForm: (parameters: [SQLParameter], form: SQLParameterForm)?
@@ -274,6 +275,7 @@ final class SQLStatement {
 
     func start(isInReadOnlyTransaction: Bool = false) throws(FlightError) {
         try executeWithAcceptedForm(isInReadOnlyTransaction: isInReadOnlyTransaction)
+        guard !keepsPlan else { return }
         let count = duckdb.column_count(&result)
         var types = (0..<count).map { duckdb.column_logical_type(&result, $0) }
         defer { for position in types.indices { duckdb.destroy_logical_type(&types[position]) } }
@@ -290,6 +292,15 @@ final class SQLStatement {
             duckdb.destroy_data_chunk(&chunk)
         }
         if let message = duckdb.result_error(&result) { throw SQLFailure.error(message, in: sql) }
+    }
+
+    /// Frees a result that has been read to its end. Returns whether the statement's plan can run again, which gives the same columns.
+    func releaseExecution() -> Bool {
+        duckdb.destroy_result(&result)
+        keepsPlan =
+            handle != nil && parameterCount == 0
+            && ScanHooks.releaseExecution(of: handle, on: connection)
+        return keepsPlan
     }
 
     /// The next rows of the result; nil at its end.

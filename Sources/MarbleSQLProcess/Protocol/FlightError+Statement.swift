@@ -37,3 +37,14 @@ extension FlightError {
 package func parsing<Result>(_ body: () throws(SQLError) -> Result) throws(FlightError) -> Result {
     do throws(SQLError) { return try body() } catch { throw error.status }
 }
+
+extension FlightError {
+    /// The same error, with the remedies if DuckDB has run out of memory.
+    var namingMemorySettings: FlightError {
+        guard reason == .outOfMemory else { return self }
+        var error = self
+        error.message +=
+            "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"
+        return error
+    }
+}

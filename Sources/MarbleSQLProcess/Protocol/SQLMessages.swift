@@ -195,6 +195,10 @@ package struct SQLStateRequest: Codable, Sendable {
     }
 }
 
+extension SQLStateRequest {
+    package init(tables: [String], token: String) { self.init(tables: tables, transaction: token) }
+}
+
 /// Tables as they were at one entry of the log, kept until the statement ends.
 package struct SQLState: Codable, Sendable {
     package struct Table: Codable, Sendable {

@@ -14,14 +14,18 @@ final class SQLScanBinding: Sendable {
     init(_ source: any SQLTableSource, _ database: SQLDatabase) {
         (self.source, self.database) = (source, database)
         name = ArrowBuffer(Array(SystemTableName.shown(source.name).utf8) + [0])
+        (source as? TableSlot)?.noteBinding()
     }
+
+    /// What a scan that starts now reads.
+    var table: any SQLTableSource { (source as? TableSlot)?.table ?? source }
 
     deinit { partials.withLock { $0 }?.cancel() }
 
     /// The scan of the rows and that of the partial aggregates share one call, which the first of them starts.
     func partials(for plan: ScanPlan) -> BlockingCall<HolderPartials>? {
         partials.withLock { call in
-            call = call ?? (source as? NodeTable)?.partials(for: plan)
+            call = call ?? (table as? NodeTable)?.partials(for: plan)
             return call
         }
     }
@@ -38,7 +42,7 @@ final class SQLScan: Sendable {
     private let countedRowCount: Mutex<Int>
 
     init(_ binding: SQLScanBinding, plan: ScanPlan) throws(FlightError) {
-        let source: any SQLTableSource = binding.source
+        let source: any SQLTableSource = binding.table
         database = binding.database
         let partials: BlockingCall<HolderPartials>? = binding.partials(for: plan)
         guard !plan.isPartials else {

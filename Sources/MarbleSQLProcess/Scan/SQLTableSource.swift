@@ -23,6 +23,8 @@ struct SQLTableTraits {
     var hasBounds: Bool = false
     /// Whether other nodes hold rows.
     var hasHolders: Bool = false
+    /// Whether a plan stays right if the table gets other rows.
+    var isReusable: Bool = false
 }
 
 extension SQLTableSource {

@@ -58,6 +58,14 @@ enum ScanHooks {
             UnsafeMutableRawPointer(connection.handle), UnsafeMutableRawPointer(parsed), &result)
     }
 
+    /// Returns false if the statement's plan must not run again.
+    static func releaseExecution(
+        of statement: duckdb_prepared_statement?, on connection: SQLConnection
+    ) -> Bool {
+        library?.pointee.release_execution(
+            UnsafeMutableRawPointer(connection.handle), UnsafeMutableRawPointer(statement)) ?? false
+    }
+
     /// Returns whether that has succeeded.
     static func install(_ function: duckdb_table_function?, on connection: SQLConnection) -> Bool {
         var callbacks = marble_scan_callbacks()
@@ -110,7 +118,8 @@ enum ScanHooks {
     private static func info(_ binding: SQLScanBinding) -> marble_table_info {
         let table: NodeTable? = binding.source as? NodeTable
         let traits: SQLTableTraits =
-            table?.traits ?? SQLTableTraits(estimatedRowCount: binding.source.rowCount)
+            table?.traits ?? (binding.source as? TableSlot)?.traits
+            ?? SQLTableTraits(estimatedRowCount: binding.source.rowCount)
         return marble_table_info(
             name: binding.name.withUnsafeBytes {
                 $0.baseAddress?.assumingMemoryBound(to: CChar.self)
@@ -119,7 +128,7 @@ enum ScanHooks {
             is_row_count_exact: table?.isCountedByScan == false
                 && traits.estimatedRowCount == table?.rowCount,
             has_bounds: traits.hasBounds && traits.estimatedRowCount == table?.rowCount,
-            has_holders: traits.hasHolders)
+            has_holders: traits.hasHolders, is_reusable: traits.isReusable)
     }
 
     private static func bounds(

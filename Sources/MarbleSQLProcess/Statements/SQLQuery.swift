@@ -223,12 +223,7 @@ final class SQLQuery: @unchecked Sendable {
             throw FlightError(.cancelled, "the statement was cancelled")
         }
         do throws(FlightError) { return try body() } catch {
-            var error = workspace.callbackFailure ?? error
-            if error.reason == .outOfMemory {
-                error.message +=
-                    "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"
-            }
-            throw error
+            throw (workspace.callbackFailure ?? error).namingMemorySettings
         }
     }
 

@@ -1,4 +1,5 @@
 internal import Foundation
+internal import NIOConcurrencyHelpers
 
 /// Runs the blocking steps of statements, each on a thread of its own, so that the operating system shares the processors among
 /// them and a short statement doesn't wait for long ones. Threads start on demand and exit when idle.
@@ -22,6 +23,25 @@ final class StatementThreads: @unchecked Sendable {
     {
         try await withCheckedThrowingContinuation { continuation in
             submit { continuation.resume(with: Result(catching: body)) }
+        }
+    }
+
+    /// A step that ends if the task is cancelled. DuckDB forgets an interrupt when it begins a statement, so that is repeated.
+    func run<Value: Sendable>(
+        _ body: @escaping @Sendable () throws -> Value, interrupt: @escaping @Sendable () -> Void
+    ) async throws -> Value {
+        let isRunning = NIOLockedValueBox(true)
+        defer { isRunning.withLockedValue { $0 = false } }
+        return try await withTaskCancellationHandler {
+            try Task.checkCancellation()
+            return try await run(body)
+        } onCancel: {
+            Task {
+                while isRunning.withLockedValue({ $0 }) {
+                    interrupt()
+                    try? await Task.sleep(for: .milliseconds(20))
+                }
+            }
         }
     }
 

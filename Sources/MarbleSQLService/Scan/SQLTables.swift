@@ -154,7 +154,7 @@ package final class SQLTables: FlightService {
             tables: tables)
     }
 
-    private func open(_ request: SQLStateRequest) async throws -> SQLState {
+    func open(_ request: SQLStateRequest) async throws -> SQLState {
         if let token = request.transaction, let rows = state.withLockedValue({ $0.rows[token] }) {
             return try open(rows, for: token)
         }

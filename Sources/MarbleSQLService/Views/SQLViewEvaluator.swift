@@ -10,6 +10,11 @@ internal import Synchronization
 package final class SQLViewEvaluator: ViewEvaluator {
     private let sql: SQLService
     private let knownVersion: Mutex<String?> = Mutex(nil)
+    /// The IDs of the views for which a refresh has exceeded the memory of small statements.
+    private let exhausted: Mutex<Set<String>> = Mutex([])
+
+    /// So many changes gain from several threads.
+    private static let largeRowCountMin: Int = 500_000
 
     package init(host: any SQLHost, resources: SQLResources) {
         var host: any SQLHost = host
@@ -30,12 +35,37 @@ package final class SQLViewEvaluator: ViewEvaluator {
     }
 
     package func evaluate(_ refresh: ViewRefresh) async throws {
+        do {
+            try await refresh.changes == nil ? build(refresh) : applyChanges(of: refresh)
+        } catch var error as FlightError {
+            error.message =
+                try ViewProgram(refresh.view).plan?.namingColumns(in: error.message)
+                ?? error.message
+            throw error
+        }
+    }
+
+    private func applyChanges(of refresh: ViewRefresh) async throws {
+        let id = refresh.view.id
+        let isLarge =
+            refresh.examinedRowCount >= Self.largeRowCountMin
+            || refresh.appended.values.contains(where: \.isLarge)
+            || exhausted.withLock { $0.contains(id) }
+        do { try await RefreshExchange(refresh, sql: sql).run(isLarge: isLarge) } catch let error
+            as FlightError where error.reason == .outOfMemory && !isLarge
+        {
+            _ = exhausted.withLock { $0.insert(id) }
+            throw FlightError(.aborted, "the refresh is repeated with more memory", cause: error)
+        }
+    }
+
+    private func build(_ refresh: ViewRefresh) async throws {
         let (view, program): (MaterializedView, ViewProgram) = (
             refresh.view, try ViewProgram(refresh.view)
         )
         let names: StatementNames = StatementNames(
             views: try Self.hidingAddedColumns(from: program.views, in: refresh))
-        let workspace: RefreshWorkspace = RefreshWorkspace(
+        let workspace = ViewBuildWorkspace(
             refresh, sql: try sql.bound(to: names), timeZone: program.timeZone)
         func table(_ name: String) throws -> PlanRun.Table {
             (name, try refresh.state.outline(of: name).schema.fields.map(\.name))
@@ -44,20 +74,9 @@ package final class SQLViewEvaluator: ViewEvaluator {
             return try await workspace.replace(
                 view.table, with: "SELECT * FROM \(view.name.sqlName)")
         }
-        let run: PlanRun = PlanRun(
-            plan, view: try table(view.table), stageTables: view.stageTables, in: workspace)
-        do {
-            guard refresh.changes != nil else {
-                return try await run.build(
-                    keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) })
-            }
-            refresh.ignoredChangeCount = try await run.refresh(
-                isPartitioned: refresh.state.outline(of: view.table).partitionBy != nil,
-                expiryMicroseconds: refresh.expiryHorizon?.microseconds)
-        } catch var error as FlightError {
-            error.message = plan.namingColumns(in: error.message)
-            throw error
-        }
+        try await PlanRun(plan, view: try table(view.table), stageTables: view.stageTables).build(
+            in: workspace,
+            keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) })
     }
 
     /// Makes each star stand for the columns that the sources had when the view was created.

@@ -7,12 +7,21 @@ struct DeltaRun {
         var hasRemovals: Bool
         /// Its rows, without those that cancel each other.
         var stored: ScratchTable?
+        /// Set if it only selects and renames the columns of a scratch table.
+        var selection: ScratchUnion.Part?
 
         init(sql: String, hasRemovals: Bool) { (self.sql, self.hasRemovals) = (sql, hasRemovals) }
+
+        init(_ selection: ScratchUnion.Part, as columns: [Column]) {
+            (sql, hasRemovals, self.selection) = (
+                selection.sql(as: columns), selection.table.removedCount > 0, selection
+            )
+        }
 
         init?(_ stored: ScratchTable) {
             guard stored.rowCount > 0 else { return nil }
             (sql, hasRemovals, self.stored) = (stored.sql, stored.removedCount > 0, stored)
+            selection = .init(table: stored)
         }
     }
 
@@ -24,11 +33,9 @@ struct DeltaRun {
     /// The changes of frozen buckets.
     private(set) var ignoredCount: Int = 0
 
-    /// Larger changes take separate queries, because DuckDB can run out of memory if several operators of one query spill.
-    private static let combinedRowCountMax: Int = 50_000
-
     private var plan: ViewPlan { sql.plan }
     private var finder: RowFinder { RowFinder(sql: sql, workspace: workspace) }
+    private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
     init(_ sql: OperatorSQL, in workspace: any Workspace, expiryMicroseconds: Int64?) {
         (self.sql, self.workspace, self.expiryMicroseconds) = (sql, workspace, expiryMicroseconds)
@@ -43,7 +50,9 @@ struct DeltaRun {
 
     /// After `run`: the query of the view's change, if that only adds rows and isn't stored yet.
     var insertions: String? {
-        changes[plan.root].flatMap { $0.hasRemovals || $0.stored != nil ? nil : $0.sql }
+        changes[plan.root].flatMap {
+            $0.hasRemovals || $0.stored != nil || $0.selection?.table.rows != nil ? nil : $0.sql
+        }
     }
 
     /// After `run`: the change of the view; nil if there is none.
@@ -57,32 +66,49 @@ struct DeltaRun {
     }
 
     private func net(_ change: Change, of node: Node) async throws -> Change? {
-        Change(
-            try await workspace.store(
-                change.hasRemovals ? sql.net(change.sql, columns: plan[node].columns) : change.sql))
+        let columns = plan[node].columns
+        guard let part = change.selection else {
+            return Change(try await union.net(change.sql, columns: columns))
+        }
+        return Change(try await union.of([part], as: columns, cancels: change.hasRemovals))
     }
 
     private mutating func change(of node: Node) async throws -> Change? {
         let inputs: [Change] = plan[node].inputs.compactMap { changes[$0] }
+        let stage = StageRun(sql: sql, node: node, workspace: workspace)
         switch plan[node].kind {
-        case .source(let table, _): return try await change(of: node, table: table)
+        case .source(let table, let names): return try await change(of: node, table: table, names)
         case .constant: return nil
         case _ where inputs.isEmpty: return nil
+        case .project(let input, let definitions, nil) where definitions.allSatisfy(\.sql.isColumn):
+            guard var part = inputs[0].selection else { fallthrough }
+            let names = Dictionary(zip(plan[input].columns, part.names ?? plan[input].columns)) {
+                first, _ in first
+            }
+            let defined = definitions.byColumn
+            part.names = plan[node].columns.compactMap { names[defined[$0] ?? $0] }
+            precondition(
+                part.names?.count == plan[node].columns.count, "a projection reads only its input")
+            return Change(part, as: plan[node].columns)
         case .project, .union:
             return Change(
                 sql: sql.applying(node, to: inputs.map(\.sql)),
                 hasRemovals: inputs.contains(where: \.hasRemovals))
         case .join(let join): return try await change(of: node, join: join)
         case .aggregate(_, _, let states) where states.allSatisfy { $0.merge != nil }:
-            return try await write(merging(inputs[0], into: node, states: states), to: node)
+            return try await write(
+                stage.merging(inputs[0].sql, states: states, hasRemovals: inputs[0].hasRemovals),
+                to: node)
         case .aggregate, .window:
             guard let input = try await stored(plan[node].inputs[0]) else { return nil }
-            return try await write(recomputing(node, for: input), to: node)
+            return try await write(stage.recomputing(for: input), to: node)
         }
     }
 
-    private mutating func change(of node: Node, table: String) async throws -> Change? {
-        guard let rows = try workspace.changes(of: table) else { return nil }
+    private mutating func change(of node: Node, table: String, _ names: [Column: String])
+        async throws -> Change?
+    {
+        guard let rows = workspace.changes(of: table) else { return nil }
         var source: String = rows.name
         if let freeze = plan.freeze {
             let bucket: String = freeze.bucket.substituting([
@@ -102,10 +128,15 @@ struct DeltaRun {
                 ignoredCount -= expiredCount
             }
         }
-        let change: Change = Change(
+        var change: Change = Change(
             sql: OperatorSQL.select(
                 sql.storedColumns(of: node), weight: "\"marble:weight\"", from: source),
             hasRemovals: rows.removedCount > 0)
+        if source == rows.name {
+            change.selection = .init(
+                table: rows, names: plan[node].columns.map { names[$0] ?? "" },
+                weightName: "\"marble:weight\"")
+        }
         return change.hasRemovals && rows.insertedCount > 0
             ? try await net(change, of: node) : change
     }
@@ -163,61 +194,7 @@ struct DeltaRun {
     private func write(_ rows: ScratchTable, to node: Node) async throws -> Change? {
         guard rows.rowCount > 0 else { return nil }
         try await workspace.apply(rows, to: sql.table(of: node))
-        return Change(
-            sql: OperatorSQL.select(plan[node].columns, from: rows.name),
-            hasRemovals: rows.removedCount > 0)
-    }
-
-    private func merging(_ input: Change, into node: Node, states: [AggregateState]) async throws
-        -> ScratchTable
-    {
-        let stage: StageSQL = StageSQL(plan: plan, node: node)
-        let merged: ScratchTable = try await workspace.store(
-            stage.merging(
-                input.sql, into: sql.table(of: node), states: states, hasRemovals: input.hasRemovals
-            ))
-        guard merged.rowCount > merged.insertedCount + merged.removedCount else { return merged }
-        let groups: ScratchTable = try await workspace.store("\(merged.sql) WHERE marble_w = 0")
-        let rows: String = try await finder.rows(
-            Lookup(inputOf: node, in: plan), keys: groups, isExact: true)
-        return try await workspace.store(
-            ["\(merged.sql) WHERE marble_w <> 0", stage.computing(from: rows)].unionAll)
-    }
-
-    private func recomputing(_ node: Node, for input: ScratchTable) async throws -> ScratchTable {
-        let (stage, lookup): (StageSQL, Lookup) = (
-            StageSQL(plan: plan, node: node), Lookup(inputOf: node, in: plan)
-        )
-        var old: String = stage.stored(in: sql.table(of: node), for: input.sql)
-        var rows: String
-        if case .window(let window) = plan[node].kind, window.limit != nil {
-            func passed(_ rows: String) -> String {
-                OperatorSQL.select(stage.passedColumns, from: "(\(rows))")
-            }
-            old = try await workspace.store(old).sql
-            rows = [old, "\(input.sql) WHERE marble_w > 0"].map(passed).unionAll
-            if input.removedCount > 0 {
-                let kept: String = OperatorSQL.select(
-                    stage.passedColumns, weight: "1", from: "(\(old))")
-                rows = passed(
-                    "\(sql.net([kept, passed(input.sql)].unionAll, columns: stage.passedColumns)) WHERE marble_n > 0"
-                )
-                let depleted: ScratchTable = try await workspace.store(
-                    stage.depleted(window, rows: [passed(old), rows].unionAll))
-                if depleted.rowCount > 0 {
-                    rows =
-                        [
-                            OperatorSQL.matching(rows, lookup.keys, in: depleted.sql, isAnti: true),
-                            passed(try await finder.rows(lookup, keys: depleted, isExact: true)),
-                        ].unionAll
-                }
-            }
-        } else {
-            rows = try await finder.rows(lookup, keys: input, isExact: true)
-        }
-        rows = stage.computing(from: rows)
-        if input.rowCount > Self.combinedRowCountMax { rows = try await workspace.store(rows).sql }
-        return try await workspace.store(sql.net([old, rows].unionAll, columns: stage.columns))
+        return Change(.init(table: rows), as: plan[node].columns)
     }
 }
 

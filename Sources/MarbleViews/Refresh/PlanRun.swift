@@ -5,31 +5,29 @@ package struct PlanRun {
 
     private let sql: OperatorSQL
     private let view: Table
-    private let workspace: any Workspace
 
     private var plan: ViewPlan { sql.plan }
     private var columns: [Column] { plan[plan.root].columns }
 
-    package init(_ plan: ViewPlan, view: Table, stageTables: [String], in workspace: any Workspace)
-    {
-        (sql, self.view, self.workspace) = (
-            OperatorSQL(plan, stageTables: stageTables), view, workspace
-        )
+    package init(_ plan: ViewPlan, view: Table, stageTables: [String]) {
+        (sql, self.view) = (OperatorSQL(plan, stageTables: stageTables), view)
     }
 
     /// Computes all rows.
     ///
     /// - Parameter history: the table whose buckets stay, as far as they were frozen at a time.
-    package func build(keeping history: (table: Table, microseconds: Int64)?) async throws {
+    package func build(
+        in workspace: any BuildWorkspace, keeping history: (table: Table, microseconds: Int64)?
+    ) async throws {
         for stage in StageSQL.all(of: plan) {
             // DuckDB can run out of memory if several operators of one query spill.
             let rows: String = try await workspace.store(
                 stage.computing(from: sql.rows(of: plan[stage.node].inputs[0]))
-            ).sql
+            )
             try await workspace.replace(
                 sql.table(of: stage.node),
                 with:
-                    "SELECT \(stage.columns.list) FROM (\(rows))", key: stage.primaryKey)
+                    "SELECT \(stage.columns.list) FROM \(rows)", key: stage.primaryKey)
         }
         var rows: String = sql.rows(of: plan.root)
         if let history, let freeze = plan.freeze {
@@ -47,7 +45,9 @@ package struct PlanRun {
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
     ///
     /// - Parameter expiryMicroseconds: the source passes on the expiry of the buckets that were frozen at this time.
-    package func refresh(isPartitioned: Bool, expiryMicroseconds: Int64?) async throws -> Int {
+    package func refresh(
+        in workspace: any Workspace, isPartitioned: Bool, expiryMicroseconds: Int64?
+    ) async throws -> Int {
         var run: DeltaRun = DeltaRun(sql, in: workspace, expiryMicroseconds: expiryMicroseconds)
         try await run.run()
         if !isPartitioned, let rows = run.insertions {

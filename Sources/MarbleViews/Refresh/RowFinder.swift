@@ -15,7 +15,11 @@ struct RowFinder {
         let found: String
         switch lookup.route {
         case .nothing: return "SELECT * FROM (\(sql.rows(of: lookup.node))) WHERE false"
-        case .filter: return try await filtering(lookup, keys: keys)
+        case .filter:
+            guard let rows = try await fetching(lookup, keys: keys) else {
+                return try await filtering(lookup, keys: keys)
+            }
+            found = rows
         case .inputs(let lookups):
             var inputs: [String] = []
             for input in lookups { inputs.append(try await rows(input, keys: keys)) }
@@ -30,6 +34,29 @@ struct RowFinder {
             found = sql.joining(sides[0], sides[1], by: join, as: lookup.node)
         }
         return isExact ? OperatorSQL.matching(found, lookup.keys, in: keys.sql) : found
+    }
+
+    /// The rows by a source's primary key, which needs neither a join nor a scan; nil if the keys don't determine it.
+    private func fetching(_ lookup: Lookup, keys: ScratchTable) async throws -> String? {
+        guard let node = lookup.table, case .source(let table, let names) = sql.plan[node].kind
+        else { return nil }
+        let direct = lookup.keys.compactMap(lookup.stored).filter { names[$0.expression] != nil }
+        guard !direct.isEmpty,
+            let values = try keys.rows?.selecting(
+                direct.map(\.values), as: direct.compactMap { names[$0.expression] })?.values(),
+            let rows = try await workspace.rows(
+                withKeys: values, of: table,
+                columns: sql.plan[node].columns.compactMap { names[$0] }.distinct)
+        else { return nil }
+        var projections: [Node] = [lookup.node]
+        while let last = projections.last, last != node {
+            projections.append(sql.plan[last].inputs[0])
+        }
+        let source = try await workspace.store(
+            WeightedBatch(rows, weight: 1, named: "marble:weight"))
+        return projections.dropLast().reversed().reduce(
+            OperatorSQL.select(sql.storedColumns(of: node), weight: "1", from: source.name)
+        ) { sql.applying($1, to: [$0]) }
     }
 
     private func filtering(_ lookup: Lookup, keys: ScratchTable) async throws -> String {

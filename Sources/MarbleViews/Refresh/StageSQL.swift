@@ -22,7 +22,7 @@ package struct StageSQL {
     }
 
     var columns: [Column] { primaryKey + plan[node].columns }
-    private var keys: [Column] { plan[node].stageKeys ?? [] }
+    var keys: [Column] { plan[node].stageKeys ?? [] }
 
     /// It admits nulls, and is equal for the values that SQL equates. Times come first, so recent groups are stored together.
     private var key: String {
@@ -76,17 +76,22 @@ package struct StageSQL {
         plan[node].columns.filter(plan[plan[node].inputs[0]].columns.contains)
     }
 
-    /// The stored rows of the groups or partitions that some rows belong to, as removed rows.
-    func stored(in table: String, for rows: String) -> String {
-        OperatorSQL.select(
-            columns, weight: "-1",
-            from:
-                "\(table.quotedName) SEMI JOIN (SELECT \(key)\(keys.isEmpty ? "" : " FROM (\(rows))")\(keys.clause("GROUP BY"))) USING (marble_key)"
-        )
+    /// The groups or partitions that some rows belong to.
+    func groups(of rows: String) -> String {
+        OperatorSQL.select([key] + keys, weight: "1", from: keys.isEmpty ? "(SELECT 1)" : rows)
+            + keys.clause("GROUP BY")
     }
 
-    /// The change of the table for a change of the input. A group that must be recomputed has a row with the weight 0.
-    func merging(_ change: String, into table: String, states: [AggregateState], hasRemovals: Bool)
+    /// For each group of a change, the states of its new rows, and those of its removed rows.
+    func partial(_ change: String, states: [AggregateState], hasRemovals: Bool) -> String {
+        guard hasRemovals || keys.isEmpty else { return computing(from: change) }
+        return OperatorSQL.select(
+            [key] + keys + states.map { "\($0.call) AS \($0.column)" }, from: "(\(change))")
+            + (keys + ["marble_w"]).clause("GROUP BY")
+    }
+
+    /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.
+    func merging(_ partial: String, with old: String, states: [AggregateState], hasRemovals: Bool)
         -> String
     {
         let added: String = hasRemovals ? " FILTER (marble_w > 0)" : ""
@@ -104,27 +109,29 @@ package struct StageSQL {
                 losses.append("count(\(value)) FILTER (marble_w < 0) > 0")
             case .min, .max:
                 merged.append("\(function)(\(value))")
+                let extreme = "\(function)(\(value))"
+                // A new row with the same value keeps the extreme, unless another state depends on the row that has it.
+                let replaced =
+                    states.contains { $0.extreme == value }
+                    ? "" : " AND \(extreme) IS DISTINCT FROM \(extreme) FILTER (marble_w = 1)"
                 losses.append(
-                    "\(function)(\(value)) IS NOT NULL AND \(function)(\(value)) IS NOT DISTINCT FROM \(function)(\(value)) FILTER (marble_w < 0)"
+                    "\(extreme) IS NOT NULL AND \(extreme) IS NOT DISTINCT FROM \(extreme) FILTER (marble_w < 0)\(replaced)"
                 )
             case .argMin, .argMax:
                 merged.append("\(function)(\(value), \(state.extreme ?? ""))\(added)")
             }
         }
-        let partial: String =
-            OperatorSQL.select(
-                [key] + keys + states.map { "\($0.call) AS \($0.column)" }, from: "(\(change))")
-            + (keys + ["marble_w"]).clause("GROUP BY")
-        let new: String = OperatorSQL.select(
+        let rows = [
+            OperatorSQL.select(columns, weight: "2", from: old),
+            OperatorSQL.select(columns, from: partial),
+        ]
+        return OperatorSQL.select(
             ["marble_key"] + keys
-                + zip(merged, states).map { "CAST(\($0) AS \(plan.type(of: $1.column)))" },
-            weight: hasRemovals ? "NOT (\(losses.disjunction))" : "1",
-            from: "(FROM marble_old UNION ALL FROM marble_partial)")
-        return """
-            WITH marble_partial AS MATERIALIZED (\(partial)), marble_old AS MATERIALIZED \
-            (\(OperatorSQL.select(columns, weight: "1", from: "\(table.quotedName) SEMI JOIN marble_partial USING (marble_key)"))) \
-            \(OperatorSQL.select(columns, weight: "-1", from: "marble_old")) UNION ALL \
-            \(new) GROUP BY \((["marble_key"] + keys).list)\(keys.isEmpty || !hasRemovals ? "" : " HAVING \(merged[0]) > 0")
-            """
+                + zip(merged, states).map {
+                    "CAST(\($0) AS \(plan.type(of: $1.column))) AS \($1.column)"
+                },
+            weight: hasRemovals ? "NOT (\(losses.disjunction))" : "1", from: "(\(rows.unionAll))")
+            + (["marble_key"] + keys).clause("GROUP BY")
+            + (keys.isEmpty || !hasRemovals ? "" : " HAVING \(merged[0]) > 0")
     }
 }

@@ -16,6 +16,9 @@ struct SQLProcessCommand: AsyncParsableCommand {
     @Option var spillBytes: Int
     @Option var statementsMax: Int
 
+    /// The part of the memory that refreshes use outside of DuckDB.
+    private var refreshBytes: Int { memoryBytes / 16 }
+
     /// - Parameter quarters: of the memory and the disk space that SQL may take.
     private func database(
         _ name: String, threadCount: Int, quarters: Int
@@ -26,7 +29,8 @@ struct SQLProcessCommand: AsyncParsableCommand {
         return try SQLDatabase(
             libraryPath: library ?? DuckDBLibrary.defaultPath,
             limits: SQLLimits(
-                memoryByteCountMax: memoryBytes / 4 * quarters, threadCount: threadCount,
+                memoryByteCountMax: (memoryBytes - refreshBytes) / 4 * quarters,
+                threadCount: threadCount,
                 spillDirectory: "\(spillDirectory)/\(name)",
                 spillByteCountMax: spillBytes / 4 * quarters))
     }
@@ -65,7 +69,7 @@ struct SQLProcessCommand: AsyncParsableCommand {
             let service = SQLProcessService(
                 database: database, parallelDatabase: parallelDatabase,
                 node: FlightClient(configuration: configuration),
-                statementCountMax: statementsMax)
+                statementCountMax: statementsMax, refreshByteCountMax: refreshBytes)
             var serving = FlightServerConfiguration(unixSocketPath: sockets.engine)
             serving.concurrentStreamsMax = SQLSockets.callCountMax
             server = FlightServer(configuration: serving, service: service)

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 @testable import MarbleDB
-@testable import MarbleSQLService
+@testable import MarbleSQLProcess
 
 /// The JSON that is stored for views. A renamed key fails to decode, or is missing from the encoded value.
 struct StoredViewTests {

@@ -8,6 +8,8 @@ package struct AppendedRows: Sendable {
     package let condition: String
     /// The names in `state` of the used columns, and then of the commit time.
     package let columns: [String]
+    /// Whether the range gains from several threads.
+    package let isLarge: Bool
     private let schema: ArrowSchema
     var capture: TableCapture
 
@@ -26,6 +28,7 @@ package struct AppendedRows: Sendable {
             journal.byteCount(after: start) >= Self.byteCountMin,
             let segment = catalog.byID[journal.openSegment.tableID]
         else { return nil }
+        isLarge = journal.byteCount(after: start) >= 8 * Self.byteCountMin
         capture = segment.store.capture()
         guard segment.failure == nil, capture.resolvePlaceholders() else { return nil }
         // Expiry changes the journal before it removes rows.

@@ -11,6 +11,7 @@ package struct WeightedRows: Sendable {
     package private(set) var insertedCount: Int = 0
     package private(set) var removedCount: Int = 0
     package private(set) var columnsWithNulls: Set<String> = []
+    private var byteCount: Int = 0
     private var rows: SpillingRows
     private let storage: DraftStorage
     private var reservation: DraftStorage.Reservation?
@@ -30,6 +31,7 @@ package struct WeightedRows: Sendable {
     package mutating func append(_ batch: ArrowRecordBatch) throws {
         guard batch.rowCount > 0 else { return }
         let weights: [UInt8] = Self.weights(of: batch)
+        byteCount += batch.byteCount
         insertedCount += weights.count { $0 == 1 }
         removedCount += weights.count { $0 == .max }
         for (field, column) in zip(schema.fields, batch.columns) where column.nullCount > 0 {
@@ -69,6 +71,15 @@ package struct WeightedRows: Sendable {
             (parts, byteCount) = ([], 0)
         }
         if !parts.isEmpty { try await body(.joining(parts)) }
+    }
+
+    /// All rows with their weights; nil if they are larger than a limit.
+    package func batch(byteCountMax: Int) throws -> ArrowRecordBatch? {
+        guard byteCount <= byteCountMax else { return nil }
+        var scan = try rows.scan(batchByteCountMax: byteCountMax, columns: nil)
+        var parts: [ArrowRecordBatch] = []
+        while let part = try scan.next() { parts.append(part) }
+        return try parts.isEmpty ? .empty(schema) : .joining(parts).with(schema: schema)
     }
 
     private static func weights(of batch: ArrowRecordBatch) -> [UInt8] {

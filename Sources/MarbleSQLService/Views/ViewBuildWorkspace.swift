@@ -5,19 +5,18 @@ internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
-/// Runs the queries of one refresh in the SQL process, and keeps their results on the node.
-final class RefreshWorkspace: Workspace {
+/// Runs the queries of a build or a full refresh in the SQL process, and keeps their results on the node.
+final class ViewBuildWorkspace: BuildWorkspace {
     private let refresh: ViewRefresh
     private let sql: SQLService
     private let timeZone: String?
     private var scratch: [String: (rows: WeightedRows, state: DatabaseState)] = [:]
-    private var journals: [DatabaseState] = []
     /// It is the same for each refresh, so the SQL process has already checked most queries.
     private let prefix: String
 
     private var database: Database { sql.host.database }
     private var source: StatementSource {
-        .refresh(refresh.state.adding(scratch.values.map(\.state) + journals))
+        .refresh(refresh.state.adding(scratch.values.map(\.state)))
     }
 
     init(_ refresh: ViewRefresh, sql: SQLService, timeZone: String?) {
@@ -29,29 +28,7 @@ final class RefreshWorkspace: Workspace {
         refresh.countScannedRows { [prefix] in log.examinedRowCount { !$0.hasPrefix(prefix) } }
     }
 
-    func changes(of table: String) throws -> ScratchTable? {
-        guard let rows = refresh.appended[table] else {
-            return try refresh.changes?[table].flatMap { $0.rowCount == 0 ? nil : try add($0) }
-        }
-        let name: String = "journal_\(prefix)\(journals.count)"
-        journals.append(try rows.state(named: name))
-        let names: [String] =
-            refresh.view.sources.filter { $0.table == table }.flatMap(\.columns) + [
-                SourceChanges.timeColumn
-            ]
-        let list: String = zip(rows.columns, names).map { "\($0.sqlName) AS \($1.sqlName), " }
-            .joined()
-        return ScratchTable(
-            inserting:
-                "SELECT \(list)1 AS \(WeightedRows.weightColumn.sqlName) FROM \(name) WHERE \(rows.condition)"
-        )
-    }
-
-    func texts(of query: String) async throws -> [[String?]] {
-        try await sql.process.texts(of: query, from: source, timeZone: timeZone)
-    }
-
-    func store(_ query: String) async throws -> ScratchTable {
+    func store(_ query: String) async throws -> String {
         var rows: WeightedRows?
         try await read(query, from: source) { batch in
             if rows == nil { rows = try WeightedRows(schema: batch.schema, in: database) }
@@ -59,19 +36,9 @@ final class RefreshWorkspace: Workspace {
         }
         try rows?.finish()
         guard let rows else { throw FlightError(.internal, "the SQL process returned no result") }
-        return try add(rows)
-    }
-
-    func apply(_ changes: ScratchTable, to table: String) async throws {
-        if let rows = scratch[changes.name]?.rows { try await refresh.apply(rows, to: table) }
-    }
-
-    func insert(_ query: String, into table: String) async throws {
-        try await read(query, from: source) { batch in
-            var rows: WeightedRows = try WeightedRows(schema: batch.schema, in: database)
-            try rows.append(batch)
-            try await refresh.apply(rows, to: table)
-        }
+        let name = "\(prefix)\(scratch.count)"
+        scratch[name] = (rows, try rows.state(named: name))
+        return name
     }
 
     func replace(_ table: String, with query: String) async throws {
@@ -105,13 +72,5 @@ final class RefreshWorkspace: Workspace {
         if !batches.isEmpty {
             try await take(batches.count == 1 ? batches[0] : .concatenate(batches))
         }
-    }
-
-    private func add(_ rows: WeightedRows) throws -> ScratchTable {
-        let name: String = "\(prefix)\(scratch.count)"
-        scratch[name] = (rows, try rows.state(named: name))
-        return ScratchTable(
-            name: name, rowCount: rows.rowCount, insertedCount: rows.insertedCount,
-            removedCount: rows.removedCount, columnsWithNulls: rows.columnsWithNulls)
     }
 }

@@ -1,0 +1,50 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleViews
+
+/// Runs the incremental refreshes of the node's materialized views.
+struct RefreshService: Sendable {
+    let database: SQLDatabase
+    let parallelDatabase: SQLDatabase
+    let node: NodeTables
+    let threads: StatementThreads
+    let memory: RefreshMemory
+
+    func serve(_ call: RefreshCall) async throws {
+        let request = try await call.receive().appMetadata.message(RefreshRequest.self)
+        var sent: [ArrowRecordBatch] = []
+        for case .sent? in request.changes { sent.append(try await call.receive().rows()) }
+        let state = try await call.receive().appMetadata.message(RefreshState.self)
+        let view = try await connection(for: request, in: state.state)
+        let workspace = RefreshWorkspace(view, call, state: state, service: self)
+        let columns = view.tables[request.table]?.schema.fields.map(\.name) ?? []
+        let run = PlanRun(
+            view.plan, view: (request.table, columns), stageTables: request.stageTables)
+        do {
+            try await workspace.addChanges(of: request, sent: sent[...])
+            let count = try await run.refresh(
+                in: workspace, isPartitioned: request.isPartitioned,
+                expiryMicroseconds: request.expiryMicroseconds)
+            view.vacate()
+            // After an error, the connection is discarded with whatever state it has.
+            try Task.checkCancellation()
+            memory.keep(view, of: request.viewID)
+            try await call.send(.finish(ignoredChangeCount: count))
+        } catch let error as FlightError {
+            if let file = error.cause as? UnreadableFile { try await node.verify(file.path) }
+            throw error.namingMemorySettings
+        }
+    }
+
+    private func connection(for request: RefreshRequest, in state: SQLState) async throws
+        -> ViewConnection
+    {
+        let names = Set(request.sources + request.stageTables + [request.table])
+        let tables = state.tables.filter { names.contains($0.name) }
+        let database = request.isLarge ? parallelDatabase : database
+        if let kept = memory.takeConnection(of: request.viewID), kept.fits(tables, in: database) {
+            return kept
+        }
+        return try await threads.run { try ViewConnection(request, tables: tables, in: database) }
+    }
+}

@@ -1,0 +1,257 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleQuery
+internal import MarbleStore
+internal import MarbleViews
+internal import NIOCore
+
+/// Runs the queries of one refresh. Their results stay in this process, as far as `RefreshMemory` has room, and else go to the node.
+final class RefreshWorkspace: Workspace {
+    private let view: ViewConnection
+    private let call: RefreshCall
+    private let service: RefreshService
+    private var state: RefreshState
+    /// The slots that read the node's tables, by the names of those.
+    private var scanned: [String: (slot: TableSlot, selection: SQLRowSelection?)]
+    /// The tables that have been written since the node opened `state`.
+    private var written: Set<String> = []
+    private var sourceChanges: [String: ScratchTable] = [:]
+    /// The node's names for the scratch tables that it has.
+    private var spilled: [String: String] = [:]
+    private var reservedByteCount: Int = 0
+
+    /// A result is read, and streamed to the node, in parts of about this size.
+    private static let partByteCount: Int = 4 << 20
+    /// A table in memory is one batch, and one message.
+    private static let tableByteCountMax: Int = 32 << 20
+
+    init(_ view: ViewConnection, _ call: RefreshCall, state: RefreshState, service: RefreshService)
+    {
+        (self.view, self.call, self.state, self.service) = (view, call, state, service)
+        scanned = view.tables.mapValues { ($0, nil) }
+        fillSlots()
+    }
+
+    deinit { service.memory.release(reservedByteCount) }
+
+    func addChanges(of request: RefreshRequest, sent: consuming ArraySlice<ArrowRecordBatch>)
+        async throws
+    {
+        for case (let source, let changes?) in zip(request.sources, request.changes) {
+            switch changes {
+            case .sent: sourceChanges[source] = try await store(WeightedBatch(sent.removeFirst()))
+            case .stored(let name): sourceChanges[source] = try scratchTable(onNode: name)
+            case .journal(let name, let condition, let list):
+                // In the text of a query, the condition's log indexes would require a new plan each time.
+                var selection = SQLRowSelection(condition: condition)
+                selection.isExact = true
+                sourceChanges[source] = ScratchTable(
+                    name: "(SELECT \(list) FROM \(try scan(name, selection)))", .insertions)
+            }
+        }
+    }
+
+    func changes(of table: String) -> ScratchTable? { sourceChanges[table] }
+
+    // MARK: The node's tables
+
+    private func table(_ name: String) throws -> SQLState.Table {
+        guard let table = state.state.tables.first(where: { $0.name == name }) else {
+            throw FlightError(.internal, "the refresh has no table \"\(name)\"")
+        }
+        return table
+    }
+
+    private func fillSlots() {
+        for table in state.state.tables {
+            guard let (slot, selection) = scanned[table.name] else { continue }
+            // A refresh reads each scan to its end.
+            let source = NodeTable(
+                table, schema: slot.schema, in: (state.state.id, isLarge: false),
+                selection: SQLRowSelection(), node: service.node)
+            if let selection { source.fix(selection) }
+            slot.table = source
+        }
+    }
+
+    private func reopen() async throws {
+        state = try await call.reply(to: .reopen).appMetadata.message(RefreshState.self)
+        written = []
+        fillSlots()
+    }
+
+    /// Returns the table's item of `FROM`.
+    private func scan(_ name: String, _ selection: SQLRowSelection? = nil) throws -> String {
+        let (slot, sql) = view.occupy(
+            with: try service.node.source(table(name), of: state.state, where: nil))
+        scanned[name] = (slot, selection)
+        fillSlots()
+        return sql
+    }
+
+    private func scratchTable(onNode name: String) throws -> ScratchTable {
+        guard let summary = state.summaries[name] else {
+            throw FlightError(.internal, "the node lacks an intermediate result")
+        }
+        let table = ScratchTable(name: try scan(name), summary)
+        spilled[table.name] = name
+        return table
+    }
+
+    func rows(withKeys keys: ArrowRecordBatch, of name: String, columns: [String]) async throws
+        -> ArrowRecordBatch?
+    {
+        let primaryKey = try table(name).primaryKey
+        let positions = primaryKey.compactMap(keys.schema.index(of:))
+        guard let schema = view.tables[name]?.schema, !primaryKey.isEmpty,
+            positions.count == primaryKey.count,
+            case let keys = keys.select(positions),
+            keys.schema.fields.allSatisfy(Self.comparesByBytes),
+            WeightedBatch.areAlike(
+                keys.schema.fields, schema.select(primaryKey.compactMap(schema.index(of:))).fields),
+            // The node would decode the other columns too.
+            case let wanted = columns.compactMap(schema.index(of:)), wanted.count == columns.count,
+            2 * wanted.count >= schema.fields.count
+        else { return nil }
+        let firsts = DistinctRows.firstPositions(in: keys.columns, rowCount: keys.rowCount)
+        let nullable = keys.columns.filter { $0.nullCount > 0 }
+        let distinct = firsts.indices.filter { row in
+            firsts[row] == row && !nullable.contains { $0.isNull(row) }
+        }
+        let reply = try await call.reply(
+            to: .lookUp(table: name, columns: wanted),
+            distinct.count == keys.rowCount ? keys : keys.take(rows: distinct))
+        guard reply.dataHeader.readableBytes > 0 else { return nil }
+        return try ArrowRecordBatch(schema: schema.select(wanted), columns: reply.rows().columns)
+    }
+
+    /// Whether DuckDB equates two values only if the table does.
+    private static func comparesByBytes(_ field: ArrowField) -> Bool {
+        switch field.type {
+        case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .date32,
+            .timestamp(.microsecond, _), .utf8:
+            field.declaredType == nil
+        default: false
+        }
+    }
+
+    func apply(_ changes: ScratchTable, to name: String) async throws {
+        var changes = changes
+        // Rows that no query has computed still have the Arrow types of their source.
+        if let rows = changes.rows,
+            !WeightedBatch.areAlike(rows.fields, view.tables[name]?.schema.fields ?? [])
+        {
+            changes = try await store(changes.sql)
+        }
+        if var rows = changes.rows {
+            try rows.dropOverwritten(keyCount: table(name).primaryKey.count)
+            try await call.send(.write(table: name), rows.batch())
+        } else {
+            guard let scratch = spilled[changes.name] else {
+                preconditionFailure("only stored rows are applied")
+            }
+            try await call.send(.apply(scratch: scratch, table: name))
+        }
+        written.insert(name)
+    }
+
+    func insert(_ query: String, into table: String) async throws {
+        try await read(query) {
+            if $0[0].rowCount > 0 { try await call.send(.write(table: table), Self.joined($0)) }
+        }
+        written.insert(table)
+    }
+
+    // MARK: Intermediate results
+
+    func store(_ query: String) async throws -> ScratchTable {
+        try await store { try await read(query, $0) }
+    }
+
+    func store(_ rows: WeightedBatch) async throws -> ScratchTable {
+        try await store { try await $0([rows.batch()]) }
+    }
+
+    private func store(_ produce: (([ArrowRecordBatch]) async throws -> Void) async throws -> Void)
+        async throws -> ScratchTable
+    {
+        let name = "marble:scratch \(spilled.count)"
+        let reservedBefore = reservedByteCount
+        var (held, isSpilled): ([ArrowRecordBatch], Bool) = ([], false)
+        try await produce { batches in
+            held += batches
+            let byteCount = batches.reduce(0) { $0 + $1.byteCount }
+            if !isSpilled, reservedByteCount - reservedBefore + byteCount <= Self.tableByteCountMax,
+                service.memory.reserve(byteCount)
+            {
+                return reservedByteCount += byteCount
+            }
+            let rows = try Self.joined(exchange(&held, with: []))
+            for part in rows.rowCount == 0
+                ? [rows] : rows.parts(byteCountMax: 2 * Self.partByteCount)
+            { try await call.send(.spill(scratch: name), part) }
+            service.memory.release(
+                exchange(&reservedByteCount, with: reservedBefore) - reservedBefore)
+            isSpilled = true
+        }
+        guard !isSpilled else {
+            try await reopen()
+            return try scratchTable(onNode: name)
+        }
+        let rows = try Self.joined(held)
+        return ScratchTable(
+            name: view.occupy(with: ScratchRows(rows: rows)).sql, WeightedBatch(rows))
+    }
+
+    private static func joined(_ batches: [ArrowRecordBatch]) throws -> ArrowRecordBatch {
+        try batches.count == 1 ? batches[0] : .concatenate(batches)
+    }
+
+    // MARK: Queries
+
+    func texts(of query: String) async throws -> [[String?]] {
+        var rows: [[String?]] = []
+        try await read(query) { rows += $0.flatMap(\.textRows) }
+        return rows
+    }
+
+    /// Calls `take` at least once, and with at least one batch.
+    private func read(_ text: String, _ take: ([ArrowRecordBatch]) async throws -> Void)
+        async throws
+    {
+        let query =
+            if let kept = view.take(text) { kept } else {
+                try await service.threads.run { [view] in try view.prepare(text) }
+            }
+        if written.contains(where: { name in query.scans.contains { $0.slot === view.tables[name] }
+            })
+        {
+            try await reopen()
+        }
+        let tables = query.scans.compactMap { $0.slot.table as? NodeTable }
+        for part in 0... {
+            let (batches, isAtEnd) = try await service.threads.run { [view] in
+                do {
+                    if part == 0 { try query.statement.start() }
+                    var (batches, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
+                    while let batch = try query.statement.next() {
+                        batches.append(batch)
+                        byteCount += batch.byteCount
+                        if byteCount >= Self.partByteCount { return (batches, false) }
+                    }
+                    view.keep(query)
+                    return (batches, true)
+                } catch { throw tables.lazy.compactMap(\.failure).first ?? error }
+            } interrupt: { [view] in
+                view.connection.interrupt()
+                for table in tables { table.cancel() }
+            }
+            if !batches.isEmpty || part == 0 {
+                try await take(
+                    batches.isEmpty
+                        ? [.empty(query.statement.resultSchema ?? ArrowSchema([]))] : batches)
+            }
+            if isAtEnd { return }
+        }
+    }
+}

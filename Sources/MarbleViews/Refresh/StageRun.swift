@@ -1,0 +1,94 @@
+/// Derives the change of an aggregate's or a window's table from the change of its input.
+struct StageRun {
+    private typealias Part = ScratchUnion.Part
+
+    let sql: OperatorSQL
+    let node: Node
+    let workspace: any Workspace
+
+    private var stage: StageSQL { StageSQL(plan: sql.plan, node: node) }
+    private var lookup: Lookup { Lookup(inputOf: node, in: sql.plan) }
+    private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
+
+    /// Merges the change into the stored states, and recomputes the groups for which that is impossible.
+    func merging(_ change: String, states: [AggregateState], hasRemovals: Bool) async throws
+        -> ScratchTable
+    {
+        let partial = try await workspace.store(
+            stage.partial(change, states: states, hasRemovals: hasRemovals))
+        guard partial.rowCount > 0 else { return partial }
+        let old = try await stored(for: partial)
+        guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
+        let merged = try await workspace.store(
+            stage.merging(
+                partial.name, with: old.name, states: states, hasRemovals: partial.removedCount > 0)
+        )
+        var parts = [Part(table: old), Part(table: merged, only: 1)]
+        if merged.rowCount > merged.insertedCount {
+            let groups = try await union.of(
+                [Part(table: merged, only: 0)], as: stage.keys, cancels: false)
+            parts.append(
+                Part(table: try await workspace.store(stage.computing(from: input(for: groups)))))
+        }
+        return try await union.of(parts, as: stage.columns, cancels: false)
+    }
+
+    /// Recomputes the groups or partitions that a change affects.
+    func recomputing(for change: ScratchTable) async throws -> ScratchTable {
+        let groups = try await workspace.store(stage.groups(of: change.name))
+        let old = try await stored(for: groups)
+        let rows =
+            if case .window(let window) = sql.plan[node].kind, window.limit != nil {
+                try await candidates(of: window, old: old, change: change)
+            } else { try await input(for: groups) }
+        let new = try await workspace.store(stage.computing(from: rows))
+        guard old.rowCount > 0 else { return new }
+        return try await union.of(
+            [Part(table: old), Part(table: new)], as: stage.columns, cancels: true)
+    }
+
+    /// The rows among which the affected partitions have their top N.
+    private func candidates(of window: Window, old: ScratchTable, change: ScratchTable) async throws
+        -> String
+    {
+        let columns = stage.passedColumns
+        let parts = [Part(table: old, isNegated: true), Part(table: change)]
+        guard change.removedCount > 0 else { return parts.map { $0.sql(as: columns) }.unionAll }
+        let known = Part(table: try await union.of(parts, as: columns, cancels: true), only: 1)
+        let rows = known.sql(as: columns)
+        // Only a partition that has lost a stored row can run short.
+        let lost = try await union.of([Part(table: old), known], as: columns, cancels: true)
+        guard lost.removedCount > 0 else { return rows }
+        let depleted = try await workspace.store(
+            stage.depleted(
+                window,
+                rows: OperatorSQL.matching(
+                    [Part(table: old).sql(as: columns), rows].unionAll, lookup.keys,
+                    in: "\(lost.sql) WHERE marble_w < 0")))
+        guard depleted.rowCount > 0 else { return rows }
+        return [
+            OperatorSQL.matching(rows, lookup.keys, in: depleted.sql, isAnti: true),
+            OperatorSQL.select(columns, from: "(\(try await input(for: depleted)))"),
+        ].unionAll
+    }
+
+    /// The current input rows of some groups or partitions.
+    private func input(for groups: ScratchTable) async throws -> String {
+        try await RowFinder(sql: sql, workspace: workspace).rows(
+            lookup, keys: groups, isExact: true)
+    }
+
+    /// The stored rows that have the `marble_key` of some rows, as removed rows.
+    private func stored(for groups: ScratchTable) async throws -> ScratchTable {
+        let table = sql.table(of: node)
+        if let keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values(),
+            let rows = try await workspace.rows(withKeys: keys, of: table, columns: stage.columns)
+        {
+            return try await workspace.store(WeightedBatch(rows, weight: -1))
+        }
+        return try await workspace.store(
+            OperatorSQL.select(
+                stage.columns, weight: "-1",
+                from: "\(table.quotedName) SEMI JOIN \(groups.name) USING (marble_key)"))
+    }
+}
