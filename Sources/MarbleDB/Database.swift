@@ -226,6 +226,12 @@ public final class Database: RaftStateMachine {
     /// Whether all members have a feature.
     package func membersHave(_ feature: RaftFeatures) -> Bool { features.contains(feature) }
 
+    /// Signals the next write that this node applies to one of some tables, in place of the previous alarm.
+    package func setAlarm(for tables: Set<String>, signal: AsyncStream<Void>.Continuation) {
+        let ids = catalog.withLock { catalog in tables.compactMap { catalog.byName[$0]?.writeID } }
+        changeFeed.setAlarm(for: Set(ids), signal: signal)
+    }
+
     /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
     /// write. Nil for a session that has written nothing, or is forgotten.
     package func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {

@@ -455,6 +455,8 @@ def test_both_versions_maintain_each_other_s_views_and_counters(make_cluster, ea
         assert sql(old, "select count(*) from sales") == [(count,)]
 
     add_view(old)
+    sql(old, "create materialized view copied as from totals_0")
+    views.insert(0, "copied")
     write_and_compare()
     restart_with(new, None)
     for leader in (old, new):
@@ -464,6 +466,10 @@ def test_both_versions_maintain_each_other_s_views_and_counters(make_cluster, ea
         write_and_compare()
     restart_with(old, None)
     restart_with(last, None)
+    write_and_compare()
+    # The earlier release must not apply the changes again that a view has consumed in a shared commit.
+    marble("store", "discard-log", "--forget-imports", "--endpoint", new.endpoint)
+    restart_with(new, earlier)
     write_and_compare()
 
 

@@ -5,122 +5,166 @@ internal import MarbleRaft
 internal import MarbleReplication
 internal import NIOConcurrencyHelpers
 
-/// Refreshes one materialized view once (`docs/internals/views.md`). Any number of nodes may do so at the same time.
-struct ViewRefresher: Sendable {
+/// Computes one view's part of a `RefreshRound` (`docs/internals/views.md`).
+final class ViewRefresher: Sendable {
+    /// A refresh that is ready to commit. It retains neither the sources nor their changes.
+    struct Evaluation: Sendable {
+        var commit: Commit
+        var position: ViewProgress.Position
+        /// Nil unless another view of the round reads this one.
+        var output: ViewOutput?
+    }
+
+    /// The refresher is their only owner, so that it can release rows that have been flushed.
+    private struct Inputs {
+        var state: DatabaseState?
+        var passes: [String: JournalPass] = [:]
+    }
+
     let view: MaterializedView
-    let node: NodeContext
-    let evaluator: any ViewEvaluator
-    let transactions: TransactionCommitter
-    /// Whether this node goes on to refresh the view, instead of serving one request.
-    let takesOver: Bool
+    /// Where the refresh starts.
+    let progress: ViewProgress
+    private let node: NodeContext
     /// When this node last knew that the view had all changes of its sources.
-    let currentAt: CommitTime?
+    private let currentAt: CommitTime?
+    private let started: CommitTime
+    private let history: (table: String, time: CommitTime)?
+    private let backlog: CommitTime
+    private let unconsumedOrigin: CommitTime
+    /// Those of the sources that are views, by name.
+    private let watermarks: [(table: String, time: CommitTime)]
+    private let inputs: NIOLockedValueBox<Inputs> = NIOLockedValueBox(Inputs())
     /// The refresh while it is evaluated, and afterward only the number of rows that it has examined.
     private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
         NIOLockedValueBox((nil, 0))
 
-    /// A long refresh reports this often, so that no other node takes over.
-    static let reportInterval: Duration = .seconds(1)
-    private static let errorLengthMax: Int = 1000
+    /// Follows the evaluator's version in a position with `sourceIndexes`. After a downgrade, release 0.4.0 then rebuilds the
+    /// view, instead of applying the changes of its sources twice.
+    private static let sharedSuffix: String = "+shared"
     /// A large refresh waits at most so long for the flush of its snapshot's sealed rows.
     private static let flushWaitMax: Duration = .seconds(10)
     private static let flushCheckInterval: Duration = .milliseconds(20)
 
     private var catalog: SharedCatalog { node.database.catalog }
 
-    init(
-        _ view: MaterializedView, on node: NodeContext, evaluator: any ViewEvaluator,
-        transactions: TransactionCommitter, takesOver: Bool, currentAt: CommitTime?
-    ) {
-        (self.view, self.node, self.evaluator) = (view, node, evaluator)
-        (self.transactions, self.takesOver, self.currentAt) = (transactions, takesOver, currentAt)
+    /// Nil if the view has been dropped. It precedes the snapshot, so a write that the snapshot lacks is later than its times.
+    init?(_ view: MaterializedView, on node: NodeContext, currentAt: CommitTime?) {
+        let (catalog, now) = (node.database.catalog, node.runtime.wallTime)
+        guard let progress = catalog.progress(of: view) else { return nil }
+        (self.view, self.progress, self.node) = (view, progress, node)
+        (self.currentAt, started) = (currentAt, now)
+        history = Self.history(of: view, in: catalog, at: now)
+        backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
+        watermarks = catalog.views.sourceViews(of: view).map {
+            ($0.table, catalog.watermark(of: $0) ?? now)
+        }
+        unconsumedOrigin = catalog.unconsumedOrigin(of: view, at: progress.position) ?? now
     }
 
-    /// The caller has linearized. Returns without effect if another refresh commits first.
-    func run() async throws {
-        guard let progress = catalog.progress(of: view) else { throw view.droppedError }
-        let reporter: Task<Void, Never> = node.runtime.spawn {
-            while (try? await node.runtime.sleep(for: Self.reportInterval)) != nil {
-                await report(progress.report?.error, from: progress)
+    /// The tables that the snapshot must have.
+    var tables: [String] {
+        view.sources.map(\.table) + view.ownTables + (history.map { [$0.table] } ?? [])
+    }
+
+    /// Whether another refresh has committed, or the view was published or dropped.
+    var isSuperseded: Bool {
+        catalog.progress(of: view)?.positionEntry != progress.positionEntry
+            || catalog.views[id: view.id]?.isPublished != view.isPublished
+    }
+
+    var examinedRowCount: Int {
+        running.withLockedValue { $0.refresh?.examinedRowCount ?? $0.rowCount }
+    }
+
+    /// Takes its tables from the round's snapshot, and joins the passes over their journals.
+    func prepare(from snapshot: DatabaseState, passes: inout [JournalPass.Key: JournalPass]) throws
+    {
+        var own = Inputs(state: try snapshot.only(tables).byOwnNames)
+        for source in view.sources where view.isIncremental {
+            let key = JournalPass.Key(
+                table: source.table, start: progress.position.index(in: source.table),
+                followsExpiry: view.freeze == nil)
+            let pass = passes[key] ?? JournalPass()
+            pass.include(source.columns)
+            (passes[key], own.passes[source.table]) = (pass, pass)
+        }
+        inputs.withLockedValue { $0 = own }
+    }
+
+    func releaseInputs() { inputs.withLockedValue { $0 = Inputs() } }
+
+    /// It may block.
+    ///
+    /// - Parameter outputs: by name, those of the sources that the round has refreshed.
+    func evaluate(
+        by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
+        budget: SharedCommitBudget
+    ) async throws -> Evaluation {
+        defer {
+            releaseInputs()
+            running.withLockedValue { $0 = (nil, $0.refresh?.examinedRowCount ?? 0) }
+        }
+        try catalog.checkRetentions(of: view)
+        // Only written rows can be read in place.
+        for source in view.sources where view.isIncremental {
+            guard try await JournalReader.waitUntilWritten(source.table, on: node) else {
+                throw EngineError(
+                    .unavailable,
+                    "node \(node.id) can't write the changes of a view's source to its disk; check its free space"
+                )
             }
         }
-        defer { reporter.cancel() }
-        do {
-            if !view.isPublished, progress.position.index > 0 {
-                var published: MaterializedView = view
-                published.isPublished = true
-                return try await transactions.router.change(published.continuation)
-            }
-            for source in view.sources where view.isIncremental && !catalog.hasJournal(source.table)
+        let version = try await evaluator.version()
+        var builds =
+            !view.isIncremental
+            || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
+        var snapshot = try takeSnapshot(after: outputs, builds: builds)
+        while true {
+            var next = progress.position
+            let (refresh, origin) = try await begin(
+                from: &snapshot, after: outputs, builds: builds, next: &next)
+            if hasReaders { try refresh.recordChanges() }
+            running.withLockedValue { $0.refresh = refresh }
+            do { try await evaluator.evaluate(refresh) } catch is ViewRefresh.Divergence
+                where !builds
             {
-                try await transactions.router.change(view.continuation)
-                try await node.barrier.linearize()
-            }
-            guard catalog.backlogTime(of: view, at: progress.position) != nil else { return }
-            try catalog.checkRetentions(of: view)
-            // Only written rows can be read in place.
-            for source in view.sources where view.isIncremental {
-                guard try await JournalReader.waitUntilWritten(source.table, on: node) else {
-                    throw EngineError(
-                        .unavailable,
-                        "node \(node.id) can't write the changes of a view's source to its disk; check its free space"
-                    )
-                }
-            }
-            let version: String = try await evaluator.version()
-            do {
-                try await refresh(
-                    from: progress, version: version,
-                    builds: !view.isIncremental || progress.position.evaluatorVersion != version)
-            } catch is ViewRefresh.Divergence {
                 node.logger.warning(
                     "a materialized view lacks a row that its refresh removes, and is rebuilt",
                     metadata: ["view": "\(view.name)"])
-                try await refresh(from: progress, version: version, builds: true)
+                builds = true
+                snapshot.forgetAppendedRows()
+                continue
             }
-        } catch {
-            reporter.cancel()
-            try await node.barrier.linearize()
-            guard isCurrent(progress) else { return }
-            let failure: EngineError = EngineError(answering: error)
-            let message: String = String(failure.message.unicodeScalars.prefix(Self.errorLengthMax))
-            if !failure.passesByItself, message != progress.report?.error {
-                node.logger.warning(
-                    "a materialized view can't be refreshed",
-                    metadata: ["view": "\(view.name)", "reason": "\(failure.reason)"])
-                await report(message, from: progress)
-            }
-            throw failure
+            next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
+            next.examinedRowCount = UInt64(refresh.examinedRowCount)
+            next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
+            return Evaluation(
+                commit: try await refresh.commit(within: budget), position: next,
+                output: hasReaders ? try refresh.output(origin: origin) : nil)
         }
     }
 
-    private func isCurrent(_ progress: ViewProgress) -> Bool {
-        catalog.progress(of: view)?.positionEntry == progress.positionEntry
-            && catalog.views[id: view.id]?.isPublished == view.isPublished
-    }
-
-    private func refresh(from progress: ViewProgress, version: String, builds: Bool) async throws {
-        guard let commit = try await evaluate(from: progress, version: version, builds: builds)
-        else { return }
-        _ = try await transactions.commit(commit, reservation: nil)
-    }
-
-    /// Nil if another refresh has committed first. The result retains neither the sources nor their changes.
-    private func evaluate(from progress: ViewProgress, version: String, builds: Bool) async throws
-        -> Commit?
+    private func takeSnapshot(after outputs: [String: ViewOutput], builds: Bool) throws
+        -> RefreshSnapshot
     {
-        var next: ViewProgress.Position = progress.position
-        let started: CommitTime = node.runtime.wallTime
-        next.microseconds = started.microseconds
-        var history: (table: String, time: CommitTime)? = history()
-        // These precede the snapshot, so a write that the snapshot lacks is later than both.
-        let backlog: CommitTime = catalog.backlogTime(of: view, at: progress.position) ?? started
-        let upstream: CommitTime =
-            catalog.upstreamWatermark(of: view, at: progress.position) ?? started
-        guard
-            var snapshot = try await snapshot(
-                from: progress, builds: builds, history: history?.table)
-        else { return nil }
+        guard var state = inputs.withLockedValue({ $0.state.take() }) else {
+            throw CancellationError()
+        }
+        for source in view.sources { outputs[source.table]?.apply(to: &state) }
+        return try RefreshSnapshot(
+            state, of: view.sources, after: builds ? nil : progress.position,
+            uncommitted: Set(outputs.keys), in: node.database)
+    }
+
+    /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
+    private func begin(
+        from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
+        next: inout ViewProgress.Position
+    ) async throws -> (refresh: ViewRefresh, origin: CommitTime) {
+        var history = history
+        let upstream = watermarks.reduce(unconsumedOrigin) {
+            min($0, outputs[$1.table]?.origin ?? $1.time)
+        }
         let expired: CommitTime? = catalog.expiredTime(of: view, at: node.runtime.wallTime)
         var clock: FreezeClock? = catalog.freezeClock(
             of: view, at: progress.position,
@@ -131,7 +175,7 @@ struct ViewRefresher: Sendable {
         for source in view.sources where changes != nil || history != nil {
             if changes != nil, snapshot.appended[source.table] != nil { continue }
             let own: SourceChanges = try await self.changes(
-                of: source, after: next.index, through: snapshot.state, clock: clock)
+                of: source, through: snapshot.state, and: outputs[source.table], clock: clock)
             clock = own.clock
             if own.isComplete || own.firstTime != nil {
                 firstTimes.append(own.firstTime ?? started)
@@ -156,15 +200,9 @@ struct ViewRefresher: Sendable {
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
-        running.withLockedValue { $0.refresh = refresh }
-        defer { running.withLockedValue { $0 = (nil, refresh.examinedRowCount) } }
-        try await evaluator.evaluate(refresh)
-        (next.index, next.evaluatorVersion) = (snapshot.state.index, version)
-        if takesOver || next.node == 0 { next.node = node.id }
+        (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1
         if changes == nil { next.buildCount &+= 1 }
-        next.examinedRowCount = UInt64(refresh.examinedRowCount)
-        next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
         next.originMicroseconds = origin.microseconds
         next.earlierOrigins = catalog.earlierOrigins(of: view, after: progress)
         next.frozenMicroseconds = clock.map {
@@ -175,23 +213,7 @@ struct ViewRefresher: Sendable {
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",
                 metadata: ["view": "\(view.name)"])
         }
-        var commit: Commit = try await refresh.commit(with: progress.advancing(to: next))
-        // Only reads of the view's own tables can need a read refresh.
-        commit.snapshot = try commit.snapshot?.only(view.ownTables)
-        return commit
-    }
-
-    /// Nil if another refresh has committed first, because the snapshot may then have the rows of a later position.
-    private func snapshot(from progress: ViewProgress, builds: Bool, history: String?) async throws
-        -> RefreshSnapshot?
-    {
-        let state: DatabaseState = try await ReadView(node).state(
-            of: view.sources.map(\.table) + view.ownTables + (history.map { [$0] } ?? [])
-        ).byOwnNames
-        guard isCurrent(progress) else { return nil }
-        return try RefreshSnapshot(
-            state, of: view.sources, after: builds ? nil : progress.position.index,
-            in: node.database)
+        return (refresh, origin)
     }
 
     /// Waits for the flush of a snapshot's sealed rows, unless the memory budget has room for them or flushes fail.
@@ -205,50 +227,38 @@ struct ViewRefresher: Sendable {
     }
 
     /// The published view with this one's name, which is this one or the one that it replaces, if that has frozen buckets.
-    private func history() -> (table: String, time: CommitTime)? {
+    private static func history(
+        of view: MaterializedView, in catalog: SharedCatalog, at now: CommitTime
+    ) -> (table: String, time: CommitTime)? {
         guard view.freeze != nil, let old = catalog.views.owner(of: view.name), old.freeze != nil,
             let position = catalog.progress(of: old)?.position
         else { return nil }
-        let now: CommitTime = node.runtime.wallTime
         guard position.index > 0 else { return (old.name, now) }
         let frozen: CommitTime = CommitTime(microseconds: position.frozenMicroseconds ?? 0)
         return (old.name, max(catalog.watermark(of: old) ?? now, frozen))
     }
 
     private func changes(
-        of source: MaterializedView.Source, after index: RaftIndex, through snapshot: DatabaseState,
-        clock: FreezeClock?
+        of source: MaterializedView.Source, through snapshot: DatabaseState,
+        and output: ViewOutput?, clock: FreezeClock?
     ) async throws -> SourceChanges {
-        var changes: SourceChanges = try SourceChanges(
-            of: source, for: view, after: index, through: snapshot, in: node.database, clock: clock)
-        var search: ShardSearch = ShardSearch(node)
-        for var merge in changes.merges {
-            while changes.isComplete {
-                try Task.checkCancellation()
-                guard let missing = try await JournalReader.fill(&merge, &search) else { continue }
-                guard missing.isEmpty else {
-                    throw search.outage(of: missing) ?? node.directory.unavailable(missing)
-                }
-                guard let rows = try merge.next() else { break }
-                try changes.add(rows)
-            }
+        func read(_ columns: [String]) async throws -> SourceChanges {
+            var changes = try SourceChanges(
+                of: MaterializedView.Source(table: source.table, columns: columns), for: view,
+                after: progress.position.index(in: source.table), through: snapshot,
+                in: node.database, clock: clock)
+            try await JournalPass.read(into: &changes, on: node)
+            if let output { try changes.add(output, at: started) }
+            if changes.isComplete { try changes.finish() }
+            return changes
         }
-        if changes.isComplete { try changes.finish() }
+        // A clock gives the rows times that are the view's own.
+        guard let pass = inputs.withLockedValue({ $0.passes.removeValue(forKey: source.table) }),
+            clock == nil
+        else { return try await read(source.columns) }
+        var changes = try await pass.changes(by: read)
+        try changes.narrow(to: source.columns, in: node.database)
         return changes
-    }
-
-    /// A lost report is repeated by the next attempt.
-    private func report(_ error: String?, from start: ViewProgress) async {
-        guard let current = catalog.progress(of: view), current.positionEntry == start.positionEntry
-        else { return }
-        let rowCount: Int = running.withLockedValue { $0.refresh?.examinedRowCount ?? $0.rowCount }
-        var commit: Commit = Commit(reads: ReadSet(index: node.database.lastApplied))
-        commit.positions = [
-            current.reporting(
-                ViewProgress.Report(node: node.id, examinedRowCount: UInt64(rowCount), error: error)
-            )
-        ]
-        _ = try? await transactions.router.commit(commit, reservation: nil)
     }
 }
 

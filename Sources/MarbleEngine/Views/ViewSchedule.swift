@@ -10,10 +10,20 @@ struct ViewSchedule: Sendable {
     /// When this node last knew that the view was current.
     private(set) var currentAt: Instant?
     private var startedAt: Instant?
+    /// The entry of the position from which the last round started.
+    private var startEntry: RaftIndex?
     private var retryAt: Instant?
-    private var failureCount: Int = 0
+    private(set) var failureCount: Int = 0
+    /// The rounds from the current position that have ended through no fault of the view.
+    private(set) var lossCount: Int = 0
+    /// Whether the view itself has caused the last failure.
+    private var isBroken: Bool = false
+    private var claimedAt: Instant?
+    /// Those of the last two evaluations.
+    private var durations: (Duration, Duration) = (.zero, .zero)
 
-    private static let takeoverDelay: Duration = ViewRefresher.reportInterval * 3
+    private static let takeoverDelay: Duration = RefreshReporter.interval * 3
+    private static let claimDuration: Duration = RefreshRound.patience * 2
     private static let retryDelayMax: Duration = .seconds(5)
 
     /// - Parameter previous: the time of the last look at the log.
@@ -22,7 +32,12 @@ struct ViewSchedule: Sendable {
     ) {
         if self.progress != nil, waitingSince == nil { currentAt = previous }
         if progress?.positionEntry != self.progress?.positionEntry {
-            (retryAt, failureCount) = (nil, 0)
+            (retryAt, failureCount, lossCount) = (nil, 0, 0)
+        }
+        if progress?.claimant != self.progress?.claimant
+            || progress?.lastEntry != self.progress?.lastEntry
+        {
+            claimedAt = now
         }
         waitingSince =
             !isBehind
@@ -38,12 +53,14 @@ struct ViewSchedule: Sendable {
     /// - Parameter rank: the node's place in the view's order.
     func isDue(_ view: MaterializedView, on node: RaftNodeID, rank: Int, at now: Instant) -> Bool {
         guard let waitingSince, let progress, now >= retryAt ?? now else { return false }
-        let (owner, waited): (RaftNodeID, Duration) = (
-            progress.report?.node ?? progress.position.node, now - waitingSince
-        )
-        // The statement that creates a view builds it.
-        guard view.isPublished else { return waited >= Self.takeoverDelay * (rank + 1) }
-        guard now - (startedAt ?? now - view.interval) >= view.interval else { return false }
+        let waited = now - waitingSince
+        guard view.isPublished else {
+            // The statement that creates a view builds it. The refreshes of its group must not postpone its publication.
+            let followsGroup = progress.position.index > 0 && progress.position.refreshCount > 1
+            return followsGroup && owner == node || waited >= Self.takeoverDelay * (rank + 1)
+        }
+        if claimant(at: now) == node { return true }
+        guard lossCount > 0 || now >= intervalEnd(of: view) ?? now else { return false }
         if owner == node || rank == 0 && progress.report == nil { return true }
         // Other nodes would fail in the same way, unless the owner is gone.
         let delay: Duration =
@@ -51,11 +68,50 @@ struct ViewSchedule: Sendable {
         return waited >= view.interval + delay * max(rank, 1)
     }
 
-    mutating func noteStart(at now: Instant) { startedAt = now }
+    /// The node that refreshes the view.
+    var owner: RaftNodeID? { progress?.report?.node ?? progress?.position.node }
+
+    /// How long an evaluation takes, apart from a single long one.
+    var usualDuration: Duration { min(durations.0, durations.1) }
+
+    func intervalEnd(of view: MaterializedView) -> Instant? { startedAt.map { $0 + view.interval } }
+
+    /// A claim expires, because its node may have failed.
+    func claimant(at now: Instant) -> RaftNodeID? {
+        now - (claimedAt ?? now) < Self.claimDuration ? progress?.claimant : nil
+    }
+
+    /// Whether the view stays out of its group's rounds after an error.
+    func isBackingOff(at now: Instant) -> Bool { isBroken && now < retryAt ?? now }
+
+    /// Whether another node reports a long refresh.
+    func isRunning(elsewhereThan node: RaftNodeID) -> Bool {
+        progress?.report.map { $0.node != node && $0.error == nil } ?? false
+    }
+
+    mutating func noteStart(at now: Instant) {
+        (startedAt, startEntry) = (now, progress?.positionEntry)
+    }
+
+    mutating func noteEnd(_ outcome: RefreshOutcome, after duration: Duration?, at now: Instant) {
+        if let duration { durations = (durations.1, duration) }
+        let isUnmoved = startEntry == progress?.positionEntry
+        switch outcome {
+        case .done: lossCount = 0
+        case .lost: if isUnmoved { lossCount += 1 }
+        case .failed(let error):
+            lossCount = error.passesByItself && isUnmoved ? 1 : 0
+            noteFailure(at: now, isTransient: error.passesByItself)
+        case .blocked:
+            lossCount = 0
+            noteFailure(at: now, isTransient: true)
+        }
+    }
 
     /// A failing view takes at most a fifth of the time.
     mutating func noteFailure(at now: Instant, isTransient: Bool) {
         failureCount += 1
+        isBroken = !isTransient
         let backoff: Duration = min(.milliseconds(50 << min(failureCount, 8)), Self.retryDelayMax)
         retryAt = now + (isTransient ? backoff : max(backoff, (now - (startedAt ?? now)) * 4))
         if !isTransient, waitingSince != nil { waitingSince = now }

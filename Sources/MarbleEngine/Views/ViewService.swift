@@ -6,105 +6,142 @@ internal import Synchronization
 
 /// Runs the refreshes of materialized views on this node: those that are due, and those that a client waits for.
 package final class ViewService: Sendable {
-    private struct Run {
-        var task: Task<Void, Never>
-        var waiters: [AsyncStream<EngineError?>.Continuation] = []
+    /// A client that waits for a round.
+    private struct Request {
+        /// The ID of the client's view.
+        let target: String
+        /// The views that it waits for, each after its sources.
+        var ids: [String]
+        /// Nil until its round has started.
+        var round: Int?
+        let waiter: AsyncStream<EngineError?>.Continuation
     }
 
     private struct State {
         /// Nil unless the node is running, and can evaluate views.
         var evaluator: (any ViewEvaluator)?
-        var views: [MaterializedView] = []
-        /// By ID.
-        var schedules: [String: ViewSchedule] = [:]
-        var runs: [String: Run] = [:]
-        /// The positions in `views` of those that are behind, the longest waiting first.
-        var behind: [Int] = []
-        var catalogVersion: Int?
-        var index: RaftIndex?
-        var lookedAt: Instant?
-        var interval: Duration = .milliseconds(250)
+        var scheduler: ViewScheduler
+        /// By the IDs of their rounds.
+        var tasks: [Int: Task<Void, Never>] = [:]
+        /// The oldest first.
+        var requests: [Request] = []
+        /// The end of an interval for which a timer is set.
+        var timerEnd: Instant?
     }
 
     private let node: NodeContext
     private let transactions: TransactionCommitter
-    private let state: Mutex<State> = Mutex(State())
-
-    /// Refreshes leave room for clients' statements.
-    private static let runCountMax: Int = 4
+    private let state: Mutex<State>
+    /// Signals that a view may have become due before the next periodic look.
+    private let alarm: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
+        AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     private var catalog: SharedCatalog { node.database.catalog }
 
     init(_ node: NodeContext, transactions: TransactionCommitter) {
         (self.node, self.transactions) = (node, transactions)
+        state = Mutex(
+            State(scheduler: ViewScheduler(node: node.id, catalog: node.database.catalog)))
     }
 
     package func start(_ evaluator: any ViewEvaluator, in jobs: PeriodicJobs) {
         guard !node.raft.isWitness else { return }
         state.withLock { $0.evaluator = evaluator }
-        jobs.start("refreshing views", every: self.state.withLock { $0.interval }, with: ()) { _ in
-            self.startDue()
+        jobs.start(
+            "refreshing views", every: self.state.withLock { $0.scheduler.interval }, with: ()
+        ) { _ in
+            self.state.withLock { self.startDue(&$0) }
+        }
+        node.runtime.spawn {
+            for await _ in self.alarm.stream { self.state.withLock { self.startDue(&$0) } }
         }
     }
 
     func stop() {
-        let runs: [String: Run] = state.withLock { state in
+        let (tasks, requests) = state.withLock { state in
             state.evaluator = nil
-            return state.runs
+            return (state.tasks, exchange(&state.requests, with: []))
         }
-        for (_, run) in runs.sorted(by: { $0.key < $1.key }) { run.task.cancel() }
+        alarm.continuation.finish()
+        for (_, task) in tasks.sorted(by: { $0.key < $1.key }) { task.cancel() }
+        for request in requests { request.waiter.yield(nil) }
     }
 
-    /// Returns once a view is published, and includes all writes that were acknowledged before the call.
+    /// Returns once a view is published, and includes all writes to its base tables that were acknowledged before the call.
+    ///
+    /// A view that is being created on a single upstream view gets only the rows that this view has.
     package func refresh(_ view: MaterializedView) async throws {
         try await node.barrier.linearize()
-        let target: RaftIndex = node.database.lastApplied
+        let target = node.database.lastApplied
+        let chain = view.isPublished ? catalog.views.withUpstream([view]) : [view]
+        var entries: [String: RaftIndex] = [:]
         var deadline: Instant?
         while true {
-            guard let current = catalog.views[id: view.id],
-                let progress = catalog.progress(of: view)
-            else { throw view.droppedError }
-            if let damage = catalog.failure(of: current) { throw EngineError(damage) }
-            if current.isPublished,
-                progress.position.index >= target
-                    || catalog.backlogTime(of: view, at: progress.position) == nil
-            {
-                return
+            guard catalog.views[id: view.id] != nil else { throw view.droppedError }
+            for own in chain where entries[own.name] == nil {
+                entries[own.name] = try entry(
+                    of: own, reaching: target, after: view.isPublished ? entries : nil)
             }
-            let (results, waiter) = AsyncStream.makeStream(of: EngineError?.self)
-            let isJoined: Bool = try state.withLock { state in
-                guard state.evaluator != nil else {
-                    throw EngineError(
-                        .unavailable, "node \(node.id) is starting or stopping; use another node")
-                }
-                defer { state.runs[view.id]?.waiters.append(waiter) }
-                return !start(view.id, takesOver: false, &state)
-            }
-            guard let result = await results.first(where: { _ in true }) else {
-                throw CancellationError()
-            }
-            // A refresh that was already running may have failed on a row that has since been corrected.
-            if let failure = result, !isJoined {
-                let end: Instant = deadline ?? node.leader.deadline
-                guard failure.passesByItself, node.runtime.now < end else { throw failure }
-                deadline = end
-                try await node.runtime.sleep(for: .milliseconds(50))
-            }
+            let ids = chain.filter { entries[$0.name] == nil }.map(\.id)
+            guard !ids.isEmpty else { return }
+            guard let failure = try await round(of: ids, for: view) else { continue }
+            let end = deadline ?? node.leader.deadline
+            guard failure.passesByItself, node.runtime.now < end else { throw failure }
+            deadline = end
+            try await node.runtime.sleep(for: .milliseconds(50))
             try await node.barrier.linearize()
         }
     }
 
+    /// An entry since which a view has had the writes up to an index; nil if it may lack some.
+    ///
+    /// - Parameter upstream: the same for its upstream views, by name; nil to disregard them.
+    private func entry(
+        of view: MaterializedView, reaching target: RaftIndex, after upstream: [String: RaftIndex]?
+    ) throws -> RaftIndex? {
+        guard let current = catalog.views[id: view.id], let progress = catalog.progress(of: view)
+        else { throw view.droppedError }
+        if let damage = catalog.failure(of: current) { throw EngineError(damage) }
+        var hasReached = progress.position.index >= target
+        for source in catalog.views.sourceViews(of: view) where upstream != nil {
+            guard let entry = upstream?[source.name] else { return nil }
+            if progress.position.index(in: source.table) < entry { hasReached = false }
+        }
+        guard current.isPublished,
+            hasReached
+                || progress.report?.error == nil
+                    && catalog.backlogTime(of: view, at: progress.position) == nil
+        else { return nil }
+        return progress.positionEntry
+    }
+
+    /// Waits until some views may have advanced, and returns the error of a round that has started for this call.
+    private func round(of ids: [String], for view: MaterializedView) async throws -> EngineError? {
+        try Task.checkCancellation()
+        let (results, waiter) = AsyncStream.makeStream(of: EngineError?.self)
+        try state.withLock { state in
+            guard state.evaluator != nil else {
+                throw EngineError(
+                    .unavailable, "node \(node.id) is starting or stopping; use another node")
+            }
+            state.requests.append(Request(target: view.id, ids: ids, waiter: waiter))
+            startDue(&state)
+        }
+        guard let result = await results.first(where: { _ in true }) else {
+            throw CancellationError()
+        }
+        return result
+    }
+
     /// By name. It never waits.
     package var statuses: [ViewStatus] {
-        let (schedules, lookedAt): ([String: ViewSchedule], Instant?) = state.withLock {
-            ($0.schedules, $0.lookedAt)
-        }
+        let scheduler = state.withLock { $0.scheduler }
         let views: MaterializedViews = catalog.views
         let all: [MaterializedView] = views.all
         var known: [String: ViewStatus] = [:]
         for view in views.withUpstream(all) {
             known[view.id] = status(
-                of: view, currentAt: schedules[view.id]?.lastCurrent(lookedAt: lookedAt),
+                of: view, currentAt: scheduler.lastCurrent(view.id),
                 sources: views.sourceViews(of: view).compactMap { known[$0.id] })
         }
         return all.compactMap { known[$0.id] }
@@ -137,97 +174,75 @@ package final class ViewService: Sendable {
         return status
     }
 
-    private func startDue() {
-        let now: Instant = node.runtime.now
-        let dropped: [Run] = state.withLock { state in
-            observe(&state, at: now)
-            let nodes: [RaftNodeID] =
-                state.behind.isEmpty
-                ? []
-                : node.raft.shards?.members?.members.filter { !$0.isWitness }.map(\.nodeID).sorted()
-                    ?? [node.id]
-            for position in state.behind where state.runs.count < Self.runCountMax {
-                guard let own = nodes.firstIndex(of: node.id) else { break }
-                let view: MaterializedView = state.views[position]
-                let rank: Int = (own + nodes.count - Int(view.slot) % nodes.count) % nodes.count
-                if state.schedules[view.id]?.isDue(view, on: node.id, rank: rank, at: now) == true {
-                    _ = start(view.id, takesOver: true, &state)
+    private func startDue(_ state: inout State) {
+        guard let evaluator = state.evaluator else { return }
+        let (now, isGrouped) = (node.runtime.now, node.database.membersHave(.viewGroups))
+        if let sources = state.scheduler.observe(
+            through: node.database.lastApplied, isGrouped: isGrouped, at: now)
+        {
+            node.database.setAlarm(for: sources, signal: alarm.continuation)
+        }
+        var plans: [RoundPlan] = []
+        for var request in exchange(&state.requests, with: []) {
+            guard catalog.views[id: request.target] != nil else {
+                request.waiter.yield(nil)
+                continue
+            }
+            if request.round == nil,
+                let plan = state.scheduler.start(
+                    isGrouped ? request.ids : [request.ids[0]], isRequested: true, at: now)
+            {
+                (request.round, request.ids) = (
+                    plan.id, plan.members.map(\.view.id).filter(request.ids.contains)
+                )
+                plans.append(plan)
+            }
+            state.requests.append(request)
+        }
+        let due = state.scheduler.startDue(
+            among: node.raft.shards?.members?.members.filter { !$0.isWitness }.map(\.nodeID)
+                .sorted() ?? [node.id], at: now)
+        for plan in plans + due.plans {
+            state.tasks[plan.id] = node.runtime.spawn {
+                var round = RefreshRound(
+                    plan, on: self.node, evaluator: evaluator, transactions: self.transactions
+                ) { exits in
+                    self.state.withLock { self.release(exits, from: plan.id, &$0) }
                 }
-            }
-            return state.runs.filter { catalog.views[id: $0.key] == nil }.sorted { $0.key < $1.key }
-                .map(\.value)
-        }
-        for run in dropped { run.task.cancel() }
-    }
-
-    /// It costs nothing while no entry is applied.
-    private func observe(_ state: inout State, at now: Instant) {
-        let previous: Instant? = exchange(&state.lookedAt, with: now)
-        guard exchange(&state.index, with: node.database.lastApplied) != state.index else { return }
-        if exchange(&state.catalogVersion, with: catalog.version) != state.catalogVersion {
-            let views: MaterializedViews = catalog.views
-            state.views = catalog.scheduledViews
-            state.schedules = state.schedules.filter { views[id: $0.key] != nil }
-            state.interval = state.views.reduce(State().interval) {
-                min($0, max($1.interval / 4, .milliseconds(10)))
+                await round.run()
             }
         }
-        var behind: [(since: Instant, position: Int)] = []
-        for (position, view) in state.views.enumerated() {
-            var schedule: ViewSchedule = state.schedules[view.id] ?? ViewSchedule()
-            let progress: ViewProgress? =
-                schedule.progress?.lastEntry == catalog.lastProgressEntry(of: view)
-                ? schedule.progress : catalog.progress(of: view)
-            let isBehind: Bool =
-                !view.isPublished
-                || progress.flatMap { catalog.backlogTime(of: view, at: $0.position) } != nil
-            schedule.observe(progress, isBehind: isBehind, at: now, previous: previous)
-            if let since = schedule.waitingSince { behind.append((since, position)) }
-            state.schedules[view.id] = schedule
+        if let end = due.next, end - now <= state.scheduler.interval,
+            exchange(&state.timerEnd, with: end) != end
+        {
+            node.runtime.after(end - now) { self.alarm.continuation.yield() }
         }
-        state.behind = behind.sorted(by: <).map(\.position)
     }
 
-    /// Returns false if a refresh of the view is running.
-    private func start(_ id: String, takesOver: Bool, _ state: inout State) -> Bool {
-        guard let evaluator = state.evaluator, state.runs[id] == nil else { return false }
-        state.schedules[id, default: ViewSchedule()].noteStart(at: node.runtime.now)
-        state.runs[id] = Run(
-            task: node.runtime.spawn { await self.run(id, by: evaluator, takesOver: takesOver) })
-        return true
-    }
-
-    /// When this node last knew that a view had all changes of its sources.
-    private func lastCurrent(_ id: String) -> CommitTime? {
-        let instant: Instant? = state.withLock {
-            $0.schedules[id]?.lastCurrent(lookedAt: $0.lookedAt)
-        }
-        return instant.map { node.runtime.wallTime.rewound(by: node.runtime.now - $0) }
-    }
-
-    private func run(_ id: String, by evaluator: any ViewEvaluator, takesOver: Bool) async {
-        var failure: EngineError?
-        do {
-            try await node.barrier.linearize()
-            if let view = catalog.views[id: id] {
-                try await evaluator.blocking(
-                    ViewRefresher(
-                        view, on: node, evaluator: evaluator, transactions: transactions,
-                        takesOver: takesOver, currentAt: lastCurrent(id)
-                    ).run)
-                // A follower learns of its own commit only later.
-                try await node.barrier.linearize()
+    private func release(_ exits: [RefreshRound.Exit], from round: Int, _ state: inout State) {
+        state.scheduler.release(exits, from: round, at: node.runtime.now)
+        if !state.scheduler.isRunning(round: round) { state.tasks[round] = nil }
+        state.requests = state.requests.compactMap { request in
+            var request = request
+            let own = exits.filter { request.ids.contains($0.id) }
+            guard !own.isEmpty else { return request }
+            guard request.round == round else {
+                // Another round publishes nothing, and may have failed on a row that has since been corrected.
+                let hasAdvanced = own.contains {
+                    if case .done = $0.outcome { true } else { false }
+                }
+                guard hasAdvanced, catalog.views[id: request.target]?.isPublished != false else {
+                    return request
+                }
+                request.waiter.yield(nil)
+                return nil
             }
-        } catch { failure = EngineError(answering: error) }
-        let run: Run? = state.withLock { state in
-            if let failure {
-                state.schedules[id]?.noteFailure(
-                    at: node.runtime.now, isTransient: failure.passesByItself)
-            }
-            precondition(state.runs[id] != nil, "a node runs one refresh of a view at a time")
-            return state.runs.removeValue(forKey: id)
+            request.ids.removeAll { id in own.contains { $0.id == id } }
+            let failures = own.compactMap { $0.outcome.error(isUpstream: $0.id != request.target) }
+            guard !failures.isEmpty || request.ids.isEmpty else { return request }
+            request.waiter.yield(failures.first)
+            return nil
         }
-        for waiter in run?.waiters ?? [] { waiter.yield(failure) }
-        startDue()
+        startDue(&state)
     }
 }

@@ -10,13 +10,18 @@ internal import MarbleViews
 struct MaterializedViewRun: Sendable {
     private let objects: ObjectChangeRun
 
+    /// These errors aren't caused by a view.
+    private static let passingCodes: [FlightStatusCode] = [
+        .unavailable, .cancelled, .deadlineExceeded,
+    ]
+
     private var sql: SQLService { objects.sql }
     private var catalog: SharedCatalog { sql.host.database.catalog }
     private var tables: ViewTables { ViewTables(sql: sql) }
 
     init(_ objects: ObjectChangeRun) { self.objects = objects }
 
-    /// A view's sources are refreshed first, if they are views too.
+    /// A view's sources are refreshed with it, if they are views too.
     func refresh(_ name: String) async throws {
         let view: MaterializedView = try sql.materializedView(name)
         let failure: String =
@@ -44,9 +49,16 @@ struct MaterializedViewRun: Sendable {
         let views: [MaterializedView] = catalog.views.withUpstream(last)
         // An index may have been dropped, or the node that created the view may have failed before adding it.
         try? await tables.reconcileIndexes(of: views.flatMap(\.sources))
+        if views.count > 1, last.count == 1 {
+            // One round refreshes the whole chain. After an error, the loop finds the view that causes it.
+            do {
+                try await sql.host.refresh(last[0])
+                return true
+            } catch let error as FlightError where !Self.passingCodes.contains(error.code) {}
+        }
         for own in views {
             do { try await sql.host.refresh(own) } catch var error as FlightError
-                where ![.unavailable, .cancelled, .deadlineExceeded].contains(error.code)
+                where !Self.passingCodes.contains(error.code)
             {
                 guard catalog.views[id: own.id] != nil else { return false }
                 error.message =

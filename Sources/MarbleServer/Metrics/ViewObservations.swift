@@ -31,7 +31,7 @@ package enum ViewObservations {
         let position: ViewProgress.Position = status.progress.position
         let labels: [(String, String)] = [("view", status.view.name)]
         let gauges: [(String, Double)] = [
-            ("view_position", Double(position.index)),
+            ("view_position", Double(position.baseIndex)),
             ("view_lag_seconds", status.lagSeconds),
             ("view_refresh_interval_seconds", status.intervalSeconds),
             ("view_upstream_interval_seconds", status.upstreamIntervalSeconds),

@@ -183,7 +183,7 @@ struct SystemFlightRows {
             let report: ViewProgress.Report? = status.progress.report
             let error: String? = status.error.map { access.shown(error: $0, of: view) }
             return [
-                .text(view.name), .text(status.state.rawValue), .uint(position.index),
+                .text(view.name), .text(status.state.rawValue), .uint(position.baseIndex),
                 .double(status.lagSeconds), .text(view.isIncremental ? "incremental" : "full"),
                 .text(view.strategy), .seconds(view.interval), .uint(report?.node ?? position.node),
                 .uint(status.examinedRowCount), .uint(position.refreshCount),

@@ -53,7 +53,8 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
             }
         }
         if database.failure == nil,
-            let violation = viewPositions.check(database.catalog)
+            let violation = viewPositions.check(
+                database.catalog, count: { context?.history.count($0) })
                 ?? KeyClient.checkForeignKeys(in: database.catalog)
         {
             context?.cluster.fail(violation)

@@ -142,10 +142,10 @@ def test_a_build_is_visible_and_can_be_ended(db, ending):
     db.run("drop table t")
 
 
-def test_refreshes_spread_over_the_nodes(db):
+def test_groups_of_views_spread_over_the_nodes(db):
     db.fill()
     for number in range(3):
-        db.create(f"v{number}", clauses=OFTEN)
+        db.create(f"v{number}", clauses=f"with (refresh_interval = '{20 + number} ms')")
 
     def nodes():
         db.run("update t set n = n + 1")

@@ -10,7 +10,7 @@ import pytest
 from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
-from view_queries import LISTED, TABLES, definitions, generated, insertion, rounds, timed, two_rounds, write
+from view_queries import LISTED, TABLES, definitions, generated, insertion, network, rounds, timed, two_rounds, write
 from view_session import RARELY, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -39,7 +39,13 @@ def fill(db, random, is_partitioned=False, options=""):
 def compare(db):
     for name, query in db.queries.items():
         assert bag(db.refreshed(name)) == bag(db.sql(query)), query
-    assert [each["query"] for each in db.statuses() if each["builds"] != 1] == []
+    # A full refresh rebuilds the views that read it, which follow it by name.
+    rebuilt = set()
+    for status in db.statuses():
+        if status["refresh"] == "full" or rebuilt & set(status["sources"].split(",")):
+            rebuilt.add(status["view"])
+        else:
+            assert status["builds"] == 1, status["query"]
 
 
 def follow_random_writes(db, queries, random, is_partitioned, is_brief=False):
@@ -101,10 +107,12 @@ def observe(db, seen):
 
 
 def compare_with_history(db, seen):
-    """A separate DuckDB evaluates each query on the sources' changes up to the view's position."""
+    """A separate DuckDB evaluates each query on the base tables' changes up to the view's position."""
     feeds = {name: [tuple(row.values()) for row in changes(db.node, name).to_pylist()] for name in TABLES}
     with duckdb.connect() as oracle:
         oracle.execute(";".join(definitions()))
+        for name, query in db.queries.items():
+            oracle.execute(f"create view {name} as {query}")
         for position, view, rows in sorted(seen, key=lambda each: each[0]):
             for name, feed in feeds.items():
                 while feed and feed[0][-1] <= position:
@@ -118,8 +126,24 @@ def compare_with_history(db, seen):
             assert bag(rows) == bag(oracle.execute(db.queries[view]).fetchall()), (position, db.queries[view])
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("size", "kill_count"), [(3, 2), (3, 6), (5, 6)])
+@pytest.mark.parametrize("seed", [0, *map(slow, range(1, 9))])
+def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_cluster, seed):
+    random, seen = Random(SEED + seed), []
+    with session(make_cluster(size=1).nodes[0]) as db:
+        fill(db, random, is_partitioned=seed % 2 == 1, options="with (keep_changes = '1 hour')")
+        for view in network(random, 6):
+            db.create(*view)
+            db.run(write(random))
+        for _ in range(12):
+            db.run(write(random), insertion(random, random.choice(TABLES), 2))
+            db.refreshed(random.choice(list(db.queries)))
+            observe(db, seen)
+        compare(db)
+        observe(db, seen)
+        compare_with_history(db, seen)
+
+
+@pytest.mark.parametrize(("size", "kill_count"), [(3, 1), slow(3, 6), slow(5, 6)])
 def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(make_cluster, size, kill_count):
     random, seen = Random(SEED + size * kill_count), []
     cluster = make_cluster(flags=placement.FLAGS)
@@ -127,9 +151,8 @@ def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(mak
         placement.distribute(cluster, size)
     with session(cluster.leader()) as db:
         fill(db, random, is_partitioned=True, options="with (keep_changes = '1 hour')")
-        for number in range(size + 1):
-            layout = "partitioned by (*)" * (number % 2)
-            db.create(f"v{number}", generated(random, 1 + number // 2 % 2), f"{layout} with (refresh_interval = '100 ms')")
+        for view in network(random, size + 2):
+            db.create(*view)
 
     def work():
         with db.on(cluster.leader()) as own:

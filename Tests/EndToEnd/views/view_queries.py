@@ -57,12 +57,14 @@ def two_rounds(random):
     yield [*removals, *(insertion(random, each, 3) for each in TABLES), *(write(random) for _ in range(3))]
 
 
-def generated(random, depth):
-    """A deterministic query with the integer columns `k` and `v`."""
+def generated(random, depth, views=()):
+    """A deterministic query with the integer columns `k` and `v`. It prefers `views`, which have those columns, to tables."""
+    if depth == 0 and views and random.random() < 0.7:
+        return f"select k, v from {random.choice(views)}"
     if depth == 0:
         return f"select {random.choice(['k', 'k', 'id'])} as k, v from {random.choice(TABLES)}"
     pick = random.choice
-    x, y = f"({generated(random, depth - 1)})", f"({generated(random, random.randrange(depth))})"
+    x, y = f"({generated(random, depth - 1, views)})", f"({generated(random, random.randrange(depth), views)})"
     on = pick(["x.k = y.k", "x.k = y.v", "x.k = y.k and x.v < y.v", "x.k + 1 = y.k", "x.k is not distinct from y.k"])
     call = pick(["count(*)", "count(y.v)", "sum(y.v)", "min(y.v)", "max(y.v)", "count(distinct y.v)", "bit_xor(y.v)"])
     return pick([
@@ -81,6 +83,17 @@ def generated(random, depth):
         f"from {x} order by v, k limit 4 offset {random.randrange(2)}",
         f"with w as {x} select y.k, x.v from w x join w y on {on}",
     ])  # fmt: skip
+
+
+def network(random, count):
+    """The names, queries and clauses of views that form chains and diamonds. Distinct rows keep joins of joins small."""
+    names = [f"v{number}" for number in range(count)]
+    for number, name in enumerate(names):
+        query = generated(random, 1, names[max(number - 3, 0) : number])
+        if number % 3 == 2:
+            query = f"select distinct * from (({query}) union all from v{number - 1} union all from v{number - 2})"
+        layout, mode = random.choice(["", "", "partitioned by (*)"]), random.choice(["incremental"] * 5 + ["full"])
+        yield name, query, f"{layout} with (refresh = '{mode}', refresh_interval = '{random.choice([100, 100, 350])} ms')"
 
 
 def timed(random, source):

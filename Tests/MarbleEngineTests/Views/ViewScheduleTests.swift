@@ -76,6 +76,25 @@ import Testing
         #expect(dueTimes == [3000, 6000, 9000])
     }
 
+    @Test mutating func `a new view that follows its group is published at once`() throws {
+        view.isPublished = false
+        try apply(at: 0) {
+            $0.advancing(to: ViewProgress.Position(index: 1, node: 1, refreshCount: 2))
+        }
+        #expect(dueTimes == [0, 0, 0])
+    }
+
+    @Test mutating func `a claim lasts until it expires or a later snapshot commits`() throws {
+        var claim = ViewProgress.Report(node: 2, examinedRowCount: 0, error: nil)
+        claim.isClaim = true
+        try apply(at: 0) { $0.reporting(claim) }
+        try apply(at: 0) { $0.advancing(to: ViewProgress.Position(index: 1, node: 1)) }
+        #expect(schedule.claimant(at: time(1000)) == 2)
+        #expect(schedule.claimant(at: time(2000)) == nil)
+        try commit(by: 1, at: 100)
+        #expect(schedule.claimant(at: time(100)) == nil)
+    }
+
     @Test mutating func `failures back off until a refresh commits`() throws {
         try commit(by: 1, at: 0)
         schedule.noteFailure(at: time(0), isTransient: true)

@@ -5,14 +5,14 @@ import Testing
     @Test func theWorkloadMatchesTheModelAndCommitsEveryKindOfCommand() {
         let reads: [String] = [
             "scan", "lookup", "snapshot", "pinned scan", "feed", "restore", "view", "current view",
-            "build of view", "update of view",
+            "build of view", "update of view", "view on views", "update of view on views",
         ]
         var missing = Set(WorkloadSimulation.commandCounters + reads.map { "compared \($0)" })
         missing.formUnion([
             "commits", "grouped batches", "parts of batches", "requests with unknown outcomes",
             "upserts that keep identities", "counters advanced", "retried updates",
             "commits with reserved reads", "commits with reserved tables",
-            "statements with lost answers",
+            "statements with lost answers", "views that rejoined their group",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)

@@ -65,8 +65,9 @@ extension Catalog {
     {
         guard position.index > 0 else { return nil }
         return views.sourceViews(of: view).compactMap { source -> CommitTime? in
-            guard hasChanges(in: source.table, after: position.index) else { return nil }
-            return ViewProgress(of: source, in: positions)?.origins.time(from: position.index + 1)
+            let index = position.index(in: source.table)
+            guard hasChanges(in: source.table, after: index) else { return nil }
+            return ViewProgress(of: source, in: positions)?.origins.time(from: index + 1)
         }.min()
     }
 
@@ -95,24 +96,14 @@ extension SharedCatalog {
         current.watermark(of: [view])
     }
 
-    /// The same for the writes that reach the view through other views.
-    package func upstreamWatermark(of view: MaterializedView, at position: ViewProgress.Position)
-        -> CommitTime?
-    {
-        let catalog: Catalog = current
-        let times: [CommitTime?] = [
-            catalog.watermark(of: catalog.views.sourceViews(of: view)),
-            catalog.unconsumedOrigin(of: view, at: position),
-        ]
-        return times.compactMap { $0 }.min()
-    }
-
     /// Whether any source of a view has changed after its position.
     package func hasSourceChanges(for view: MaterializedView, at position: ViewProgress.Position)
         -> Bool
     {
         let catalog: Catalog = current
-        return view.sources.contains { catalog.hasChanges(in: $0.table, after: position.index) }
+        return view.sources.contains {
+            catalog.hasChanges(in: $0.table, after: position.index(in: $0.table))
+        }
     }
 
     /// The `earlierOrigins` of a view's next position.
@@ -125,7 +116,7 @@ extension SharedCatalog {
             catalog.hasChanges(in: view.table, after: progress.position.index)
             ? progress.origins : ChangeOrigins(entries: progress.position.earlierOrigins ?? [])
         let positions: [RaftIndex] = catalog.views.readers(of: view.table).compactMap {
-            ViewProgress(of: $0, in: catalog.positions)?.position.index
+            ViewProgress(of: $0, in: catalog.positions)?.position.index(in: view.table)
         }
         let kept: [ChangeOrigins.Entry] = origins.unconsumed(byViewsAt: positions)
         return kept.isEmpty ? nil : kept

@@ -1,4 +1,4 @@
-package import MarbleRaft
+import MarbleRaft
 import MarbleStore
 
 /// The tables and journals that a refresh reads in place. They keep rows in memory for as long as it runs.
@@ -8,19 +8,24 @@ package struct RefreshSnapshot: Sendable {
     package private(set) var appended: [String: AppendedRows] = [:]
     /// The size of the changes in the sources' journals.
     private var changedByteCount: Int = 0
+    private let uncommitted: Set<String>
     private let budget: MemoryBudget
 
     /// A refresh of fewer changes takes no longer than a flush.
     private static let largeByteCountMin: Int = 16 << 20
 
-    /// - Parameter start: the view's position; nil for a build.
+    /// - Parameters:
+    ///   - position: the view's position; nil for a build.
+    ///   - uncommitted: the sources that have rows in `state` which their journals lack.
     package init(
-        _ state: DatabaseState, of sources: [MaterializedView.Source], after start: RaftIndex?,
-        in database: Database
+        _ state: DatabaseState, of sources: [MaterializedView.Source],
+        after position: ViewProgress.Position?,
+        uncommitted: Set<String> = [], in database: Database
     ) throws(DatabaseError) {
-        (self.state, budget) = (state, database.storage.budget)
-        guard let start else { return }
-        for source in sources {
+        (self.state, self.uncommitted, budget) = (state, uncommitted, database.storage.budget)
+        guard let position else { return }
+        for source in sources where !uncommitted.contains(source.table) {
+            let start = position.index(in: source.table)
             appended[source.table] = try AppendedRows(
                 of: source, after: start, through: state, in: database)
             changedByteCount += database.catalog.withLock {
@@ -39,7 +44,7 @@ package struct RefreshSnapshot: Sendable {
         // Remote shards come with a cut, which retains the local rows too.
         guard state.remote == nil else { return true }
         var byteCount: Int = 0
-        for name in state.tables.names {
+        for name in state.tables.names where !uncommitted.contains(name) {
             guard var capture = state.tables[name]?.capture else { continue }
             capture.releaseFlushedRows()
             state.tables.replace(name, with: capture)

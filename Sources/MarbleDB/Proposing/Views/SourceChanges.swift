@@ -95,6 +95,37 @@ package struct SourceChanges: Sendable {
             from: first + columnCount, weight: -1)
     }
 
+    /// Takes the changes that the source, a view, has yet to commit. They follow those of the journal.
+    package mutating func add(_ output: ViewOutput, at time: CommitTime) throws {
+        guard isComplete, output.hasChanges else { return }
+        let judged = clock?.advance(toChangeAt: .max, committed: output.origin) ?? time
+        (firstTime, firstRowTime) = (firstTime ?? time, firstRowTime ?? judged)
+        guard let changes = output.changes else {
+            isComplete = false
+            return
+        }
+        let columns = rows.schema.fields.prefix(columnCount).compactMap {
+            changes.schema.index(of: $0.name)
+        }
+        try changes.forEach(columns: columns + [changes.schema.fields.count - 1]) { batch in
+            var columns = batch.columns
+            columns.insert(
+                try .repeating(judged.microseconds, batch.rowCount, as: JournalColumns.timeType),
+                at: columnCount)
+            try rows.append(ArrowRecordBatch(schema: rows.schema, columns: columns))
+        }
+    }
+
+    /// Keeps only some of the source's columns, after the last `add`. It may block.
+    package mutating func narrow(to names: [String], in database: Database) throws {
+        let all = rows
+        let columns = names.compactMap(all.schema.index(of:)) + [columnCount, columnCount + 1]
+        guard isComplete, columns != Array(all.schema.fields.indices) else { return }
+        rows = try WeightedRows(schema: all.schema.select(columns), in: database)
+        try all.forEach(columns: columns) { try rows.append($0) }
+        try rows.finish()
+    }
+
     /// Called after the last `add`. It may block.
     package mutating func finish() throws { try rows.finish() }
 

@@ -31,10 +31,9 @@ package final class ViewRefresh: Sendable {
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
     private let transaction: Mutex<DatabaseTransaction>
+    /// The changes of the view's table; nil unless another view needs them, and once the table is emptied.
+    private let recorded: Mutex<WeightedRows?> = Mutex(nil)
     private let partByteCount: Int
-
-    /// So many keys are kept in memory.
-    private static let overwrittenCountMax: Int = 1 << 18
 
     package init(
         _ view: MaterializedView, changes: [String: WeightedRows]?,
@@ -74,6 +73,7 @@ package final class ViewRefresh: Sendable {
         let (own, capture): DatabaseState.Captured = try state.captured(table)
         guard capture.rowCount > 0 || own.partitioned != nil else { return }
         try transaction.withLock { try $0.empty(table) }
+        if table == view.table { recorded.withLock { $0 = nil } }
     }
 
     /// Removes and adds rows. For a partitioned table, the removed ones must include all that are identical to them.
@@ -81,25 +81,10 @@ package final class ViewRefresh: Sendable {
         let key: [Int] = try state.captured(table).table.keyPositions
         // A delete needs only the key.
         let width: Int = key.max().map { $0 + 1 } ?? .max
-        guard !key.isEmpty, rows.removedCount > 0, rows.insertedCount <= Self.overwrittenCountMax
-        else {
-            try await rows.forEach(isRemoved: true, columnCount: width) {
-                try await write($0, .delete, to: table)
-            }
-            try await rows.forEach(isRemoved: false) { try await write($0, .upsert, to: table) }
-            return
-        }
-        // A group that is overwritten needs no delete.
-        var written: TableCapture = .empty
-        try await rows.forEach(isRemoved: false) {
-            try await write($0, .upsert, to: table)
-            try written.upsert($0.select(key), keyColumns: Array(key.indices))
-        }
         try await rows.forEach(isRemoved: true, columnCount: width) {
-            if let gone = try written.missing(of: $0, keyColumns: key) {
-                try await write(gone, .delete, to: table)
-            }
+            try await write($0, .delete, to: table)
         }
+        try await rows.forEach(isRemoved: false) { try await write($0, .upsert, to: table) }
     }
 
     /// - Parameter rows: have the table's columns in order, with any names. A delete may omit those after the key.
@@ -132,14 +117,48 @@ package final class ViewRefresh: Sendable {
             throw Divergence()
         }
         transaction.withLock { [own] in $0 = own }
+        if name == view.table {
+            try record(named, weight: operation == .delete ? -1 : 1, of: table)
+        }
     }
 
-    /// The writes, on the condition of a position. Only refreshes write these tables, so no rows have to be validated.
-    package func commit(with position: PositionChange) async throws -> Commit {
+    /// Keeps the changes of the view's table for `output`. Call it before the first write.
+    package func recordChanges() throws {
+        let fields = try state.captured(view.table).table.typedSchema.forChanges.fields
+        let rows = try WeightedRows(
+            schema: ArrowSchema(fields + [ArrowField(WeightedRows.weightColumn, .int8)]),
+            in: transaction.withLock { $0.database })
+        recorded.withLock { $0 = rows }
+    }
+
+    private func record(_ rows: ArrowRecordBatch, weight: Int8, of table: Table) throws {
+        // Rows that the table converts or overwrites aren't its changes, so the view's readers are then built again.
+        guard var changes = recorded.withLock({ $0.take() }), !table.isKeyed, table.fits(rows: rows)
+        else { return }
+        let values = try rows.with(schema: ArrowSchema(Array(changes.schema.fields.dropLast())))
+        try changes.append(
+            ArrowRecordBatch(
+                schema: changes.schema,
+                columns: values.columns + [.repeating(weight, rows.rowCount, as: .int8)]))
+        recorded.withLock { [changes] in $0 = changes }
+    }
+
+    /// What the view's readers need of the finished refresh. It may block.
+    package func output(origin: CommitTime) throws -> ViewOutput {
+        var changes = recorded.withLock { $0.take() }
+        try changes?.finish()
+        return ViewOutput(
+            table: view.table, state: try state.only([view.table]), changes: changes, origin: origin
+        )
+    }
+
+    /// The writes, which need a position. Only refreshes write these tables, so no rows have to be validated.
+    package func commit(within budget: SharedCommitBudget) async throws -> Commit {
         var own: DatabaseTransaction = transaction.withLock { $0 }
         own.reads.tables = own.reads.tables.mapValues { ReadSet.TableReads(id: $0.id) }
-        var commit: Commit = try await own.commit()
-        commit.positions = [position]
+        var commit = try await budget.commit(of: own)
+        // Only reads of the view's own tables can need a read refresh.
+        commit.snapshot = try commit.snapshot?.only(view.ownTables)
         return commit
     }
 }

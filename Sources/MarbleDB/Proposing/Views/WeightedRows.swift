@@ -73,6 +73,13 @@ package struct WeightedRows: Sendable {
         if !parts.isEmpty { try await body(.joining(parts)) }
     }
 
+    /// Calls `body` with some columns of all rows. It may block.
+    func forEach(columns: [Int], _ body: (ArrowRecordBatch) throws -> Void) throws {
+        guard rowCount > 0 else { return }
+        var scan = try rows.scan(batchByteCountMax: 2 * storage.partByteCount, columns: columns)
+        while let batch = try scan.next() { try body(batch) }
+    }
+
     /// All rows with their weights; nil if they are larger than a limit.
     package func batch(byteCountMax: Int) throws -> ArrowRecordBatch? {
         guard byteCount <= byteCountMax else { return nil }

@@ -40,6 +40,8 @@ final class ChangeFeed: Sendable {
         var holds: [RaftNodeID: Hold] = [:]
         /// Tables with changes that their subscribers haven't heard of.
         var unannounced: Set<UInt64> = []
+        /// It is signaled once, when a change of one of its tables is published.
+        var alarm: (tableIDs: Set<UInt64>, signal: AsyncStream<Void>.Continuation)?
         var effective = EffectiveEntries(after: 0)
         /// The last entry that replaced lost shards, and so removed unknown rows.
         var lastLoss: RaftIndex = 0
@@ -106,7 +108,9 @@ final class ChangeFeed: Sendable {
             state.effective.add(first...change.index)
             state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
             state.byteCount += change.byteCount
-            if !state.subscribers.isEmpty { state.unannounced.insert(tableID) }
+            if !state.subscribers.isEmpty || state.alarm?.tableIDs.contains(tableID) == true {
+                state.unannounced.insert(tableID)
+            }
             if state.byteCount > state.shrinksAt { shrink(&state) }
         }
     }
@@ -204,6 +208,9 @@ final class ChangeFeed: Sendable {
             for id in state.order {
                 guard let subscriber = state.subscribers[id] else { continue }
                 if state.unannounced.contains(subscriber.tableID) { subscriber.signal.yield() }
+            }
+            if state.alarm?.tableIDs.isDisjoint(with: state.unannounced) == false {
+                state.alarm.take()?.signal.yield()
             }
             state.unannounced.removeAll(keepingCapacity: true)
         }
@@ -381,6 +388,11 @@ final class ChangeFeed: Sendable {
             state.order.append(id)
             return (id, start)
         }
+    }
+
+    /// Replaces the alarm, which unlike a subscriber retains no changes.
+    func setAlarm(for tableIDs: Set<UInt64>, signal: AsyncStream<Void>.Continuation) {
+        state.withLock { $0.alarm = tableIDs.isEmpty ? nil : (tableIDs, signal) }
     }
 
     func unsubscribe(_ id: UInt64) {

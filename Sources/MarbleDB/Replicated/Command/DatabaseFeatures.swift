@@ -67,12 +67,16 @@ extension RaftFeatures {
     /// Commits in parts whose changes are written to the journal in the background.
     package static let deferredJournals: RaftFeatures = RaftFeatures(rawValue: 1 << 28)
 
+    /// Refreshes of several views in one commit, whose positions skip that entry in the journals of upstream views.
+    package static let viewGroups: RaftFeatures = RaftFeatures(rawValue: 1 << 29)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
+        .viewGroups,
     ]
 }
 

@@ -73,6 +73,7 @@ package struct NamedPositions: Sendable {
         package var value: String
         /// The entry that set it.
         package var index: RaftIndex
+        let decoded: DecodedJSON = DecodedJSON()
     }
 
     private var positions: [ExactText: Position] = [:]

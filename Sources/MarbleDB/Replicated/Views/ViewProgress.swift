@@ -18,9 +18,11 @@ package struct ViewProgress: Sendable {
             case originMicroseconds = "originMicroseconds"
             case earlierOrigins = "earlierOrigins"
             case frozenMicroseconds = "frozenMicroseconds"
+            case sourceIndexes = "sourceIndexes"
+            case upstreamIndex = "upstreamIndex"
         }
 
-        /// The view equals its query at this index; 0 if it must be built.
+        /// The index of the snapshot of the last refresh; 0 if the view must be built.
         package var index: RaftIndex = 0
         /// When the snapshot at that index was taken.
         package var microseconds: Int64 = 0
@@ -37,6 +39,18 @@ package struct ViewProgress: Sendable {
         package var earlierOrigins: [ChangeOrigins.Entry]?
         /// For a rollup with a `FreezeClock`: the clock's time, before which it never judges a change again.
         package var frozenMicroseconds: Int64?
+        /// For the upstream views that were refreshed from the same snapshot: the entries that committed them.
+        ///
+        /// A stored 0 stands for the entry that sets this position, and `ViewProgress` resolves it.
+        package var sourceIndexes: [String: RaftIndex]?
+        /// If the only source is a view that lacked writes at `index`: the `baseIndex` that results.
+        package var upstreamIndex: RaftIndex?
+
+        /// The view equals its query over the base tables at this index.
+        package var baseIndex: RaftIndex { upstreamIndex ?? index }
+
+        /// The entry up to which the view has the changes of a source.
+        package func index(in source: String) -> RaftIndex { sourceIndexes?[source] ?? index }
     }
 
     /// What a node reports about a refresh that hasn't committed.
@@ -46,6 +60,7 @@ package struct ViewProgress: Sendable {
             case node = "node"
             case examinedRowCount = "examinedRowCount"
             case error = "error"
+            case isClaim = "isClaim"
         }
 
         /// The entry that set the position from which the refresh started.
@@ -53,6 +68,8 @@ package struct ViewProgress: Sendable {
         package var node: RaftNodeID
         package var examinedRowCount: UInt64
         package var error: String?
+        /// Whether it only asks other nodes to leave the next refresh to this one.
+        package var isClaim: Bool?
 
         package init(node: RaftNodeID, examinedRowCount: UInt64, error: String?) {
             (self.node, self.examinedRowCount, self.error) = (node, examinedRowCount, error)
@@ -62,6 +79,8 @@ package struct ViewProgress: Sendable {
     package let position: Position
     /// Nil unless it is about the current position.
     package let report: Report?
+    /// The node that has claimed the next refresh, until one commits whose snapshot includes the claim.
+    package let claimant: RaftNodeID?
     private let stored: (position: NamedPositions.Position, report: NamedPositions.Position)
 
     private static let prefix: String = "marble.view."
@@ -71,10 +90,12 @@ package struct ViewProgress: Sendable {
         let names: [String] = Self.positionNames(of: view)
         guard let own = positions[names[0]], let reported = positions[names[1]] else { return nil }
         stored = (own, reported)
-        position = Position(jsonText: own.value) ?? Position()
-        report = Report(jsonText: reported.value).flatMap {
-            $0.positionEntry == own.index ? $0 : nil
-        }
+        var position = own.decoded.value(of: own.value, as: Position.self) ?? Position()
+        position.sourceIndexes = position.sourceIndexes?.mapValues { $0 == 0 ? own.index : $0 }
+        self.position = position
+        let last = reported.decoded.value(of: reported.value, as: Report.self)
+        report = last?.positionEntry == own.index && last?.isClaim != true ? last : nil
+        claimant = last?.isClaim == true && position.index < reported.index ? last?.node : nil
     }
 
     static func positionNames(of view: MaterializedView) -> [String] {
@@ -107,7 +128,7 @@ package struct ViewProgress: Sendable {
         if next.index == 0 {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
             (next.originMicroseconds, next.earlierOrigins) = (nil, nil)
-            next.frozenMicroseconds = nil
+            (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
         }
         return PositionChange(
             name: stored.position.name, expected: stored.position.value, value: next.jsonText)
@@ -127,17 +148,25 @@ extension Catalog {
     /// A time before the oldest change of its own sources that a view lacks; nil if it lacks none.
     func backlogTime(of view: MaterializedView, at position: ViewProgress.Position) -> CommitTime? {
         let refreshed: CommitTime = CommitTime(microseconds: position.microseconds)
-        guard position.index > 0, !view.isVolatile else { return refreshed }
+        return view.isVolatile ? refreshed : firstChangeTime(for: view, at: position)
+    }
+
+    /// Like `backlogTime`, but the passing of time alone is no change.
+    fileprivate func firstChangeTime(for view: MaterializedView, at position: ViewProgress.Position)
+        -> CommitTime?
+    {
+        let refreshed = CommitTime(microseconds: position.microseconds)
+        guard position.index > 0 else { return refreshed }
         return view.sources.compactMap { source -> CommitTime? in
+            let index = position.index(in: source.table)
             guard view.isIncremental else {
-                return isModified(source.table, after: position.index) ? refreshed : nil
+                return isModified(source.table, after: index) ? refreshed : nil
             }
-            guard let journal = journals[source.table], journal.reachesBack(toView: position.index)
+            guard let journal = journals[source.table], journal.reachesBack(toView: index)
             else { return refreshed }
-            guard journal.lastIndex > position.index else { return nil }
+            guard journal.lastIndex > index else { return nil }
             return max(
-                journal.spans.first { $0.lastIndex > position.index }?.firstTime ?? refreshed,
-                refreshed)
+                journal.spans.first { $0.lastIndex > index }?.firstTime ?? refreshed, refreshed)
         }.min()
     }
 
@@ -149,7 +178,7 @@ extension Catalog {
     /// The entry up to which all views have consumed a table's journal; nil if none reads it.
     func consumedIndex(of table: String) -> RaftIndex? {
         views.consumers(of: table).compactMap {
-            ViewProgress(of: $0, in: positions)?.position.index
+            ViewProgress(of: $0, in: positions)?.position.index(in: table)
         }.min()
     }
 }
@@ -174,6 +203,16 @@ extension SharedCatalog {
         -> CommitTime?
     {
         current.backlogTime(of: view, at: position)
+    }
+
+    /// Whether a view and its upstream views have all writes to their base tables, and were last refreshed by an index.
+    package func hasAllWrites(_ view: MaterializedView, since index: RaftIndex = .max) -> Bool {
+        let catalog = current
+        return catalog.views.withUpstream([view]).allSatisfy {
+            guard let progress = ViewProgress(of: $0, in: catalog.positions) else { return false }
+            return progress.positionEntry <= index
+                && catalog.firstChangeTime(for: $0, at: progress.position) == nil
+        }
     }
 
     /// Whether a table's changes are recorded, for subscribers or for views.

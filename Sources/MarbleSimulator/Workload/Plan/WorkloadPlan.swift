@@ -63,7 +63,7 @@ struct WorkloadPlan {
     }
 
     static let tables: [String] = ["p", "q"]
-    static let views: [String] = ["m", "n"]
+    static let views: [String] = ["l", "m", "n", "o"]
 
     let seed: UInt64
     let features: [Feature]
@@ -114,7 +114,7 @@ struct WorkloadPlan {
             }
             if features.contains(.materializedViews), commitRandom.chance(2, in: 3) {
                 let kind: ViewKind = commitRandom.pick([
-                    .create, .drop, .read, .read, .refresh, .refresh, .refresh, .refresh,
+                    .create, .create, .drop, .read, .read, .refresh, .refresh, .refresh,
                 ])
                 actions.append(
                     Action(

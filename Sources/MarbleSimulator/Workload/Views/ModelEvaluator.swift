@@ -1,10 +1,14 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEngine
+internal import MarbleEnvironment
 
 /// Computes the rows of views on one node, in the place of DuckDB. The model checks every result, also one that never commits.
 struct ModelEvaluator: ViewEvaluator {
     private struct MissingRow: Error {}
+
+    /// It stands for a row on which a query fails.
+    static let failure: EngineError = EngineError(.outOfRange, "the query has failed")
 
     let process: ShardProcess
     let context: @Sendable () -> WorkloadContext?
@@ -15,22 +19,29 @@ struct ModelEvaluator: ViewEvaluator {
 
     func evaluate(_ refresh: ViewRefresh) async throws {
         let (view, snapshot): (MaterializedView, DatabaseState) = (refresh.view, refresh.state)
+        if process.world.random.chance(1, in: 30) { throw Self.failure }
         do {
             let rows: [ModelRow] =
                 try await refresh.changes == nil ? build(refresh) : update(refresh)
             guard process.isAlive else { throw CancellationError() }
             let source: String = refresh.changes == nil ? "build of view" : "update of view"
             context()?.history.note("node \(process.id): \(source) \(view.id) at \(snapshot.index)")
-            context()?.history.observe(
-                rows, of: view, at: snapshot.index...snapshot.index, by: source, on: process.id)
+            // A view of one view can be at an earlier index, which only its position has.
+            let views = snapshot.objects.materializedViews
+            if view.sources.count > 1 || views.sourceViews(of: view).isEmpty {
+                context()?.history.observe(
+                    rows, of: view, among: views, at: snapshot.index...snapshot.index, by: source,
+                    on: process.id)
+            }
         } catch  where error is ViewRefresh.Divergence || error is MissingRow {
             context()?.cluster.fail("view \(view.id) diverges at index \(snapshot.index)")
             throw error
         }
-        // Another node's refresh can overtake a late commit. After a second, a refresh also reports its progress.
+        // Another node's refresh can overtake a late commit. After a second, a refresh also reports its progress,
+        // and its group commits without it.
         let delay: Int = process.world.random.pick([0, 0, 0, 0, 0, 5, 5, 30, 30, 150])
         try await process.runtime.sleep(
-            for: .milliseconds(process.world.random.chance(1, in: 50) ? 1200 : delay))
+            for: .milliseconds(process.world.random.chance(1, in: 50) ? 1500 : delay))
     }
 
     private func build(_ refresh: ViewRefresh) async throws -> [ModelRow] {

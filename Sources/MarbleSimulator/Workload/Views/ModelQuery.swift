@@ -41,16 +41,23 @@ enum ModelQuery: String, CaseIterable {
 }
 
 extension WorkloadHistory {
-    /// Records rows that must equal a view's query at one of the indexes.
+    /// Records rows that must equal a view's query over the base tables at one of the indexes.
     mutating func observe(
-        _ rows: [ModelRow], of view: MaterializedView, at indexes: ClosedRange<RaftIndex>,
+        _ rows: [ModelRow], of view: MaterializedView, among views: MaterializedViews,
+        at indexes: ClosedRange<RaftIndex>,
         by source: String, on node: RaftNodeID
     ) {
         count("compared \(source)")
+        if !views.sourceViews(of: view).isEmpty { count("compared \(source) on views") }
         observe("the \(source) \(view.id) on node \(node)", at: indexes) { catalog in
-            rows.mismatch(
-                with: ModelQuery(view).result(
-                    of: view.sources.flatMap { catalog.tables[$0.table]?.rows ?? [] }))
+            func result(of view: MaterializedView) -> [ModelRow] {
+                ModelQuery(view).result(
+                    of: view.sources.flatMap {
+                        views.owner(of: $0.table).map(result) ?? catalog.tables[$0.table]?.rows
+                            ?? []
+                    })
+            }
+            return rows.mismatch(with: result(of: view))
         }
     }
 }

@@ -4,7 +4,7 @@ internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 
-/// Creates, refreshes, reads and drops materialized views of the workload's tables.
+/// Creates, refreshes, reads and drops materialized views of the workload's tables, and of each other.
 struct ViewClient {
     /// In the IDs of views and the names of their tables, and so in all their commands.
     static let marker: String = "-0000-7000-"
@@ -21,7 +21,7 @@ struct ViewClient {
         }
         switch kind {
         case .create, .read: await read(view)
-        case .drop: await send(view.removal, reasons: [.objectNotFound])
+        case .drop: await send(view.removal, reasons: [.objectNotFound, .objectInUse])
         case .refresh:
             let other: ViewClient = ViewClient(
                 context: context, node: draws.pickIfAny(context.cluster.nodes) ?? node)
@@ -37,6 +37,13 @@ struct ViewClient {
         let statuses: [ViewStatus]? = await context.read("the views' states", on: node) { engine in
             try await engine.node.barrier.linearize()
             return engine.views.statuses
+        }
+        // A replacement can't be published if its predecessor has got a reader meanwhile.
+        for status in statuses ?? [] where !status.view.isPublished {
+            guard
+                statuses?.contains(where: { $0.view.relations.contains(status.view.name) }) == true
+            else { continue }
+            await send(status.view.abandonment, reasons: [.objectNotFound, .objectExists])
         }
         guard let statuses, statuses.allSatisfy({ $0.state == .current }) else { return false }
         for status in statuses where await !read(status.view, currentSince: start) { return false }
@@ -55,10 +62,19 @@ struct ViewClient {
         view.sources = sources.map {
             MaterializedView.Source(table: $0.name, columns: $0.definition.names(ModelQuery.roles))
         }
+        // A small entry has no room for the origins in the position of an upstream view.
+        let upstream = context.views.filter {
+            $0.isPublished && $0.name != view.name && !draws.features.contains(.smallEntries)
+                && !draws.oneIn(3)
+        }
+        if !upstream.isEmpty, draws.oneIn(2) { view.sources = [] }
+        view.sources += upstream.map {
+            MaterializedView.Source(table: $0.name, columns: ModelQuery.roles)
+        }
         view.plan = query.rawValue
         view.stageTables = query == .totals ? [StagingTable.name(makeID())] : []
         (view.isIncremental, view.isReplacing) = (!draws.oneIn(6), !draws.oneIn(4))
-        view.intervalMilliseconds = draws.pick([100, 400, 1000])
+        view.intervalMilliseconds = draws.pick([100, 400, 400, 400, 1000])
         view.slot = UInt16(draws.number(below: 8))
         let isPartitioned: Bool = draws.uses(.partitions)
         for name in view.ownTables {
@@ -74,7 +90,9 @@ struct ViewClient {
         }
         context.hasHadViews = true
         // A source or its column can be gone by now.
-        let reasons: [ErrorReason] = [.objectExists, .tableNotFound, ErrorReason(.invalidArgument)]
+        let reasons: [ErrorReason] = [
+            .objectExists, .objectInUse, .tableNotFound, ErrorReason(.invalidArgument),
+        ]
         if await send(view.creation, reasons: reasons) { await refresh(view) }
     }
 
@@ -93,9 +111,13 @@ struct ViewClient {
     private func refresh(_ view: MaterializedView) async {
         let start: WorkloadHistory.Start = context.start(on: node)
         let done: Void? = await context.read(
-            "a refresh of view \(view.id)", on: node, reasons: { _ in [.objectNotFound] }
+            "a refresh of view \(view.id)", on: node,
+            reasons: { _ in [.objectNotFound, .objectInUse, ModelEvaluator.failure.reason] }
         ) { try await $0.views.refresh(view) }
-        if done != nil { await read(view, currentSince: start) }
+        // The creation of a view doesn't refresh its only source.
+        let isCurrent =
+            view.isPublished || !view.sources.contains { WorkloadPlan.views.contains($0.table) }
+        if done != nil { await read(view, currentSince: isCurrent ? start : nil) }
     }
 
     /// Returns whether it has read the rows together with their position.
@@ -103,7 +125,9 @@ struct ViewClient {
     private func read(_ view: MaterializedView, currentSince start: WorkloadHistory.Start? = nil)
         async -> Bool
     {
-        let found: ([ModelRow], RaftIndex)?? = await context.read("a view's scan", on: node) {
+        let found: ([ModelRow], RaftIndex, MaterializedViews)?? = await context.read(
+            "a view's scan", on: node
+        ) {
             engine in
             try await engine.node.barrier.linearize()
             let state: DatabaseState = try await engine.reads.state(of: [view.name])
@@ -111,15 +135,20 @@ struct ViewClient {
                 let progress = engine.node.database.catalog.progress(of: view),
                 progress.positionEntry <= state.index
             else { return nil }
-            return (try await state.modelRows(of: view.name, on: engine), progress.position.index)
+            return (
+                try await state.modelRows(of: view.name, on: engine), progress.position.baseIndex,
+                state.objects.materializedViews
+            )
         }
-        guard case (let rows, let index)?? = found else { return false }
+        guard case (let rows, let index, let views)?? = found else { return false }
         if index > 0 {
-            context.history.observe(rows, of: view, at: index...index, by: "view", on: node.id)
+            context.history.observe(
+                rows, of: view, among: views, at: index...index, by: "view", on: node.id)
         }
         if let start {
             context.history.observe(
-                rows, of: view, at: context.indexes(since: start), by: "current view", on: node.id)
+                rows, of: view, among: views, at: context.indexes(since: start), by: "current view",
+                on: node.id)
         }
         return true
     }

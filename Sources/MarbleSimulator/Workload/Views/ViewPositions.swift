@@ -4,9 +4,12 @@ internal import MarbleRaft
 /// Checks that each refresh of a materialized view continues from the one before.
 struct ViewPositions {
     private var latest: [String: ViewProgress] = [:]
+    /// The IDs of the views that have shared a commit, and of those whose group has since committed without them.
+    private var grouped: Set<String> = []
+    private var absent: Set<String> = []
 
     /// Returns the violation, if there is one.
-    mutating func check(_ catalog: SharedCatalog) -> String? {
+    mutating func check(_ catalog: SharedCatalog, count: (String) -> Void) -> String? {
         for view in catalog.views.all {
             let known: ViewProgress? = latest[view.id]
             guard catalog.lastProgressEntry(of: view) ?? 0 > known?.lastEntry ?? 0,
@@ -21,7 +24,34 @@ struct ViewPositions {
             if new.refreshCount <= old.refreshCount || new.index != 0 && new.index < old.index {
                 return "entry \(progress.positionEntry) moves view \(view.id) from \(old) to \(new)"
             }
+            if new.baseIndex != 0, new.baseIndex < old.baseIndex {
+                return
+                    "entry \(progress.positionEntry) moves view \(view.id) back to base index \(new.baseIndex)"
+            }
+            if new.index > 0 { noteSiblings(of: view, at: progress, in: catalog, count: count) }
         }
         return nil
+    }
+
+    private mutating func noteSiblings(
+        of view: MaterializedView, at progress: ViewProgress, in catalog: SharedCatalog,
+        count: (String) -> Void
+    ) {
+        if progress.position.sourceIndexes?.values.contains(where: { $0 < progress.positionEntry })
+            == true
+        {
+            count("views committed after their sources")
+        }
+        for sibling in catalog.views.readers(of: view.sources[0].table)
+        where sibling.id != view.id && sibling.interval == view.interval {
+            guard let other = catalog.progress(of: sibling) else { continue }
+            if other.positionEntry == progress.positionEntry {
+                grouped.insert(sibling.id)
+                if absent.remove(sibling.id) != nil { count("views that rejoined their group") }
+            } else if other.report != nil, grouped.remove(sibling.id) != nil {
+                absent.insert(sibling.id)
+                count("views that left their group")
+            }
+        }
     }
 }

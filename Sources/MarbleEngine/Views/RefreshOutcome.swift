@@ -1,0 +1,29 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+
+/// How a round has ended for one of its views.
+enum RefreshOutcome: Sendable {
+    /// The view has committed, or had nothing to do.
+    case done
+    /// A concurrent change has made the refresh useless. It can be repeated at once.
+    case lost
+    case failed(EngineError)
+    /// The view needs an upstream view, which has failed with this error.
+    case blocked(EngineError)
+
+    /// The error for a client that waits for this view, or for one that reads it.
+    ///
+    /// It omits the message of an upstream view, which can quote rows that the client may not read.
+    func error(isUpstream: Bool) -> EngineError? {
+        switch self {
+        case .done, .lost: return nil
+        case .failed(let error) where !isUpstream: return error
+        case .failed(let error), .blocked(let error):
+            guard !error.passesByItself else { return error }
+            return EngineError(
+                error.code,
+                "an upstream materialized view can't be refreshed; see its error in the system flight materialized_views",
+                reason: error.reason)
+        }
+    }
+}

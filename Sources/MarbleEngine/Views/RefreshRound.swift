@@ -1,0 +1,398 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import NIOConcurrencyHelpers
+
+/// Refreshes related views from one snapshot (`docs/internals/views.md`). Any number of nodes may do so at the same time.
+///
+/// The views share one commit, except that slow views and their readers commit later.
+struct RefreshRound {
+    /// A view that has left the round, with the duration of its evaluation, if it had one.
+    typealias Exit = (id: String, outcome: RefreshOutcome, duration: Duration?)
+
+    private enum Phase {
+        case waiting
+        case running(Task<Void, Never>, since: Instant)
+        case evaluated(Commit, ViewProgress.Position)
+        case ended(RefreshOutcome)
+    }
+
+    private struct Member {
+        let refresher: ViewRefresher
+        let plan: RoundPlan.Member
+        /// The positions in `members` of its sources.
+        let sources: [Int]
+        var hasReaders: Bool = false
+        var hasBacklog: Bool = false
+        var phase: Phase = .waiting
+        /// The base index of its rows, if they lack writes of the snapshot.
+        var staleIndex: RaftIndex?
+        /// The failure of this view, or of an upstream one.
+        var failure: EngineError?
+        var duration: Duration?
+        var output: ViewOutput?
+        /// The entry that has committed it.
+        var entry: RaftIndex?
+    }
+
+    private enum Event: Sendable {
+        case evaluated(Int, ViewRefresher.Evaluation)
+        case ended(Int, RefreshOutcome)
+        case tick
+    }
+
+    private let plan: RoundPlan
+    private let node: NodeContext
+    private let evaluator: any ViewEvaluator
+    private let transactions: TransactionCommitter
+    private let reporter: RefreshReporter
+    private let budget: SharedCommitBudget
+    private let release: @Sendable ([Exit]) -> Void
+    private let events:
+        (stream: AsyncStream<Event>, continuation: AsyncStream<Event>.Continuation) =
+            AsyncStream.makeStream()
+    /// Each after its sources.
+    private var members: [Member] = []
+    /// Positions in `members`. The quickest views start first.
+    private var waiting: [Int] = []
+    private var running: [Int] = []
+    private var evaluated: [Int] = []
+    private var exits: [Exit] = []
+    /// Those of `members`, until they leave.
+    private let reported: NIOLockedValueBox<[ViewRefresher?]> = NIOLockedValueBox([])
+
+    /// A view is slow if it takes this much longer than twice the time of the views that wait for it.
+    static let patience: Duration = .seconds(1)
+    private static let ticksPerReport: Int = 4
+    private static let runningCountMax: Int = 4
+
+    private var catalog: SharedCatalog { node.database.catalog }
+
+    /// - Parameter release: gets each view of the plan exactly once.
+    init(
+        _ plan: RoundPlan, on node: NodeContext, evaluator: any ViewEvaluator,
+        transactions: TransactionCommitter,
+        release: @escaping @Sendable ([Exit]) -> Void
+    ) {
+        (self.plan, self.node, self.evaluator) = (plan, node, evaluator)
+        (self.transactions, self.release) = (transactions, release)
+        reporter = RefreshReporter(node: node, router: transactions.router)
+        budget = SharedCommitBudget(viewCount: plan.members.count)
+    }
+
+    mutating func run() async {
+        do {
+            if let outcome = try await begin() {
+                return release(plan.members.map { ($0.view.id, outcome, nil) })
+            }
+        } catch {
+            guard !members.isEmpty else {
+                return release(
+                    plan.members.map { ($0.view.id, .failed(EngineError(answering: error)), nil) })
+            }
+            for member in members {
+                exits.append(
+                    (
+                        member.plan.view.id,
+                        await reporter.outcome(of: member.refresher, after: error), nil
+                    ))
+            }
+            return release(exits)
+        }
+        let ticker = startTicker()
+        defer { ticker.cancel() }
+        var iterator = events.stream.makeAsyncIterator()
+        while true {
+            startReady()
+            if isCommitDue {
+                await commit(evaluated.sorted())
+                startReady()
+                if !running.isEmpty { release(exchange(&exits, with: [])) }
+            }
+            guard !running.isEmpty, let event = await iterator.next() else { break }
+            handle(event)
+        }
+        for number in members.indices { end(number, .lost) }
+        release(exits)
+    }
+
+    /// Takes the snapshot, or returns the outcome of all views.
+    private mutating func begin() async throws -> RefreshOutcome? {
+        if plan.claims { await reporter.claim(plan.members.map(\.view)) }
+        if plan.claims || !plan.isRequested { try await node.barrier.linearize() }
+        var numbers: [String: Int] = [:]
+        for own in plan.members {
+            let currentAt = own.currentAt.map {
+                node.runtime.wallTime.rewound(by: node.runtime.now - $0)
+            }
+            guard let refresher = ViewRefresher(own.view, on: node, currentAt: currentAt) else {
+                return .lost
+            }
+            let sources = own.view.sources.compactMap { numbers[$0.table] }
+            for source in sources { members[source].hasReaders = true }
+            numbers[own.view.table] = members.count
+            members.append(Member(refresher: refresher, plan: own, sources: sources))
+        }
+        if let change = plan.definitionChange {
+            try await transactions.router.change(change)
+            try await node.barrier.linearize()
+            return .done
+        }
+        let snapshot = try await ReadView(node).state(
+            of: Set(members.flatMap(\.refresher.tables)).sorted()
+        ).byOwnNames
+        var passes: [JournalPass.Key: JournalPass] = [:]
+        for number in members.indices {
+            let refresher = members[number].refresher
+            // The snapshot may have the rows of a later position.
+            guard !refresher.isSuperseded else { return .lost }
+            for source in catalog.views.sourceViews(of: refresher.view)
+            where plan.isGrouped && numbers[source.table] == nil
+                && !catalog.hasAllWrites(source, since: snapshot.index)
+            {
+                // If a write has arrived since the plan was made, the next plan includes this source.
+                guard refresher.view.sources.count == 1,
+                    let progress = catalog.progress(of: source),
+                    progress.positionEntry <= snapshot.index
+                else { return .lost }
+                members[number].staleIndex = progress.position.baseIndex
+            }
+            // Only a commit ends a claim or a report.
+            members[number].hasBacklog =
+                refresher.progress.claimant != nil || refresher.progress.report != nil
+                || catalog.backlogTime(of: refresher.view, at: refresher.progress.position) != nil
+            try refresher.prepare(from: snapshot, passes: &passes)
+        }
+        waiting = members.indices.map { (members[$0].plan.usualDuration, $0) }.sorted(by: <).map(
+            \.1)
+        reported.withLockedValue { $0 = members.map(\.refresher) }
+        return nil
+    }
+
+    private func startTicker() -> Task<Void, Never> {
+        node.runtime.spawn { [node, reporter, reported, signal = events.continuation] in
+            var count = 0
+            while (try? await node.runtime.sleep(
+                for: RefreshReporter.interval / Self.ticksPerReport)) != nil
+            {
+                count += 1
+                signal.yield(.tick)
+                guard count.isMultiple(of: Self.ticksPerReport) else { continue }
+                await reporter.report(reported.withLockedValue { $0.compactMap(\.self) })
+            }
+        }
+    }
+
+    // MARK: Evaluating
+
+    private mutating func startReady() {
+        while running.count < Self.runningCountMax,
+            let number = waiting.first(where: { members[$0].sources.allSatisfy(hasResult) })
+        {
+            start(number)
+        }
+    }
+
+    private func hasResult(_ number: Int) -> Bool {
+        switch members[number].phase {
+        case .waiting, .running: false
+        case .evaluated, .ended: true
+        }
+    }
+
+    private mutating func start(_ number: Int) {
+        let (refresher, hasReaders) = (members[number].refresher, members[number].hasReaders)
+        var outputs: [String: ViewOutput] = [:]
+        for source in members[number].sources.map({ members[$0] }) {
+            outputs[source.plan.view.table] = source.output
+            guard let index = source.staleIndex else { continue }
+            guard refresher.view.sources.count == 1 else {
+                return end(number, source.failure.map { .blocked($0) } ?? .lost)
+            }
+            (members[number].staleIndex, members[number].failure) = (index, source.failure)
+        }
+        guard members[number].hasBacklog || outputs.values.contains(where: \.hasChanges) else {
+            return end(number, .done)
+        }
+        let task = node.runtime.spawn {
+            [evaluator, reporter, budget, outputs, signal = events.continuation] in
+            do {
+                try await evaluator.blocking {
+                    let result = try await refresher.evaluate(
+                        by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget)
+                    signal.yield(.evaluated(number, result))
+                }
+            } catch {
+                signal.yield(.ended(number, await reporter.outcome(of: refresher, after: error)))
+            }
+        }
+        move(number, to: .running(task, since: node.runtime.now))
+    }
+
+    private mutating func handle(_ event: Event) {
+        switch event {
+        case .tick:
+            for number in running where members[number].refresher.isSuperseded {
+                // A view that another node has advanced would be ahead of the others, or behind them.
+                if catalog.views[id: members[number].plan.view.id] != nil {
+                    for other in evaluated { end(other, .lost) }
+                }
+                end(number, .lost)
+            }
+        case .evaluated(let number, let result):
+            guard case .running(_, let since) = members[number].phase else { return }
+            (members[number].duration, members[number].output) = (
+                node.runtime.now - since, result.output
+            )
+            move(number, to: .evaluated(result.commit, result.position))
+        case .ended(let number, let outcome):
+            guard case .running(_, let since) = members[number].phase else { return }
+            members[number].duration = node.runtime.now - since
+            end(number, outcome)
+            // One passing fault doesn't divide a group.
+            if case .failed(let error) = outcome,
+                !error.passesByItself || members[number].plan.hasFailed
+            {
+                return
+            }
+            for other in members.indices { end(other, .lost) }
+        }
+    }
+
+    private mutating func move(_ number: Int, to phase: Phase) {
+        switch exchange(&members[number].phase, with: phase) {
+        case .waiting: waiting.removeAll { $0 == number }
+        case .running: running.removeAll { $0 == number }
+        case .evaluated: evaluated.removeAll { $0 == number }
+        case .ended: preconditionFailure("a view leaves its round once")
+        }
+        if case .running = phase { running.append(number) }
+        if case .evaluated = phase { evaluated.append(number) }
+    }
+
+    /// Lets a view leave, unless it has left. Its readers leave too if they may have used rows that it doesn't commit.
+    private mutating func end(_ number: Int, _ outcome: RefreshOutcome) {
+        let member = members[number]
+        if case .ended = member.phase { return }
+        if case .running(let task, _) = member.phase { task.cancel() }
+        move(number, to: .ended(outcome))
+        member.refresher.releaseInputs()
+        reported.withLockedValue { $0[number] = nil }
+        exits.append((member.plan.view.id, outcome, member.duration))
+        switch outcome {
+        case .done: break
+        case .lost: endReaders(of: number, .lost)
+        case .failed(let error), .blocked(let error):
+            members[number].failure = error
+            members[number].staleIndex = member.refresher.progress.position.baseIndex
+            if member.output != nil { endReaders(of: number, .blocked(error)) }
+        }
+    }
+
+    /// Ends the views that read one at any depth, also through a view that had nothing to do.
+    private mutating func endReaders(of number: Int, _ outcome: RefreshOutcome) {
+        guard members[number].hasReaders else { return }
+        var reached: Set<Int> = [number]
+        for reader in number + 1..<members.count
+        where members[reader].sources.contains(where: reached.contains) {
+            reached.insert(reader)
+            end(reader, outcome)
+        }
+    }
+
+    // MARK: Committing
+
+    /// Whether only slow views are still running.
+    private var isCommitDue: Bool {
+        let times = running.map { number -> Duration in
+            guard case .running(_, let since) = members[number].phase else { return .zero }
+            return max(node.runtime.now - since, members[number].plan.usualDuration)
+        }
+        guard let shortest = times.min() else { return true }
+        return shortest > Self.patience
+            && evaluated.allSatisfy {
+                shortest > Self.patience + (members[$0].duration ?? .zero) * 2
+            }
+    }
+
+    private mutating func commit(_ numbers: [Int]) async {
+        guard plan.isRequested || plan.claims || !numbers.contains(where: isNewlyClaimed) else {
+            for number in numbers { end(number, .lost) }
+            return
+        }
+        let owner =
+            plan.takesOver
+            ? nil : members.lazy.map(\.refresher.progress.position.node).first { $0 != 0 }
+        let parts = numbers.compactMap { part(of: $0, owner: owner ?? node.id) }
+        guard !parts.isEmpty else { return }
+        precondition(parts.count == numbers.count, "only evaluated views commit")
+        do {
+            let commit = Commit(sharedBy: parts)
+            let send = { [transactions] in
+                _ = try await transactions.commit(commit, reservation: nil)
+            }
+            try await commit.drafts.isEmpty ? send() : evaluator.blocking(send)
+            // A follower learns of its own commit only later.
+            try await node.barrier.linearize()
+        } catch { return await recover(numbers, from: EngineError(answering: error)) }
+        for number in numbers { end(number, .done) }
+        for (number, part) in zip(numbers, parts) where members[number].hasReaders {
+            // The entry is unknown if another node has already advanced the view again.
+            if let stored = catalog.positions[part.positions[0].name],
+                stored.value == part.positions[0].value
+            {
+                members[number].entry = stored.index
+            } else {
+                endReaders(of: number, .lost)
+            }
+        }
+    }
+
+    /// Whether another node has claimed a view during the round, and little work is lost by leaving it to that node.
+    private func isNewlyClaimed(_ number: Int) -> Bool {
+        let member = members[number]
+        guard member.duration ?? .zero < Self.patience,
+            let claimant = catalog.progress(of: member.plan.view)?.claimant
+        else { return false }
+        return claimant != node.id && claimant != member.refresher.progress.claimant
+    }
+
+    /// A view's writes with its position; nil if it has left.
+    private func part(of number: Int, owner: RaftNodeID) -> Commit? {
+        let member = members[number]
+        guard case .evaluated(var commit, var position) = member.phase else { return nil }
+        var indexes: [String: RaftIndex] = [:]
+        for source in member.sources where members[source].output != nil {
+            precondition(
+                members[source].entry != nil || evaluated.contains(source),
+                "a view commits with its sources, or after them")
+            indexes[members[source].plan.view.table] = members[source].entry ?? 0
+        }
+        position.sourceIndexes = indexes.isEmpty ? nil : indexes
+        // An upstream view keeps its position while its rows remain right, so that position can precede this view's.
+        position.upstreamIndex = member.staleIndex.map {
+            $0 == 0 ? 0 : max($0, member.refresher.progress.position.baseIndex)
+        }
+        if plan.takesOver || position.node == 0 { position.node = owner }
+        commit.positions = [member.refresher.progress.advancing(to: position)]
+        return commit
+    }
+
+    private mutating func recover(_ numbers: [Int], from error: EngineError) async {
+        guard numbers.count > 1 else {
+            return end(
+                numbers[0], await reporter.outcome(of: members[numbers[0]].refresher, after: error))
+        }
+        try? await node.barrier.linearize()
+        if numbers.contains(where: { members[$0].refresher.isSuperseded }) {
+            for number in numbers { end(number, .lost) }
+        } else if error.passesByItself, error.reason != .shardUnavailable {
+            for number in numbers { end(number, .failed(error)) }
+        } else {
+            // The commit exceeds a limit, or one of its views can't be written.
+            for half in [numbers[..<(numbers.count / 2)], numbers[(numbers.count / 2)...]] {
+                await commit(half.filter(evaluated.contains))
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+internal import MarbleDB
+
+/// What the `ViewScheduler` has decided about a `RefreshRound`.
+struct RoundPlan: Sendable {
+    struct Member: Sendable {
+        var view: MaterializedView
+        /// When this node last knew that the view had all changes of its sources.
+        var currentAt: Instant?
+        var usualDuration: Duration
+        /// Whether an earlier attempt from the same position has failed.
+        var hasFailed: Bool
+    }
+
+    var id: Int
+    /// Each after its sources.
+    var members: [Member]
+    /// See `ViewGroups.isEnabled`.
+    var isGrouped: Bool
+    /// Whether a client waits for the round, and has linearized.
+    var isRequested: Bool
+    /// Whether this node goes on to refresh the views.
+    var takesOver: Bool = false
+    /// Whether it first asks other nodes to pause, because their commits keep superseding it.
+    var claims: Bool
+    /// Starts a journal for the only member, or publishes it, instead of refreshing it.
+    var definitionChange: ObjectChange?
+}

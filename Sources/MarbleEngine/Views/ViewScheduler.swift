@@ -1,0 +1,210 @@
+internal import MarbleDB
+internal import MarbleRaft
+
+/// Decides which rounds of refreshes one node starts. A view is in at most one of them at a time.
+struct ViewScheduler: Sendable {
+    private struct Round {
+        var memberCount: Int
+        /// From then on, other views no longer wait for its remaining members.
+        var slowAt: Instant
+    }
+
+    private let node: RaftNodeID
+    private let catalog: SharedCatalog
+    private(set) var groups: ViewGroups
+    /// With the intervals that apply.
+    private var views: [MaterializedView] = []
+    /// By the IDs of views.
+    private var schedules: [String: ViewSchedule] = [:]
+    private var roundIDs: [String: Int] = [:]
+    private var rounds: [Int: Round] = [:]
+    private var lastRoundID: Int = 0
+    /// The views that a waiting round needs. No round that is planned later in the same look takes them.
+    private var reserved: Set<String> = []
+    /// The positions in `views` of those that are behind: unpublished ones first, and then the longest waiting.
+    private var behind: [Int] = []
+    private var catalogVersion: Int?
+    private var index: RaftIndex?
+    private var lookedAt: Instant?
+    /// The longest time between two looks at the log.
+    private(set) var interval: Duration = Self.intervalMax
+
+    private static let intervalMax: Duration = .milliseconds(250)
+    /// Refreshes leave room for clients' statements.
+    private static let roundCountMax: Int = 4
+
+    init(node: RaftNodeID, catalog: SharedCatalog) {
+        (self.node, self.catalog) = (node, catalog)
+        groups = ViewGroups(catalog.views, isEnabled: false)
+    }
+
+    /// When this node last knew that a view had all changes of its sources.
+    func lastCurrent(_ id: String) -> Instant? { schedules[id]?.lastCurrent(lookedAt: lookedAt) }
+
+    func isRunning(round id: Int) -> Bool { rounds[id] != nil }
+
+    /// Looks at the log, which costs nothing while no entry is applied.
+    ///
+    /// - Returns: the sources of the views that are current; nil if nothing has changed.
+    mutating func observe(through applied: RaftIndex, isGrouped: Bool, at now: Instant) -> Set<
+        String
+    >? {
+        let previous = exchange(&lookedAt, with: now)
+        reserved = []
+        if exchange(&catalogVersion, with: catalog.version) != catalogVersion
+            || isGrouped != groups.isEnabled
+        {
+            let all = catalog.views
+            // Each full refresh changes the catalog's version.
+            if isGrouped != groups.isEnabled || all.all != groups.views.all {
+                groups = ViewGroups(all, isEnabled: isGrouped)
+            }
+            (views, index) = (catalog.scheduledViews, nil)
+            schedules = schedules.filter { all[id: $0.key] != nil }
+            interval = views.reduce(Self.intervalMax) {
+                min($0, max($1.interval / 4, .milliseconds(10)))
+            }
+        }
+        guard exchange(&index, with: applied) != applied else { return nil }
+        var (waiting, sources): ([(Int, Instant, Int)], Set<String>) = ([], [])
+        for (position, view) in views.enumerated() {
+            var schedule = schedules[view.id] ?? ViewSchedule()
+            let progress = catalog.progress(of: view)
+            // A report can be about upstream changes that were never committed, and only a refresh ends it.
+            let isBehind =
+                !view.isPublished || progress?.report != nil
+                || progress.flatMap { catalog.backlogTime(of: view, at: $0.position) } != nil
+            schedule.observe(progress, isBehind: isBehind, at: now, previous: previous)
+            if let since = schedule.waitingSince {
+                waiting.append((view.isPublished ? 1 : 0, since, position))
+            } else {
+                sources.formUnion(view.sources.map(\.table))
+            }
+            schedules[view.id] = schedule
+        }
+        behind = waiting.sorted(by: <).map(\.2)
+        return sources
+    }
+
+    /// Starts the background rounds that are due.
+    ///
+    /// - Parameter dataNodes: in ascending order.
+    /// - Returns: the rounds, and the next end of an interval for which this node waits.
+    mutating func startDue(among dataNodes: @autoclosure () -> [RaftNodeID], at now: Instant) -> (
+        plans: [RoundPlan], next: Instant?
+    ) {
+        guard !behind.isEmpty, case let nodes = dataNodes(), let own = nodes.firstIndex(of: node)
+        else { return ([], nil) }
+        var (plans, next): ([RoundPlan], Instant?) = ([], nil)
+        for position in behind where rounds.count < Self.roundCountMax {
+            let view = views[position]
+            guard roundIDs[view.id] == nil, !reserved.contains(view.id),
+                let schedule = schedules[view.id]
+            else { continue }
+            let rank = (own + nodes.count - Int(groups.slot(of: view)) % nodes.count) % nodes.count
+            guard schedule.isDue(view, on: node, rank: rank, at: now) else {
+                if schedule.owner == node, let end = schedule.intervalEnd(of: view), end > now {
+                    next = min(next ?? end, end)
+                }
+                continue
+            }
+            guard var plan = start([view.id], isRequested: false, at: now) else { continue }
+            plan.takesOver =
+                rank == 0 || schedule.owner != node && schedule.claimant(at: now) != node
+            plans.append(plan)
+        }
+        return (plans, next)
+    }
+
+    /// Starts a round that includes some views; nil if it has to wait.
+    mutating func start(_ ids: [String], isRequested: Bool, at now: Instant) -> RoundPlan? {
+        let wanted = ids.compactMap { groups.views[id: $0] }
+        guard let first = wanted.first else { return nil }
+        let change = definitionChange(for: first)
+        let members =
+            change == nil ? members(for: wanted, isRequested: isRequested, at: now) : [first]
+        guard members.contains(where: { $0.id == first.id }) else {
+            // Two slow upstream views might otherwise never be free at the same time.
+            let upstream = groups.views.withUpstream([first]).dropLast().map(\.id)
+            if roundIDs[first.id] == nil, upstream.contains(where: { roundIDs[$0] != nil }) {
+                reserved.formUnion(
+                    upstream.filter {
+                        schedules[$0]?.usualDuration ?? .zero > RefreshRound.patience
+                    })
+            }
+            return nil
+        }
+        let mustWait = members.contains {
+            roundIDs[$0.id] != nil || reserved.contains($0.id)
+                || schedules[$0.id]?.claimant(at: now) ?? node != node
+        }
+        guard !mustWait else {
+            reserved.formUnion(members.map(\.id))
+            return nil
+        }
+        // A loss to a write or to a client's refresh rarely repeats itself, unlike one to the node that owns the views.
+        let isForeign = members.contains { $0.isPublished && schedules[$0.id]?.owner != node }
+        let isContested = ids.contains { schedules[$0]?.lossCount ?? 0 > (isForeign ? 0 : 2) }
+        lastRoundID += 1
+        rounds[lastRoundID] = Round(memberCount: members.count, slowAt: now + RefreshRound.patience)
+        for view in members {
+            roundIDs[view.id] = lastRoundID
+            if change == nil { schedules[view.id, default: ViewSchedule()].noteStart(at: now) }
+        }
+        return RoundPlan(
+            id: lastRoundID,
+            members: members.map {
+                RoundPlan.Member(
+                    view: $0, currentAt: lastCurrent($0.id),
+                    usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
+                    hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0)
+            }, isGrouped: groups.isEnabled, isRequested: isRequested,
+            claims: members.count > 1 && isContested,
+            definitionChange: change)
+    }
+
+    /// Frees the views that have left a round. The others are slow.
+    mutating func release(_ exits: [RefreshRound.Exit], from round: Int, at now: Instant) {
+        for (id, outcome, duration) in exits {
+            precondition(roundIDs[id] == round, "a view is in one round at a time")
+            roundIDs[id] = nil
+            schedules[id]?.noteEnd(outcome, after: duration, at: now)
+        }
+        let count = (rounds[round]?.memberCount ?? 0) - exits.count
+        rounds[round] = count == 0 ? nil : Round(memberCount: count, slowAt: now)
+    }
+
+    private func members(for wanted: [MaterializedView], isRequested: Bool, at now: Instant)
+        -> [MaterializedView]
+    {
+        // A client gets the error of a new attempt, because a bad row may have been corrected.
+        let required = Set((isRequested ? groups.views.withUpstream(wanted) : wanted).map(\.id))
+        let competes = required.contains { schedules[$0]?.isRunning(elsewhereThan: node) == true }
+        func isAvailable(_ view: MaterializedView) -> Bool {
+            if let round = roundIDs[view.id].flatMap({ rounds[$0] }), now >= round.slowAt {
+                return false
+            }
+            guard !required.contains(view.id) else { return true }
+            guard let schedule = schedules[view.id], !schedule.isBackingOff(at: now) else {
+                return false
+            }
+            if reserved.contains(view.id), schedule.usualDuration > RefreshRound.patience {
+                return false
+            }
+            return (view.isPublished || schedule.progress?.position.index ?? 0 > 0)
+                && (competes || !schedule.isRunning(elsewhereThan: node))
+        }
+        return groups.round(for: wanted, isAvailable: isAvailable) { catalog.hasAllWrites($0) }
+    }
+
+    /// The step of its creation that a view needs instead of a refresh.
+    private func definitionChange(for view: MaterializedView) -> ObjectChange? {
+        if !view.isPublished, catalog.progress(of: view)?.position.index ?? 0 > 0 {
+            var published = view
+            published.isPublished = true
+            return published.continuation
+        }
+        return view.isIncremental && view.sources.contains { !catalog.hasJournal($0.table) }
+            ? view.continuation : nil
+    }
+}
