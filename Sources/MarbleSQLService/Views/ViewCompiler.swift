@@ -60,9 +60,7 @@ struct ViewCompiler {
         names.views = []
         let planner: ViewPlanner = try await planner(sql.bound(to: names).process)
         if view.isIncremental {
-            let types: [String] = try await bound.texts(
-                of: "SELECT column_type FROM (DESCRIBE \(all))"
-            ).compactMap { $0[0] }
+            let types: [String] = try await columnTypes(of: all, by: bound)
             var plan: ViewPlan
             do {
                 plan = try await self.plan(
@@ -100,6 +98,15 @@ struct ViewCompiler {
                 .failedPrecondition,
                 "column \"\(field.name)\" of table \"\(table.name)\" has no type yet; set one with ALTER TABLE"
             )
+        }
+        var keys = ViewKeys(catalog)
+        if view.freeze != nil { program.frozenKey = keys.frozenKey(ofNew: view) }
+        if !view.isIncremental,
+            let plan = try await keyPlan(of: all, program.views, by: planner, bound)
+        {
+            let sourceKeys = keys.sourceKeys(of: view)
+            program.key = KeyDerivation.key(of: plan, sourceKeys: sourceKeys)
+            if program.key != nil { program.sourceKeys = sourceKeys }
         }
         view.plan = String(buffer: try ByteBuffer(json: program))
         let rules: [RetentionRule] = try await RetentionRuleFinder(
@@ -144,16 +151,26 @@ struct ViewCompiler {
     /// The result of `EXPLAIN`.
     func explanation(of change: SQLObjectChange) async throws -> String {
         let view: MaterializedView
-        if case .createMaterializedView(let statement, _) = change {
-            view = try await compile(statement).view
+        let key: [String]?
+        var keys = ViewKeys(catalog)
+        if case .createMaterializedView(let statement, let ifExists) = change {
+            var compiled = try await compile(statement)
+            compiled.view.isReplacing = ifExists == .replace
+            view = compiled.view
+            key = keys.key(of: view, program: compiled.program, schema: compiled.schema)
         } else {
             view = try sql.materializedView(change.view ?? "")
             for source in view.sources { _ = try sql.table(source.table) }
+            key = keys.key(of: view)
+        }
+        let keyText = key.map {
+            $0.isEmpty ? "empty (at most one row)" : $0.map(\.sqlName).joined(separator: ", ")
         }
         let program: ViewProgram = try ViewProgram(view)
         return """
             Strategy: \(program.strategy)
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
+            Key: \(keyText ?? "none")
             \(program.plan.map { PlanAccess($0).description } ?? "Result: runs the whole query, and replaces all rows")
 
             """
@@ -222,6 +239,28 @@ struct ViewCompiler {
             .unimplemented,
             "a materialized view with \(construct) can't be maintained incrementally; change the query, or recompute it each time: WITH (refresh = 'full')"
         )
+    }
+
+    private func columnTypes(of query: String, by process: SQLProcessClient) async throws
+        -> [String]
+    {
+        try await process.texts(of: "SELECT column_type FROM (DESCRIBE \(query))").compactMap {
+            $0[0]
+        }
+    }
+
+    /// A plan from which the key of a full refresh is derived; nil if the planner can't express the query.
+    private func keyPlan(
+        of query: String, _ views: [SQLView], by planner: ViewPlanner, _ process: SQLProcessClient
+    ) async throws -> ViewPlan? {
+        do {
+            return try await plan(
+                views, types: columnTypes(of: query, by: process), by: planner.forKeys)
+        } catch let error as FlightError
+            where ![.unavailable, .cancelled, .deadlineExceeded].contains(error.code)
+        {
+            return nil
+        }
     }
 
     /// Throws if a full refresh would refuse a query too.

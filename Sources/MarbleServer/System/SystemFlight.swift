@@ -136,6 +136,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("error", .utf8),
                 ArrowField("sources", .utf8, nullable: false),
                 ArrowField("query", .utf8, nullable: false),
+                ArrowField("key", .utf8),
             ])
         case .members:
             ArrowSchema([

@@ -177,11 +177,13 @@ struct SystemFlightRows {
 
     private func materializedViews() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
+        var keys = ViewKeys(sources.database.catalog)
         return try batch(of: sources.viewStatuses(for: access)) { status in
             let view: MaterializedView = status.view
             let position: ViewProgress.Position = status.progress.position
             let report: ViewProgress.Report? = status.progress.report
             let error: String? = status.error.map { access.shown(error: $0, of: view) }
+            let key = keys.key(of: view).map { ArrowValue.text($0.joined(separator: ",")) }
             return [
                 .text(view.name), .text(status.state.rawValue), .uint(position.baseIndex),
                 .double(status.lagSeconds), .text(view.isIncremental ? "incremental" : "full"),
@@ -189,7 +191,7 @@ struct SystemFlightRows {
                 .uint(status.examinedRowCount), .uint(position.refreshCount),
                 .uint(position.buildCount), .uint(position.ignoredChangeCount),
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
-                .text(view.query),
+                .text(view.query), key,
             ]
         }
     }

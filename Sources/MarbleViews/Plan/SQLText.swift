@@ -32,6 +32,43 @@ extension String {
         return String(decoding: bytes, as: UTF8.self)
     }
 
+    /// The only word of an expression, apart from casts to one type around it.
+    var castOperand: String? {
+        var rest = words[...]
+        let ending = rest.suffix(3)
+        while rest.starts(with: ["CAST", "("]), ending.first == "AS", rest.suffix(3) == ending {
+            rest = rest.dropFirst(2).dropLast(3)
+        }
+        return rest.count == 1 ? rest.first : nil
+    }
+
+    /// The words of each term of a `conjunction`, without parentheses.
+    var conjunctWords: [[String]] {
+        var (terms, depth): ([[String]], Int) = ([], 0)
+        for word in words {
+            switch word {
+            case "(":
+                if depth == 0 { terms.append([]) }
+                depth += 1
+            case ")": depth -= 1
+            case _ where depth > 0: terms[terms.count - 1].append(word)
+            default: guard word == "AND" else { return [] }
+            }
+        }
+        return terms
+    }
+
+    /// The names, literals and symbols of an expression, as they are written.
+    private var words: [String] {
+        let bytes = Array(utf8)
+        var lexer = SQLLexer(bytes, dialect: .statement)
+        var words: [String] = []
+        while let lexeme = lexer.next() {
+            words.append(String(decoding: bytes[lexeme.range], as: UTF8.self))
+        }
+        return words
+    }
+
     private var references: [(column: Column, range: Range<Int>)] {
         let bytes: [UInt8] = Array(utf8)
         var lexer: SQLLexer = SQLLexer(bytes, dialect: .statement)

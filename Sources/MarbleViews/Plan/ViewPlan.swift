@@ -139,6 +139,9 @@ struct Operator: Codable, Sendable {
         case window(window: Window)
     }
 
+    /// The constant that a query without `FROM` reads.
+    static let singleRow: String = "(SELECT 0)"
+
     var kind: Kind
     var columns: [Column]
 

@@ -47,7 +47,7 @@ struct AggregatePlanner {
         texts = try await query.builder.binder.text(of: lifted)
         for (call, text) in zip(lifted, texts) {
             if FunctionCatalog.orderDependent.contains(call.function),
-                call.orders.isEmpty
+                call.orders.isEmpty, query.functions.isIncremental
             {
                 throw UnsupportedConstruct("\(call.function)() without ORDER BY")
             }
@@ -57,7 +57,7 @@ struct AggregatePlanner {
             }
         }
         let functions: [Function] = lifted.compactMap(Self.function)
-        guard functions.count == lifted.count else {
+        guard functions.count == lifted.count, query.functions.isIncremental else {
             calls = nil
             return
         }

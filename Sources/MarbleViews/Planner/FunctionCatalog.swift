@@ -10,7 +10,14 @@ package struct FunctionCatalog: Sendable {
         "ago", "get_current_time", "get_current_timestamp", "getvariable", "in_search_path", "now",
         "today", "transaction_timestamp", "txid_current", "version",
     ]
+    /// Whether a result must not depend on the time or on the order of rows.
+    var isIncremental: Bool = true
 
+    /// These have one value throughout a query.
+    private static let clockFunctions: Set<String> = [
+        "ago", "current_date", "get_current_time", "get_current_timestamp", "now", "today",
+        "transaction_timestamp",
+    ]
     private static let expanding: Set<String> = [
         "unnest", "unlist", "generate_subscripts", "regexp_split_to_table",
     ]
@@ -57,6 +64,13 @@ package struct FunctionCatalog: Sendable {
             || ["current_", "pg_", "duckdb_", "pragma_"].contains(where: name.hasPrefix)
                 && name != "pg_typeof"
             || name == "age" && node.arguments.count == 1
+    }
+
+    /// Whether a call or a name reads the clock, and a plan may do so. Other volatile calls are never planned, because equal
+    /// expressions share a column.
+    func isPermittedClock(_ node: Syntax) -> Bool {
+        !isIncremental && isVolatile(node)
+            && (node.name != nil || Self.clockFunctions.contains(node.function))
     }
 
     static func expands(_ call: Syntax) -> Bool { expanding.contains(call.function) }

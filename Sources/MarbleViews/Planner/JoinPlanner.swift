@@ -7,7 +7,9 @@ struct JoinPlanner {
     /// Joins operators in an order that avoids cross products, and applies each condition as early as possible.
     func inner(_ given: [Node], on conditions: [Conjunct]) async throws -> Node {
         var (parts, open): ([Node], [Conjunct]) = (given, conditions)
-        if parts.isEmpty { parts = [try builder.add(.constant(sql: "(SELECT 0)"), columns: [])] }
+        if parts.isEmpty {
+            parts = [try builder.add(.constant(sql: Operator.singleRow), columns: [])]
+        }
         func take(within nodes: Node...) -> [Conjunct] {
             defer { open.removeAll { covers(nodes, $0.sql) } }
             return open.filter { covers(nodes, $0.sql) }

@@ -57,7 +57,8 @@ struct Modifiers {
         else {
             throw UnsupportedConstruct("OFFSET without LIMIT, or a computed LIMIT or OFFSET")
         }
-        guard !order.isEmpty || count == 0 || given.isSingle else {
+        guard !order.isEmpty || count == 0 || given.isSingle || !query.functions.isIncremental
+        else {
             throw UnsupportedConstruct("LIMIT without ORDER BY")
         }
         var relation: Relation = given

@@ -12,9 +12,7 @@ struct PlanPruner {
         var pruner: PlanPruner = PlanPruner(plan: plan, needed: plan.operators.map { _ in nil })
         pruner.needed[plan.root] = Set(plan[plan.root].columns)
         for node in plan.operators.indices.reversed() { try pruner.prune(node) }
-        let pruned: ViewPlan = pruner.compacted()
-        try check(pruned)
-        return pruned
+        return pruner.compacted()
     }
 
     private mutating func prune(_ node: Node) throws {
@@ -89,7 +87,8 @@ struct PlanPruner {
         return result
     }
 
-    private static func check(_ plan: ViewPlan) throws {
+    /// Throws if a pruned plan can't be maintained incrementally.
+    static func check(_ plan: ViewPlan) throws {
         guard plan.stages.count <= stageCountMax else {
             throw UnsupportedConstruct("more than \(stageCountMax) groupings and windows")
         }

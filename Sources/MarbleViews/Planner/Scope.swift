@@ -39,6 +39,7 @@ struct Scope {
             if let (column, fields) = own(parts) { return Syntax(column: column, fields: fields) }
             if let item = node.name.flatMap({ aliases[$0.folded] }) { return item }
             guard let (column, fields) = correlation?.find(parts) else {
+                if functions.isPermittedClock(node) { return node }
                 throw UnsupportedConstruct(
                     functions.isVolatile(node)
                         ? parts[0] : "\(parts.joined(separator: ".")), which is no plain column")
@@ -72,7 +73,9 @@ struct Scope {
     }
 
     private func check(call: Syntax) throws {
-        guard !functions.isVolatile(call), !call.flag("export_state") else {
+        guard !functions.isVolatile(call) || functions.isPermittedClock(call),
+            !call.flag("export_state")
+        else {
             throw UnsupportedConstruct("\(call.function)()")
         }
         guard ["", "main", "pg_catalog"].contains(call.text("schema")) else {

@@ -6,11 +6,18 @@ package struct ViewPlanner {
     package typealias View = (name: String, aliases: [String], query: String)
 
     private let binder: Binder
-    private let functions: FunctionCatalog
+    private var functions: FunctionCatalog
 
     /// - Parameter run: sees the query's tables.
     package init(functions: FunctionCatalog, run: @escaping TextQuery) {
         (binder, self.functions) = (Binder(run: run), functions)
+    }
+
+    /// A planner whose plans are never run, and only yield keys. It accepts some queries that require a full refresh.
+    package var forKeys: ViewPlanner {
+        var planner = self
+        planner.functions.isIncremental = false
+        return planner
     }
 
     /// - Parameters:
@@ -45,7 +52,9 @@ package struct ViewPlanner {
         _ = try builder.select(
             result.columns, as: types.map { builder.newColumn($0 == "\"NULL\"" ? "INTEGER" : $0) },
             from: result.node)
-        return try PlanPruner.pruned(builder.plan)
+        let plan = try PlanPruner.pruned(builder.plan)
+        if functions.isIncremental { try PlanPruner.check(plan) }
+        return plan
     }
 
     /// Whether the result of some queries can change while their tables don't.

@@ -1,0 +1,80 @@
+internal import MarbleArrow
+package import MarbleDB
+internal import MarbleSQLProcess
+internal import MarbleViews
+
+/// Finds the keys of materialized views, from their programs and the current keys of their sources.
+///
+/// A key lists columns in the view's order. It is empty for a view with at most one row, and nil if none is known.
+package struct ViewKeys {
+    private let catalog: SharedCatalog
+    /// By the IDs of views.
+    private var known: [String: [String]?] = [:]
+
+    package init(_ catalog: SharedCatalog) { self.catalog = catalog }
+
+    /// The key of a single view.
+    package static func key(of view: MaterializedView, in catalog: SharedCatalog) -> [String]? {
+        var keys = ViewKeys(catalog)
+        return keys.key(of: view)
+    }
+
+    package mutating func key(of view: MaterializedView) -> [String]? {
+        if let key = known[view.id] { return key }
+        guard let program = try? ViewProgram(view), let table = try? catalog.outline(of: view.table)
+        else { return nil }
+        let key = key(of: view, program: program, schema: table.schema)
+        known[view.id] = .some(key)
+        return key
+    }
+
+    /// The same for a view that need not be in the catalog.
+    mutating func key(of view: MaterializedView, program: ViewProgram, schema: ArrowSchema)
+        -> [String]?
+    {
+        let sources = sourceKeys(of: view)
+        var positions = program.plan.flatMap { KeyDerivation.key(of: $0, sourceKeys: sources) }
+        if program.sourceKeys?.allSatisfy({ sources[$0.key] == $0.value }) == true {
+            positions = program.key
+        }
+        // A replacement keeps the frozen rows of its predecessor, which may have had other groups.
+        let frozen = program.frozenKey ?? (view.freeze != nil && view.isReplacing ? nil : [])
+        guard let positions, let frozen else { return nil }
+        return schema.fields.enumerated().filter {
+            positions.contains($0.offset) || frozen.contains($0.element.name)
+        }.map(\.element.name)
+    }
+
+    /// The key of the frozen rows that a new rollup would inherit; empty if there are none.
+    mutating func frozenKey(ofNew view: MaterializedView) -> [String]? {
+        guard let old = catalog.views.owner(of: view.name), old.freeze != nil else { return [] }
+        return key(of: old)
+    }
+
+    /// By table, for the sources that have a key.
+    mutating func sourceKeys(of view: MaterializedView) -> [String: [String]] {
+        var keys: [String: [String]] = [:]
+        for name in view.sources.map(\.table) {
+            if let upstream = catalog.views.owner(of: name) {
+                keys[name] = key(of: upstream)
+            } else if let table = try? catalog.outline(of: name), !table.primaryKey.isEmpty,
+                table.schema.fields.allSatisfy({
+                    !table.primaryKey.contains($0.name) || Self.staysDistinct($0.type)
+                })
+            {
+                keys[name] = table.primaryKey
+            }
+        }
+        return keys
+    }
+
+    /// Whether the values that a primary key distinguishes also differ in SQL, which equates both zeros and rounds some types.
+    private static func staysDistinct(_ type: ArrowType) -> Bool {
+        switch type {
+        case .float16, .float32, .float64, .decimal256, .date64, .time64(.nanosecond),
+            .duration(.nanosecond), .timestamp(.nanosecond, timezone: .some):
+            false
+        default: true
+        }
+    }
+}
