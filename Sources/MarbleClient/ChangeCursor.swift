@@ -17,8 +17,12 @@ package struct ChangeRequest: Sendable {
         self.start = start
     }
 
-    /// - Parameter index: The last position that a node has reported, if any.
-    fileprivate func ticket(after index: UInt64?) throws(FlightError) -> FlightTicket {
+    /// - Parameters:
+    ///   - index: The last position that a node has reported, if any.
+    ///   - isTruncated: Whether a keyed stream has delivered a truncation after that position.
+    fileprivate func ticket(after index: UInt64?, isTruncated: Bool) throws(FlightError)
+        -> FlightTicket
+    {
         var ticket: [String: any Encodable] = ["changes": table]
         ticket["columns"] = columns
         ticket["where"] = condition
@@ -31,6 +35,8 @@ package struct ChangeRequest: Sendable {
         if details.contains(.snapshot), index == nil { ticket["snapshot"] = true }
         if details.contains(.previous) { ticket["previous"] = true }
         if details.contains(.commitTime) { ticket["commit_time"] = true }
+        if details.contains(.keyed) { ticket["keyed"] = true }
+        if isTruncated { ticket["truncated"] = true }
         return FlightTicket(try JSONText.object(ticket))
     }
 }
@@ -63,6 +69,8 @@ package struct ChangeCursor {
     private var deliveredCounts: [UInt64: Int] = [:]
     /// How many of these rows the current stream has yet to repeat.
     private var repeatedCount: Int = 0
+    /// The entry of the last truncation that a keyed stream has delivered.
+    private var truncationIndex: UInt64 = 0
 
     package init(_ request: ChangeRequest) { self.request = request }
 
@@ -72,7 +80,7 @@ package struct ChangeCursor {
         snapshotIndex = nil
         decoder = FlightBatchDecoder()
         repeatedCount = deliveredCounts.values.reduce(0, +)
-        return try request.ticket(after: index)
+        return try request.ticket(after: index, isTruncated: truncationIndex > index ?? .max)
     }
 
     /// Returns the rows of a message that are new, and whether the stream ends because the table's columns changed.
@@ -93,7 +101,18 @@ package struct ChangeCursor {
         return (rows, progress.columnsChanged != nil)
     }
 
+    /// One node can send a view's build as a truncation and all rows, after another has sent a part of its differences.
+    private mutating func noteKeyedTruncation(in batch: ArrowRecordBatch) {
+        guard batch.rowCount > 0, let indexes = batch.columns.last, indexes.type == .uint64,
+            let operations = batch.columns.dropLast().last, operations.type == .utf8,
+            operations.string(at: 0) == MarbleChange.Operation.truncate.rawValue,
+            indexes.uint64(at: 0) != truncationIndex
+        else { return }
+        (truncationIndex, deliveredCounts, repeatedCount) = (indexes.uint64(at: 0), [:], 0)
+    }
+
     private mutating func newRows(of batch: ArrowRecordBatch) -> ArrowRecordBatch? {
+        if request.details.contains(.keyed) { noteKeyedTruncation(in: batch) }
         let skippedCount: Int = min(repeatedCount, batch.rowCount)
         repeatedCount -= skippedCount
         guard skippedCount < batch.rowCount else { return nil }

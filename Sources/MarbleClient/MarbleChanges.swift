@@ -42,6 +42,9 @@ public struct MarbleChange: Sendable {
         public static let previous = Details(rawValue: 1 << 1)
         /// ``MarbleChange/commitTime``. Requires the table option `keep_changes`.
         public static let commitTime = Details(rawValue: 1 << 2)
+        /// The changes of a materialized view follow its key: a changed row is one ``Operation/upsert``,
+        /// and a ``Operation/delete`` removes a key. Requires a view with a key.
+        public static let keyed = Details(rawValue: 1 << 3)
     }
 
     /// The kind of change.

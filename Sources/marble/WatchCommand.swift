@@ -39,6 +39,10 @@ struct WatchCommand: AsyncParsableCommand {
     @Flag(help: "Add the time of the commit as _commit_time. Requires the option keep_changes.")
     var commitTime: Bool = false
 
+    @Flag(
+        help: "Print a materialized view's changes by its key, with one upsert for a changed row.")
+    var keyed: Bool = false
+
     @OptionGroup var cluster: ClusterAddress
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
@@ -59,6 +63,7 @@ struct WatchCommand: AsyncParsableCommand {
         if snapshot { request.details.insert(.snapshot) }
         if previous { request.details.insert(.previous) }
         if commitTime { request.details.insert(.commitTime) }
+        if keyed { request.details.insert(.keyed) }
         return request
     }
 

@@ -10,6 +10,8 @@ struct ChangeDelivery {
     /// All changes up to this entry have been sent.
     private(set) var index: RaftIndex
     private let subscription: ChangeSubscription
+    /// Nil unless the subscriber has requested keyed changes.
+    private var keyed: KeyedChanges?
     private let hold: ChangeHolds.Hold
     private let sink: any MessageSink
     private let node: NodeContext
@@ -23,10 +25,11 @@ struct ChangeDelivery {
     private static let filteredInterval: Duration = .seconds(1)
 
     init(
-        _ subscription: ChangeSubscription, hold: ChangeHolds.Hold, to sink: any MessageSink,
+        _ subscription: ChangeSubscription, keyed: KeyedChanges?, hold: ChangeHolds.Hold,
+        to sink: any MessageSink,
         _ node: NodeContext
     ) {
-        index = subscription.startIndex
+        (index, self.keyed) = (subscription.startIndex, keyed)
         (self.subscription, self.hold, self.sink, self.node) = (subscription, hold, sink, node)
     }
 
@@ -54,14 +57,47 @@ struct ChangeDelivery {
         async throws
     {
         for batch in batches {
-            try await sink.write(StreamMessage(batch: batch.rows, appMetadata: report(batch.index)))
+            if keyed == nil {
+                try await sink.write(
+                    StreamMessage(batch: batch.rows, appMetadata: report(batch.index)))
+            } else {
+                try await sendKeyed(batch.rows)
+            }
         }
+        try await finishKeyedCommit(through: end)
         (index, hasChanges) = (end, true)
-        guard batches.isEmpty else { return }
+        guard batches.isEmpty || keyed != nil else { return }
         try Task.checkCancellation()
         await Task.yield()
         if reportTime.map({ node.runtime.now - $0 >= Self.filteredInterval }) ?? true {
             try await sendProgress()
+        }
+    }
+
+    // MARK: Keyed changes
+
+    /// Sends the commits that precede the last one among some rows.
+    private mutating func sendKeyed(_ rows: ArrowRecordBatch) async throws {
+        var rest = rows
+        while let later = try keyed?.add(rest) {
+            try await finishKeyedCommit(through: .max)
+            rest = later
+        }
+    }
+
+    /// Sends the pending commit, unless it follows an entry. Only its last message has its index.
+    private mutating func finishKeyedCommit(through end: RaftIndex) async throws {
+        guard let commit = keyed?.pendingIndex, commit <= end else { return }
+        let incomplete = JSONWriter.object { $0.member("index", index) }
+        let sink = sink
+        var last: ArrowRecordBatch?
+        try await keyed?.finish { rows in
+            guard let earlier = exchange(&last, with: rows) else { return }
+            try await sink.write(StreamMessage(batch: earlier, appMetadata: incomplete))
+        }
+        index = commit
+        if let last {
+            try await sink.write(StreamMessage(batch: last, appMetadata: report(commit)))
         }
     }
 
@@ -77,6 +113,7 @@ struct ChangeDelivery {
         } catch ChangeFeedError.interrupted(let reason) {
             throw EngineError(.unavailable, "\(reason); subscribe again on any node")
         }
+        keyed?.restart(after: index)
         let metadata: ByteBuffer = JSONWriter.object { $0.member("snapshot", index) }
         while let rows = try await scan.next() {
             for batch in try subscription.batches(ofSnapshot: rows, at: index) {
@@ -93,12 +130,14 @@ struct ChangeDelivery {
         hasChanges = false
         while true {
             let start: RaftIndex = index
+            keyed?.restart(after: start)
             do {
                 switch try subscription.source(after: start) {
                 case .memory(let window): try await sendFromMemory(window)
                 case .journal(let merge): try await sendFromJournal(merge)
                 }
             } catch ChangeFeedError.forgotten(let after, let begin) {
+                keyed?.restart(after: index)
                 try await sendFromLog(through: begin)
                 if index == start { throw ChangeFeedError.forgotten(after: after, begin: begin) }
             }
@@ -179,6 +218,7 @@ struct ChangeDelivery {
             try await send(
                 subscription.batches(ofJournal: rows, from: index, through: end), through: end)
         }
+        try await finishKeyedCommit(through: merge.range.end)
         index = merge.range.end
     }
 

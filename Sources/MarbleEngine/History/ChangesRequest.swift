@@ -12,6 +12,10 @@ package struct ChangesRequest: Sendable {
     package var follows: Bool = true
     /// Whether the table's current rows precede the changes.
     package var includesSnapshot: Bool = false
+    /// Whether the changes of a materialized view are netted by its key.
+    private var isKeyed: Bool = false
+    /// Whether a keyed subscriber has applied the truncation of the commit that it resumes with.
+    private var isTruncated: Bool = false
     package var options = ChangeOptions()
     private var parameters: JSONValue?
 
@@ -29,7 +33,20 @@ package struct ChangesRequest: Sendable {
         options.parameters = try ScanRequest.parameters(parameters)
         options.includesPrevious = try reader.bool("previous") ?? false
         options.includesCommitTime = try reader.bool("commit_time") ?? false
+        isKeyed = try reader.bool("keyed") ?? false
+        isTruncated = try reader.bool("truncated") ?? false
         try reader.finish()
+        guard !isTruncated || isKeyed && index != nil else {
+            throw EngineError(
+                .invalidArgument,
+                "\"truncated\" resumes keyed changes, so it requires \"keyed\" and \"after\"")
+        }
+        guard !isKeyed || !options.includesPrevious else {
+            throw EngineError(
+                .invalidArgument,
+                "\"keyed\" can't be combined with \"previous\"; omit both to receive a view's old rows as deletes"
+            )
+        }
         guard follows || index != nil || includesSnapshot else {
             throw EngineError(
                 .invalidArgument,
@@ -51,6 +68,16 @@ package struct ChangesRequest: Sendable {
         return request
     }
 
+    /// What nets the changes of the request's subscription; nil unless they are keyed.
+    package func keyedChanges(
+        of subscription: ChangeSubscription, in database: Database,
+        keyOfView: (MaterializedView) -> [String]?
+    ) throws(DatabaseError) -> KeyedChanges? {
+        guard isKeyed else { return nil }
+        return try KeyedChanges(
+            subscription, in: database, isTruncated: isTruncated, keyOfView: keyOfView)
+    }
+
     /// The request as a ticket's text.
     package var json: ByteBuffer {
         JSONWriter.object { writer in
@@ -60,6 +87,8 @@ package struct ChangesRequest: Sendable {
                 writer.key("columns")
                 writer.array(columns) { $0.value($1) }
             }
+            if isKeyed { writer.member("keyed", true) }
+            if isTruncated { writer.member("truncated", true) }
             if !follows { writer.member("follow", false) }
             if includesSnapshot { writer.member("snapshot", true) }
             if let condition = options.condition { writer.member("where", condition) }

@@ -1,4 +1,4 @@
-internal import MarbleDB
+package import MarbleDB
 internal import MarbleJSON
 package import MarbleRaft
 internal import NIOCore
@@ -24,18 +24,23 @@ package struct HistoryService: Sendable {
     /// Sends a table's changes. The metadata of each message has the entry up to which nothing is missing, so that a client can
     /// resume after it on any node.
     ///
-    /// - Parameter expires: whether the client has authenticated.
+    /// - Parameters:
+    ///   - expires: whether the client has authenticated.
+    ///   - keyOfView: returns the columns of a materialized view's key, if it has one.
     package func subscribe(
-        _ request: ChangesRequest, to sink: any MessageSink, expires: Bool = false
+        _ request: ChangesRequest, to sink: any MessageSink, expires: Bool = false,
+        keyOfView: (MaterializedView) -> [String]? = { _ in nil }
     ) async throws {
         try await node.barrier.linearize()
         let subscription = try node.database.changes.subscribe(
             to: request.table, columns: request.columns, after: request.index.map(feedIndex),
             options: request.options)
+        let keyed = try request.keyedChanges(
+            of: subscription, in: node.database, keyOfView: keyOfView)
         let hold = await holds.begin(table: request.table, after: subscription.startIndex)
         defer { hold.end() }
-        var delivery = ChangeDelivery(subscription, hold: hold, to: sink, node)
-        try await sink.write(StreamMessage(schema: subscription.schema.forRows))
+        var delivery = ChangeDelivery(subscription, keyed: keyed, hold: hold, to: sink, node)
+        try await sink.write(StreamMessage(schema: (keyed?.schema ?? subscription.schema).forRows))
         do {
             if request.includesSnapshot { try await delivery.sendSnapshot(request.snapshot) }
             guard !request.follows else {

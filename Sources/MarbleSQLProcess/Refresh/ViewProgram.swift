@@ -7,6 +7,9 @@ package struct ViewProgram: Codable, Sendable {
         case plan = "plan"
         case views = "views"
         case timeZone = "timeZone"
+        case key = "key"
+        case sourceKeys = "sourceKeys"
+        case frozenKey = "frozenKey"
     }
 
     /// Nil for a full refresh.
@@ -15,6 +18,12 @@ package struct ViewProgram: Codable, Sendable {
     package var views: [SQLView]
     /// That of the session which created the view; nil for UTC.
     package var timeZone: String?
+    /// For a full refresh: the positions of the key's columns.
+    package var key: [Int]?
+    /// With `key`: the keys of the sources that it was derived from.
+    package var sourceKeys: [String: [String]]?
+    /// For a rollup: the key of the frozen rows that it has inherited; empty if there are none, and nil if it is unknown.
+    package var frozenKey: [String]?
 
     package init(views: [SQLView], timeZone: String?) {
         (self.views, self.timeZone) = (views, timeZone)

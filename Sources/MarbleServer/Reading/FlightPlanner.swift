@@ -24,8 +24,12 @@ struct FlightPlanner: EndpointPlanner {
         let subscription = try database.changes.subscribe(
             to: request.table, columns: request.columns, after: request.index,
             options: request.options)
+        let keyed = try request.keyedChanges(of: subscription, in: database) {
+            ViewKeys.key(of: $0, in: database.catalog)
+        }
+        let schema = keyed?.schema ?? subscription.schema
         return FlightInfo(
-            schema: ByteBuffer(encapsulating: subscription.schema.withCurrentPandasMetadata),
+            schema: ByteBuffer(encapsulating: schema.withCurrentPandasMetadata),
             descriptor: descriptor,
             endpoints: [FlightEndpoint(ticket: FlightTicket(request.json), locations: locations)],
             isOrdered: true)

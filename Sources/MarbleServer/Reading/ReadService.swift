@@ -74,6 +74,9 @@ final class ReadService: Sendable {
             try await FlightSQLService(TicketService(flightSQL, context)).read(command, to: writer)
         case .changes(let request):
             try await engine.history.subscribe(request, to: sink, expires: context.identity != nil)
+            {
+                ViewKeys.key(of: $0, in: engine.node.database.catalog)
+            }
         case .backup(let index):
             try context.require(.admin, for: "a backup")
             try await engine.history.backup(at: index, to: sink)

@@ -29,7 +29,7 @@ package final class ChangeSubscription: Sendable {
     package let signals: AsyncStream<Void>
 
     package let table: String
-    private let selection: ChangeSelection
+    let selection: ChangeSelection
     private let feed: ChangeFeed
     private let catalog: SharedCatalog
     private let id: UInt64
@@ -154,6 +154,19 @@ package final class ChangeSubscription: Sendable {
         return min(index, feed.publishedIndex)
     }
 
+    /// Has the node keep the rows that the view's next build after an entry replaces.
+    func retainReplacedRows(after index: RaftIndex) {
+        feed.retainReplacedRows(for: id, after: index)
+    }
+
+    /// The rows that a view had before the build at an entry; nil if this node doesn't have them.
+    func replacedRows(before index: RaftIndex) throws -> StoreScan? {
+        // A view's columns never change, and a subscription that has ended gets no rows.
+        guard let schema = try? catalog.find(table).schema else { return nil }
+        return try feed.replacedRows(for: id, before: index)?.scanInOrder(
+            schema: schema, isKeyed: false)
+    }
+
     /// The batches for rows of a read.
     package func batches(ofSnapshot rows: ArrowRecordBatch, at index: RaftIndex) throws -> [Batch] {
         let marked = try selection.marked(rows, as: ChangeSelection.snapshotOperation, at: index)
@@ -201,7 +214,7 @@ package final class ChangeSubscription: Sendable {
     /// - Parameters:
     ///   - start: the entry that is complete before these rows.
     ///   - end: the entry that is complete only after the last of them.
-    private func cut(_ parts: [ArrowRecordBatch], from start: RaftIndex, through end: RaftIndex)
+    func cut(_ parts: [ArrowRecordBatch], from start: RaftIndex, through end: RaftIndex)
         throws -> [Batch]
     {
         var left = [parts.count == 1 ? parts[0] : try .concatenate(parts)]

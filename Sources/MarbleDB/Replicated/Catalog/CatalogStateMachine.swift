@@ -123,13 +123,22 @@ struct CatalogStateMachine: Sendable {
             name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey,
             partitioning: table.partitioning, options: table.options)
         catalog.withLock { $0.noteTruncation(of: table, newID: id) }
-        changeFeed.truncate(table.writeID, to: id, at: index)
+        changeFeed.truncate(table.writeID, to: id, at: index, rows: viewRows(in: table))
         let empty = Table(id: id, definition: definition, store: storage.storeConfiguration)
         if id < index { empty.markChanged(at: index) }
         replace(table, with: empty)
         if id < index { storage.changed(empty, unsealedByteCount: 0) }
         changeFeed.end(table.writeID, .dropped)
         return empty
+    }
+
+    /// The rows of a table, if it is a materialized view and this node has all of them.
+    private func viewRows(in table: Table) -> TableCapture? {
+        guard catalog.views.owner(of: table.name)?.name == table.name, table.failure == nil else {
+            return nil
+        }
+        let rows = table.store.capture()
+        return rows.shards?.held.contains(false) == true ? nil : rows
     }
 
     func drop(_ name: String) throws(DatabaseError) {

@@ -1,4 +1,5 @@
 package import MarbleRaft
+import MarbleStore
 import Synchronization
 
 /// The newest changes of all tables, and who waits for more of them.
@@ -10,6 +11,8 @@ final class ChangeFeed: Sendable {
         var tableID: UInt64
         /// How far it is: it doesn't need what changed up to here any more.
         var index: RaftIndex
+        /// For a keyed subscriber: the entry up to which it has compared all builds.
+        var comparedIndex: RaftIndex?
         var end: ChangeFeedError?
         let signal: AsyncStream<Void>.Continuation
     }
@@ -47,6 +50,14 @@ final class ChangeFeed: Sendable {
         var lastLoss: RaftIndex = 0
         /// The last such entry that named any shard.
         var lastRecovery: RaftIndex = 0
+        var replaced: FormerViewRows = FormerViewRows()
+
+        mutating func shrinkReplacedRows() {
+            let positions = subscribers.values.compactMap { own in
+                own.comparedIndex.map { (tableID: own.tableID, index: $0) }
+            }
+            replaced.shrink(to: byteCountMax / 2, subscribers: positions)
+        }
     }
 
     /// Changes with so many former columns of a table are kept.
@@ -227,7 +238,9 @@ final class ChangeFeed: Sendable {
     }
 
     /// A table is emptied, and writes name it by another ID from now on.
-    func truncate(_ tableID: UInt64, to newID: UInt64, at index: RaftIndex) {
+    ///
+    /// - Parameter rows: all rows of a materialized view, for its keyed subscribers.
+    func truncate(_ tableID: UInt64, to newID: UInt64, at index: RaftIndex, rows: TableCapture?) {
         state.withLock { state in
             let history = state.histories.removeValue(forKey: tableID)
             state.effective.breaks[newID] = index
@@ -239,6 +252,8 @@ final class ChangeFeed: Sendable {
                 let index = state.holds[node]?.indexes.removeValue(forKey: tableID)
                 state.holds[node]?.indexes[newID] = index
             }
+            state.replaced.truncate(tableID, to: newID, at: index, rows: rows)
+            if rows != nil { state.shrinkReplacedRows() }
         }
         let overhead = 256
         add(
@@ -296,6 +311,7 @@ final class ChangeFeed: Sendable {
         for id in tableIDs {
             state.byteCount -= state.histories.removeValue(forKey: id)?.byteCount ?? 0
             state.effective.breaks[id] = nil
+            state.replaced.remove(id)
         }
         end(&state, error) { tableIDs.contains($0.tableID) }
     }
@@ -307,6 +323,7 @@ final class ChangeFeed: Sendable {
         state.withLock { state in
             state.effective = effective ?? EffectiveEntries(after: index)
             state.histories = [:]
+            state.replaced = FormerViewRows()
             state.byteCount = 0
             state.unannounced = []
             (state.begin, state.end) = (index, index)
@@ -398,9 +415,30 @@ final class ChangeFeed: Sendable {
     func unsubscribe(_ id: UInt64) {
         let subscriber = state.withLock { state in
             state.order.removeAll { $0 == id }
-            return state.subscribers.removeValue(forKey: id)
+            let removed = state.subscribers.removeValue(forKey: id)
+            if removed?.comparedIndex != nil { state.shrinkReplacedRows() }
+            return removed
         }
         subscriber?.signal.finish()
+    }
+
+    /// Keeps the rows that the next build of a subscriber's view replaces, and releases those of earlier builds.
+    func retainReplacedRows(for id: UInt64, after index: RaftIndex) {
+        state.withLock { state in
+            guard let subscriber = state.subscribers[id] else { return }
+            state.subscribers[id]?.comparedIndex = index
+            let held = subscriber.comparedIndex.flatMap {
+                state.replaced.nextIndex(of: subscriber.tableID, after: $0)
+            }
+            if let held, held <= index { state.shrinkReplacedRows() }
+        }
+    }
+
+    /// The rows that a subscriber's view had before the build at an entry, if they are kept.
+    func replacedRows(for id: UInt64, before index: RaftIndex) -> TableCapture? {
+        state.withLock { state in
+            state.subscribers[id].flatMap { state.replaced.rows(of: $0.tableID, before: index) }
+        }
     }
 
     var subscriberCount: Int { state.withLock { $0.subscribers.count } }

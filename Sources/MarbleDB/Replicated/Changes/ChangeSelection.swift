@@ -34,7 +34,7 @@ struct ChangeSelection: Sendable {
     let journalOption: String?
 
     /// The subscribed columns.
-    private let selected: ArrowSchema
+    let selected: ArrowSchema
     private let options: ChangeOptions
     /// Bound to `columns`.
     private let condition: RowCondition?
@@ -139,13 +139,22 @@ struct ChangeSelection: Sendable {
         return batches
     }
 
+    /// The time of the first of some delivered rows, in microseconds; nil unless the subscriber receives it.
+    func commitTime(of rows: ArrowRecordBatch) -> Int64? {
+        options.includesCommitTime ? rows.column(Self.commitTimeColumn)?.int64(at: 0) : nil
+    }
+
     /// Adds the feed's columns to rows that begin with the subscribed ones.
     func marked(
-        _ rows: ArrowRecordBatch, as operation: String, at index: RaftIndex
+        _ rows: ArrowRecordBatch, as operation: String, at index: RaftIndex, time: Int64? = nil
     ) throws(ArrowError) -> ArrowRecordBatch {
         var arrays: [ArrowArray] = Array(rows.columns.prefix(selected.fields.count))
         for field in schema.fields.dropFirst(arrays.count).dropLast(2) {
-            arrays.append(try .nulls(rows.rowCount, of: field))
+            if let time, field.name == Self.commitTimeColumn {
+                arrays.append(try .repeating(time, rows.rowCount, as: field.type))
+            } else {
+                arrays.append(try .nulls(rows.rowCount, of: field))
+            }
         }
         arrays.append(try .texts([(operation, rows.rowCount)]))
         arrays.append(try .repeating(index, rows.rowCount, as: .uint64))

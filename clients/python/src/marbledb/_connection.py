@@ -234,7 +234,7 @@ class Connection:
         Args:
             after: Begin after this log index; 0 for the table's creation. By default, only future changes.
             heartbeats: Whether to also yield `Changes` without rows, about every five seconds on an idle table.
-            ticket: Further ticket keys, such as `follow=False`.
+            ticket: Further ticket keys, such as `follow=False`, or `keyed=True` for a materialized view's changes by key.
         """
         request = ticket_of("changes", table, columns, where, params, {"after": after, **ticket})
         return Subscription(self._cluster, request, heartbeats)
