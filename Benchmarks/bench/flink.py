@@ -150,7 +150,6 @@ class Flink:
 
 @contextmanager
 def started(folder: Path, events: dict[str, pa.Table], state: str, heap_gib: int, limit_seconds: float) -> Iterator[Flink]:
-    install()
     for name, rows in events.items():
         columns = [
             each.cast(pa.timestamp("ms")).cast(pa.int64()) if each.type == TIME else each for each in rows.columns

@@ -29,7 +29,11 @@ from .view_case import (
     print_row,
 )
 
-SIDES = ("marble", "flink")
+#: Flink's sides, and their state backends.
+BACKENDS = {"flink": "hashmap", "rocksdb": "rocksdb"}
+SIDES = ("marble", *BACKENDS)
+#: RocksDB keeps its state outside the heap.
+ROCKSDB_HEAP_GIB = 3
 
 
 def event_count(text: str) -> int:
@@ -44,8 +48,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--sides", nargs="+", choices=SIDES, default=SIDES)
     group.add_argument("--events", type=event_count, default=2_000_000)
     group.add_argument("--step", type=event_count, default=50_000, help="events per refresh, and rows per mini-batch")
-    group.add_argument("--flink-state", choices=("hashmap", "rocksdb"), default="hashmap")
-    group.add_argument("--flink-heap-gib", type=int, default=6)
+    group.add_argument("--flink-heap-gib", type=int, default=6, help="for state on the heap")
 
 
 def digest(sql: str, inputs: dict[str, pa.Table], ignored: tuple[str, ...]) -> tuple[int, int]:
@@ -126,18 +129,20 @@ def measure_storing(events: dict[str, pa.Table], options: argparse.Namespace, st
 def compare(
     query: Query,
     events: dict[str, pa.Table],
-    peer: flink.Flink | None,
+    peer: Callable[[str], flink.Flink],
     storing_rate: Callable[[tuple[str, ...]], float],
     options: argparse.Namespace,
 ) -> dict[str, Any]:
     """A side with an error or a wrong result has a `failure` instead of measurements."""
-    row: dict[str, Any] = {"marble": {}, "flink": {}}
+    row: dict[str, Any] = {side: {} for side in SIDES}
     for side in options.sides:
         try:
             if side == "marble":
                 result = measure_view(query, events, options)
+            elif query.flink_omission or (side == "rocksdb" and not query.has_state):
+                continue
             else:
-                result = peer.measure(query, options.step) if peer and not query.flink_omission else {}
+                result = peer(side).measure(query, options.step)
             if "digest" in result:
                 expected = expected_digest(query, options.events)
                 if result["digest"] != expected:
@@ -146,7 +151,9 @@ def compare(
             row[side] = result
         except ERRORS as error:
             row[side] = {"failure": describe(error)}
-    if all("rate" in row[side] for side in SIDES):
+    if "rate" in row["marble"] and "rate" in row["rocksdb"]:
+        row["rocksdb_ratio"] = row["marble"]["rate"] / row["rocksdb"]["rate"]
+    if "rate" in row["marble"] and "rate" in row["flink"]:
         row["ratio"] = row["marble"]["rate"] / row["flink"]["rate"]
         streams = tuple(table for table in query.tables if table in SHARES)
         row["ratio_limit"] = storing_rate(streams) / row["flink"]["rate"]
@@ -162,7 +169,7 @@ def report(number: int, row: dict[str, Any]) -> None:
     print_row(
         f"q{number}: {QUERIES[number].title}",
         *(f"{row[side]['rate']:,.0f}" if "rate" in row[side] else "" for side in SIDES),
-        f"{row['ratio']:.2f}×" if "ratio" in row else "",
+        *(f"{row[key]:.2f}×" if key in row else "" for key in ("ratio", "rocksdb_ratio")),
         *details,
         "; ".join(f"FAILED: {side}: {row[side]['failure']}" for side in SIDES if "failure" in row[side])
         or ours.get("refusal", correct),
@@ -171,20 +178,24 @@ def report(number: int, row: dict[str, Any]) -> None:
 
 def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
     events, rows = events_of(options.events), {}
-    peer: flink.Flink | None = None
+    peers: dict[str, flink.Flink] = {}
     # Queries that read the same tables share one measurement in each round.
     storing_rate = cache(partial(measure_storing, events, options))
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
-        name = f"Flink {flink.VERSION}, {options.flink_state}"
-        print_header("Query", "MarbleDB", name, "Ratio", "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
-        for number in options.queries:
+
+        def peer(side: str) -> flink.Flink:
             # A query that ends the JVM must not make the later ones fail.
-            if "flink" in options.sides and (peer is None or peer.process.poll() is not None):
-                stack.close()
+            if side not in peers or peers[side].process.poll() is not None:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=RESULTS)))
-                jvm = flink.started(folder, events, options.flink_state, options.flink_heap_gib, options.limit_seconds)
-                peer = stack.enter_context(jvm)
+                heap_gib = options.flink_heap_gib if side == "flink" else ROCKSDB_HEAP_GIB
+                jvm = flink.started(folder, events, BACKENDS[side], heap_gib, options.limit_seconds)
+                peers[side] = stack.enter_context(jvm)
+            return peers[side]
+
+        rates = ("MarbleDB", "Flink, heap", "Flink, RocksDB", "Ratio, heap", "Ratio, RocksDB")
+        print_header("Query", *rates, "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
+        for number in options.queries:
             rows[str(number)] = row = compare(QUERIES[number], events, peer, storing_rate, options)
             report(number, row)
     print()
@@ -195,12 +206,15 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     """Only MarbleDB's failures invalidate the result, and cancel the later rounds. The table names those of Flink."""
     runs: list[dict[str, Any]] = []
     failures: list[str] = []
+    if BACKENDS.keys() & options.sides:
+        flink.install()
     while len(runs) < options.rounds and not failures:
         print(f"  round {len(runs) + 1}", file=sys.stderr)
         runs.append(measure_queries(options))
         rows = runs[-1].items()
         failures = [f"q{number}: {row['marble']['failure']}" for number, row in rows if "failure" in row["marble"]]
     omissions = [f"q{number}" for number in QUERIES if number not in options.queries]
-    if not any(all("ratio" in each[number] for each in runs) for number in runs[0]):
-        omissions.append("the comparison with Flink")
+    for key, name in (("ratio", "Flink"), ("rocksdb_ratio", "Flink with RocksDB")):
+        if not any(all(key in each[number] for each in runs) for number in runs[0]):
+            omissions.append(f"the comparison with {name}")
     return {"rounds": len(runs), "runs": runs, "failures": failures, "omissions": omissions}

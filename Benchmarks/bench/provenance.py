@@ -16,7 +16,7 @@ from typing import Any
 from rig.processes import ROOT, binary
 
 #: These options select what runs, or how often, and do not change what is measured.
-SELECTORS = {"names", "rounds", "scenarios", "loads", "parts", "clusters", "patterns"}
+SELECTORS = {"names", "rounds", "scenarios", "loads", "parts", "clusters", "patterns", "baseline"}
 PROGRAMS = ("marble", "marble-bench")
 #: Nodes load it from the folder of DuckDB's library.
 SCAN_LIBRARY = "libmarble-duckdb-scans.so"

@@ -53,8 +53,8 @@ STEPS = (
     *(scenario(benchmark, name) for benchmark in ("sources", "wan") for name in page.BLOCKS[benchmark].parts),
     *(scenario("nodes", name) for name in (*nodes.SCENARIOS, nodes.GROWTH)),
     # A round is a single refresh, whose cost varies widely.
-    scenario("views", "scaling", rounds=15),
-    *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name != "scaling"),
+    *(scenario("views", name, rounds=15) for name in ("cost", "scaling")),
+    *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name not in ("cost", "scaling")),
     changes("changes 1 GiB", "--gib 1 --rows 20000000"),
     changes("changes 5 GiB", ""),
 )

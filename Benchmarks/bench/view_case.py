@@ -99,6 +99,16 @@ class Case:
     def refresh(self, view: str) -> None:
         self.execute(f"refresh materialized view {view}")
 
+    def refresh_seconds(self, view: str) -> float:
+        """The CPU time of one refresh, including the cleanup after its response."""
+        count, began = self.status(view)["refreshes"], self.cpu_seconds()
+        self.refresh(view)
+        time.sleep(0.02)
+        used = self.cpu_seconds() - began
+        if self.status(view)["refreshes"] != count + 1:
+            raise Failure(f"{view} was refreshed outside the measurement")
+        return used
+
     def status(self, view: str) -> dict[str, Any]:
         rows = read_system(self.cluster.nodes[0], "materialized_views").to_pylist()
         row = next(each for each in rows if each["view"] == view)
@@ -114,14 +124,21 @@ class Case:
 
 @contextmanager
 def new_case(
-    size: int, limit_seconds: float, flags: Sequence[str] = (), launcher: Sequence[str] = (), name: str = "views"
+    size: int,
+    limit_seconds: float,
+    flags: Sequence[str] = (),
+    launcher: Sequence[str] = (),
+    name: str = "views",
+    program: Path | None = None,
 ) -> Iterator[Case]:
-    with (
-        tempfile.TemporaryDirectory(dir=RESULTS) as folder,
-        Cluster(Path(folder), size=size, flags=flags, launcher=launcher) as cluster,
-    ):
+    """Another release's `program` uses the DuckDB beside it, because it would ignore this build's scan library."""
+    with tempfile.TemporaryDirectory(dir=RESULTS) as folder:
+        cluster = Cluster(Path(folder), size=size, flags=flags, launcher=launcher)
+        if program:
+            for node in cluster.nodes:
+                node.program, node.flags = str(program), ["--sql-library-path", str(program.with_name("libduckdb.so"))]
         try:
-            with flight.connect(cluster.leader().location) as client:
+            with cluster, flight.connect(cluster.leader().location) as client:
                 yield Case(cluster, client, limit_seconds)
         finally:
             for log in Path(folder).glob("*.log"):

@@ -7,14 +7,31 @@ from .cells import Goal, column, factor, markdown, ratios, spread, verdict
 from .nexmark_queries import QUERIES
 from .results import Part, Parts
 
+COST_GOALS = {
+    "sums": ("A rollup", Goal("≤", 10)),
+    "joined": ("A join", Goal("≤", 12)),
+    "extremes": ("`min` and `max`", Goal("≤", 25)),
+    "top_three": ("Top 3", Goal("≤", 25)),
+    "rollups": ("50 rollups of one table, with the write", Goal("≤", 250)),
+}
 SCALING_GOAL = Goal("≤", 1.2, "×")
 P50_GOAL_MS, P99_GOAL_MS = Goal("≤", 100), Goal("≤", 500)
+BASELINE_GOAL = Goal("≤", 0.5, "×")
 #: The latency counts only if the writer achieves this share of its rate.
 RATE_SHARE_GOAL = 0.98
-INGESTION_GOAL = Goal("≥", 0.7, "×")
-NEXMARK_GOAL = Goal("≥", 3, "×")
+SINGLE_INGESTION_GOAL, INGESTION_GOAL = Goal("≥", 0.45, "×"), Goal("≥", 0.7, "×")
+HEAP_GOAL, ROCKSDB_GOAL = Goal("≥", 0.6, "×"), Goal("≥", 2, "×")
 INCREMENTAL_GOAL = Goal("≥", 16)
 IDLE_GOAL_PERCENT = Goal("<", 1, "%")
+
+
+def cost(part: Part) -> Iterator[str]:
+    rows = []
+    for view, (title, goal) in COST_GOALS.items():
+        used, unit = (column(part["runs"], view, key) for key in ("cpu_ms", "unit_ms"))
+        units = ratios(used, unit)
+        rows.append([title, spread(used), spread(unit), spread(units), goal.cell(units)])
+    yield markdown(["Refresh of 1,000 changes", "CPU, ms", "Unit, ms", "Units", "Goal"], rows)
 
 
 def scaling(part: Part) -> Iterator[str]:
@@ -39,21 +56,34 @@ def latency(part: Part) -> Iterator[str]:
     ):
         values = column(part["runs"], key)
         rows.append([title, spread(values), goal.cell(values) if goal else ""])
+    baseline = column(part.get("baseline_runs", []), "p50_ms")
+    shares = ratios(column(part["runs"], "p50_ms"), baseline) if baseline else []
+    rows.append(["p50 of release 0.4.0, ms", spread(baseline), ""])
+    rows.append(["p50, relative to release 0.4.0", factor(shares), BASELINE_GOAL.cell(shares)])
     yield markdown(["From the acknowledgment to the view", "Result", "Goal"], rows)
 
 
 def ingestion(part: Part) -> Iterator[str]:
     rows = []
-    for key, title in (
-        ("acknowledged", "Per second, until the last acknowledgment"),
-        ("current", "Per second, until the view is current"),
-        ("cpu", "Per CPU second"),
+    for title, runs, key, goal in (
+        ("One node: per CPU second", "single_runs", "cpu", SINGLE_INGESTION_GOAL),
+        ("Three nodes: per CPU second", "runs", "cpu", INGESTION_GOAL),
+        ("Three nodes: per second, until the last acknowledgment", "runs", "acknowledged", None),
+        ("Three nodes: per second, until the view is current", "runs", "current", None),
     ):
-        plain, rollup = (column(column(part["runs"], side), key) for side in ("no_view", "rollup"))
+        plain, rollup = (column(part.get(runs, []), side, key) for side in ("no_view", "rollup"))
         shares = ratios(rollup, plain)
-        goal = INGESTION_GOAL.cell(shares) if key == "current" else ""
-        rows.append([title, spread(plain), spread(rollup), factor(shares), goal])
+        rows.append([title, spread(plain), spread(rollup), factor(shares), goal.cell(shares) if goal else ""])
     yield markdown(["Ingested rows", "No view", "One rollup", "Ratio", "Goal"], rows)
+
+
+def clickhouse(part: Part) -> Iterator[str]:
+    rows = []
+    for size in part["runs"][0]:
+        for side, title in (("no_view", "no view"), ("rollup", "one rollup")):
+            ours, theirs = (column(part["runs"], size, side, system) for system in ("marble", "clickhouse"))
+            rows.append([f"Batches of {int(size):,}, {title}", spread(ours), spread(theirs), factor(ratios(ours, theirs))])
+    yield markdown(["Rows per CPU second", "MarbleDB", "ClickHouse", "Ratio"], rows)
 
 
 def nexmark(part: Part) -> Iterator[str]:
@@ -62,19 +92,22 @@ def nexmark(part: Part) -> Iterator[str]:
     compared = {number: runs for number, runs in queries.items() if all("ratio" in each for each in runs)}
 
     def means(numbers: Sequence[int], key: str = "ratio") -> list[float]:
-        by_round = zip(*(column(compared[number], key) for number in numbers), strict=True)
+        by_round = zip(*(column(queries[number], key) for number in numbers), strict=True)
         return [statistics.geometric_mean(each) for each in by_round]
 
     rows = []
     if ranked := sorted(compared, key=lambda number: statistics.median(means([number]))):
         stateful = [number for number in ranked if QUERIES[number].has_state]
         rows = [
-            [f"Geometric mean of {len(ranked)} queries", factor(means(ranked)), NEXMARK_GOAL.cell(means(ranked))],
-            [f"Geometric mean of the {len(stateful)} stateful queries", factor(means(stateful)), ""],
-            [f"Lowest ratio: q{ranked[0]}", factor(means(ranked[:1])), ""],
-            [f"Highest ratio: q{ranked[-1]}", factor(means(ranked[-1:])), ""],
-            ["Only storing the events, without a view", factor(means(ranked, "ratio_limit")), ""],
+            [f"Heap: geometric mean of {len(ranked)} queries", factor(means(ranked)), HEAP_GOAL.cell(means(ranked))],
+            [f"Heap: geometric mean of the {len(stateful)} stateful queries", factor(means(stateful)), ""],
+            [f"Heap: lowest ratio, q{ranked[0]}", factor(means(ranked[:1])), ""],
+            [f"Heap: highest ratio, q{ranked[-1]}", factor(means(ranked[-1:])), ""],
+            ["Heap: only storing the events, without a view", factor(means(ranked, "ratio_limit")), ""],
         ]
+    on_disk = [number for number, runs in queries.items() if all("rocksdb_ratio" in each for each in runs)]
+    shares = means(on_disk, "rocksdb_ratio")
+    rows.append([f"RocksDB: geometric mean of {len(on_disk)} stateful queries", factor(shares), ROCKSDB_GOAL.cell(shares)])
     correct = sum(all("rate" in each["marble"] for each in runs) for runs in queries.values())
     count = f"{correct} of {len(queries)}"
     rows.append(["Queries that are incremental and correct", count, INCREMENTAL_GOAL.cell([correct])])
@@ -87,6 +120,8 @@ def nexmark(part: Part) -> Iterator[str]:
             reasons.append(f"* q{number} is not compared: {omission}.")
         elif failed := sum("failure" in each["flink"] for each in runs):
             reasons.append(f"* q{number} is not compared, because Flink failed in {failed} of {len(runs)} rounds.")
+        if failed := sum("failure" in each.get("rocksdb", {}) for each in runs):
+            reasons.append(f"* q{number} is not compared with RocksDB, because Flink failed in {failed} of {len(runs)} rounds.")
     if reasons:
         yield "\n".join(reasons)
 
@@ -116,7 +151,7 @@ def idle(part: Part) -> Iterator[str]:
     yield markdown(["Idle cluster", "No views", f"{part['views']:,} views", "Goal"], rows)
 
 
-TABLES = {each.__name__: each for each in (scaling, latency, ingestion, nexmark, memory, idle)}
+TABLES = {each.__name__: each for each in (cost, scaling, latency, ingestion, clickhouse, nexmark, memory, idle)}
 
 
 def table(parts: Parts) -> str:

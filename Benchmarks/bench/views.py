@@ -1,41 +1,32 @@
-"""Materialized views: the cost and the delay of a refresh, ingestion, Nexmark beside Flink, memory, and idle views."""
+"""Materialized views: the cost and the delay of a refresh, ingestion, Flink and ClickHouse, memory, and idle views."""
 
 import argparse
+import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 from rig.client import act
+from rig.processes import ROOT
 
-from . import memory_limits, nexmark, tables
-from .nexmark_events import START_MILLISECONDS, TIME, Integers, letters
-from .view_case import ON_REQUEST, Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
+from . import memory_limits, nexmark, provenance, tables, view_clickhouse, view_cost
+from .nexmark_events import letters
+from .view_case import Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
+from .view_loads import CREATE_READINGS, DELETES, INSERTS, ORDER_VIEWS, READINGS, ROLLUP, UPDATES, WARM_UPS, Orders, readings
 
 #: The goal for memory applies to data of this many times the budget.
 MEMORY_FACTOR_GOAL = 10
 
-INSERTS, UPDATES, DELETES = 400, 400, 200
-ORDERS_PER_CUSTOMER = 20
-SCALING_WARM_UPS = 2
-SCALING_VIEWS = {
-    "sums": "select customer % 100 as segment, count(*) as n, sum(amount)::bigint as total from orders group by all",
-    "extremes": "select customer, min(amount) as lowest, max(amount) as highest from orders group by all",
-    "joined": "select o.id, amount, region from orders o join customers c on customer = c.id",
-    "top_three": "from orders qualify row_number() over (partition by customer order by amount desc, id) <= 3",
-}
-
-SENSORS = 100
-READING_MICROSECONDS = 10
-READINGS = pa.schema([("taken", TIME), ("sensor", pa.int64()), ("degrees", pa.float64())])
-CREATE_READINGS = "create table {} (taken timestamp, sensor bigint, degrees double)"
-ROLLUP = """select time_bucket(interval 1 minute, taken) as minute, sensor, count(*) as n, max(degrees) as highest
-    from {} group by all"""
+#: The release whose latency is the baseline.
+BASELINE_VERSION = "0.4.0"
+BASELINE = ROOT / ".build/baseline/marble"
 SHORTEST_INTERVAL = "20 milliseconds"
 BATCHES_PER_SECOND = 100
 POLL_SECONDS = 0.005
@@ -52,9 +43,18 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("views")
     group.add_argument("--scenarios", nargs="+", choices=list(SCENARIOS), default=list(SCENARIOS))
     group.add_argument("--limit-seconds", type=float, default=1800, help="a case fails if its cluster runs longer")
-    group.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help="latency, ingestion, idle: the voters")
+    group.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help="latency, idle: the voters")
     group.add_argument("--seconds", type=int, default=20, help="latency, idle: the measured time")
     group.add_argument("--rows", type=int, default=1_000_000, help="scaling: the rows of the smaller table")
+    group.add_argument("--cost-rows", type=int, default=600_000, help="cost: the rows of each source")
+    group.add_argument(
+        "--baseline",
+        type=Path,
+        default=BASELINE if BASELINE.exists() else None,
+        help=f"latency: the `marble` of release {BASELINE_VERSION}, with its DuckDB libraries beside it",
+    )
+    group.add_argument("--batch-rows", type=int, nargs="+", default=[1000, 10_000, 100_000], help="clickhouse: the sizes")
+    group.add_argument("--batches", type=int, default=200, help="clickhouse: the batches of each size")
     group.add_argument("--rate", type=int, default=100_000, help="latency: rows per second")
     group.add_argument("--ingested-rows", type=int, default=50_000_000, help="ingestion: the rows of each round")
     group.add_argument("--memory-factor", type=float, default=MEMORY_FACTOR_GOAL, help="memory: the data, in budgets")
@@ -66,36 +66,15 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def refresh_costs(case: Case, row_count: int, rounds: int) -> Iterator[tuple[str, float, int]]:
     """Yields a view's name, the CPU milliseconds and the rows examined after each refresh that follows the warm-ups."""
-    random, customers = np.random.default_rng(0), np.arange(row_count // ORDERS_PER_CUSTOMER)
-
-    def orders(ids: Integers) -> pa.Table:
-        amounts = random.integers(0, 10**6, len(ids))
-        return pa.table({"id": ids, "customer": random.choice(customers, len(ids)), "amount": amounts})
-
-    case.execute("create table customers (id bigint primary key, region bigint)")
-    case.execute("create table orders (id bigint primary key, customer bigint, amount bigint)")
-    case.load("customers", pa.table({"id": customers, "region": customers % 50}))
-    case.load("orders", orders(np.arange(row_count)))
-    for view, query in SCALING_VIEWS.items():
-        case.create_view(view, query, ON_REQUEST)
-    # Otherwise the smaller tables could be in memory, and only the larger ones in files.
-    for table in ("customers", "orders", *SCALING_VIEWS):
-        act(case.cluster.nodes[0], "compact", {"table": table})
-    changed = random.choice(row_count, (SCALING_WARM_UPS + rounds, UPDATES + DELETES), replace=False)
-    for number, ids in enumerate(changed):
-        case.load("orders", orders(np.append(ids[:UPDATES], row_count + number * INSERTS + np.arange(INSERTS))))
-        case.execute(f"delete from orders where id in ({', '.join(map(str, ids[UPDATES:]))})")
+    orders = Orders(row_count)
+    orders.create(case)
+    for number in orders.change(case, WARM_UPS + rounds):
         tables.rest(case.cluster)
-        for view in SCALING_VIEWS:
-            before, used = case.status(view), case.cpu_seconds()
-            case.refresh(view)
-            used, after = case.cpu_seconds() - used, case.status(view)
-            if number >= SCALING_WARM_UPS:
-                if after["refreshes"] != before["refreshes"] + 1:
-                    raise Failure(f"{view} was refreshed outside the measurement")
-                yield view, 1000 * used, after["rows_examined"]
-    for view, query in SCALING_VIEWS.items():
-        case.check(view, query)
+        for view in ORDER_VIEWS:
+            used = case.refresh_seconds(view)
+            if number >= WARM_UPS:
+                yield view, 1000 * used, case.status(view)["rows_examined"]
+    orders.check(case)
 
 
 def measure_scaling(options: argparse.Namespace) -> dict[str, Any]:
@@ -108,21 +87,11 @@ def measure_scaling(options: argparse.Namespace) -> dict[str, Any]:
         (view, {"small": {"cpu_ms": small_ms, "rows": small_rows}, "large": {"cpu_ms": large_ms, "rows": large_rows}})
         for (view, small_ms, small_rows), (_, large_ms, large_rows) in pairs
     ]
-    count = len(SCALING_VIEWS)
+    count = len(ORDER_VIEWS)
     return {"sizes": sizes, "runs": [dict(costs[start : start + count]) for start in range(0, len(costs), count)]}
 
 
-def readings(row_count: int, batch_rows: int = 65_536) -> Iterator[pa.RecordBatch]:
-    """Only the times differ between batches, so the client uses little CPU."""
-    random = np.random.default_rng(0)
-    times = 1000 * START_MILLISECONDS + READING_MICROSECONDS * np.arange(batch_rows)
-    values = [pa.array(random.integers(0, SENSORS, batch_rows)), pa.array(random.normal(20, 5, batch_rows).round(2))]
-    for start in range(0, row_count, batch_rows):
-        taken = pa.array(times + READING_MICROSECONDS * start).view(TIME)
-        yield pa.record_batch([taken, *values], schema=READINGS).slice(0, row_count - start)
-
-
-def latency_round(options: argparse.Namespace) -> dict[str, Any]:
+def latency_round(options: argparse.Namespace, program: Path | None) -> dict[str, Any]:
     # The first second is a warm-up.
     batch_rows, batch_count = options.rate // BATCHES_PER_SECOND, (1 + options.seconds) * BATCHES_PER_SECOND
 
@@ -132,7 +101,7 @@ def latency_round(options: argparse.Namespace) -> dict[str, Any]:
             time.sleep(max(0, began + number / BATCHES_PER_SECOND - time.perf_counter()))
             yield batch
 
-    with ThreadPoolExecutor(1) as pool, new_case(options.nodes, options.limit_seconds) as case:
+    with ThreadPoolExecutor(1) as pool, new_case(options.nodes, options.limit_seconds, program=program) as case:
         case.execute(CREATE_READINGS.format("readings"))
         case.create_view("per_minute", ROLLUP.format("readings"), SHORTEST_INTERVAL)
         writes = pool.submit(case.write, "readings", READINGS, paced())
@@ -149,13 +118,31 @@ def latency_round(options: argparse.Namespace) -> dict[str, Any]:
     return {"rate": rate, "p50_ms": p50, "p99_ms": p99, "longest_ms": longest, **status}
 
 
+def check_baseline(program: Path) -> None:
+    """Refuses a program that would be slower than the release."""
+    version = subprocess.check_output([program, "--version"], text=True).strip()
+    if version != f"marble {BASELINE_VERSION}" or not provenance.is_release_build(program):
+        raise Failure(f"--baseline must be the release build of marble {BASELINE_VERSION}")
+    if not program.with_name(provenance.SCAN_LIBRARY).exists():
+        raise Failure(f"--baseline needs its own libduckdb.so and {provenance.SCAN_LIBRARY} beside it")
+
+
 def measure_latency(options: argparse.Namespace) -> dict[str, Any]:
-    return {"rate": options.rate, "runs": repeat(latency_round, options)}
+    sides: list[tuple[str, Path | None]] = [("runs", None)]
+    if options.baseline:
+        check_baseline(options.baseline.resolve())
+        sides.append(("baseline_runs", options.baseline.resolve()))
+    part: dict[str, Any] = {"rate": options.rate, "runs": [], "baseline_runs": []}
+    for number in range(options.rounds):
+        print(f"  round {number + 1}", file=sys.stderr)
+        for key, program in sides[::-1] if number % 2 else sides:
+            part[key].append(latency_round(options, program))
+    return part
 
 
-def ingest(has_view: bool, options: argparse.Namespace) -> dict[str, float]:
+def ingest(has_view: bool, size: int, options: argparse.Namespace) -> dict[str, float]:
     count = options.ingested_rows
-    with new_case(options.nodes, options.limit_seconds) as case:
+    with new_case(size, options.limit_seconds) as case:
         case.execute(CREATE_READINGS.format("readings"))
         if has_view:
             case.create_view("per_minute", ROLLUP.format("readings"))
@@ -163,19 +150,22 @@ def ingest(has_view: bool, options: argparse.Namespace) -> dict[str, float]:
         acknowledged = case.write("readings", READINGS, readings(count))[-1]
         if has_view:
             case.refresh("per_minute")
-        current, used = time.perf_counter(), case.cpu_seconds() - used
+        current = time.perf_counter()
+        tables.rest(case.cluster)
+        used = case.cpu_seconds() - used
         if has_view:
             case.check("per_minute", ROLLUP.format("readings"))
     return {"acknowledged": count / (acknowledged - began), "current": count / (current - began), "cpu": count / used}
 
 
 def measure_ingestion(options: argparse.Namespace) -> dict[str, Any]:
-    runs = []
+    runs, single_runs = [], []
     for number in range(options.rounds):
         print(f"  round {number + 1}", file=sys.stderr)
         order = ("rollup", "no_view") if number % 2 else ("no_view", "rollup")
-        runs.append({side: ingest(side == "rollup", options) for side in order})
-    return {"runs": runs}
+        runs.append({side: ingest(side == "rollup", 3, options) for side in order})
+        single_runs.append({side: ingest(side == "rollup", 1, options) for side in order})
+    return {"runs": runs, "single_runs": single_runs}
 
 
 def documents(ids: range, revision: int, row_bytes: int) -> Iterator[pa.RecordBatch]:
@@ -276,9 +266,11 @@ def measure_idle(options: argparse.Namespace) -> dict[str, Any]:
 
 
 SCENARIOS = {
+    "cost": ("Units per refresh", view_cost.run),
     "scaling": (f"A refresh of {INSERTS + UPDATES + DELETES:,} changes", measure_scaling),
     "latency": ("From the acknowledgment to the view", measure_latency),
     "ingestion": ("Ingestion with a rollup", measure_ingestion),
+    "clickhouse": ("A rollup beside ClickHouse", view_clickhouse.run),
     "nexmark": ("Nexmark", nexmark.run),
     "memory": ("A view larger than memory", measure_memory),
     "idle": ("Idle views", measure_idle),

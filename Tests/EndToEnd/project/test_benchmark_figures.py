@@ -254,25 +254,40 @@ def test_a_failed_scenario_is_refused_and_the_others_are_shown(bench, monkeypatc
         raise views.Failure("wrong rows")
 
     p50 = iter([90, 130, 110])
+    monkeypatch.setattr(views, "BASELINE", tmp_path / "missing")
     monkeypatch.setattr(views, "idle_round", fail)
     monkeypatch.setattr(
-        views, "latency_round", lambda _: {"rate": 100_000, "p50_ms": next(p50), "p99_ms": 200, "longest_ms": 300}
+        views, "latency_round", lambda *_: {"rate": 100_000, "p50_ms": next(p50), "p99_ms": 200, "longest_ms": 300}
     )
     with pytest.raises(SystemExit, match="failed: idle"):
         bench("views --scenarios idle latency")
     renewal = page.renew(marked("views idle", "views latency"), tmp_path)
     assert renewal.refused == {"views idle": ["idle has failures: wrong rows"]}
     assert "| p50, ms | 110 (90–130) | ≤ 100, **missed** |\n| p99, ms | 200 | ≤ 500 |" in renewal.text
+    assert "| p50, relative to release 0.4.0 | No result | ≤ 0.5×, **missed** |" in renewal.text
+
+
+def test_the_latency_of_views_is_compared_with_the_baseline_without_its_path(bench, monkeypatch, tmp_path):
+    def measure(_, program):
+        return dict.fromkeys(("rate", "p50_ms", "p99_ms", "longest_ms"), 60 if program else 24)
+
+    monkeypatch.setattr(views, "latency_round", measure)
+    monkeypatch.setattr(views, "check_baseline", lambda _: None)
+    bench("views --scenarios latency --baseline /private/marble")
+    text = page.renew(marked("views latency"), tmp_path).text
+    assert "| p50, relative to release 0.4.0 | 0.40× | ≤ 0.5× |" in text and "private" not in text
 
 
 @pytest.mark.parametrize("side", nexmark.SIDES)
 def test_nexmark_names_a_failure_of_flink_and_refuses_one_of_marbledb(bench, monkeypatch, tmp_path, side):
     def queries(ratio):
         compared = {"marble": {"rate": ratio}, "flink": {"rate": 1}, "ratio": ratio, "ratio_limit": 9}
+        compared["rocksdb_ratio"] = ratio / 2
         failed = {"marble": {"rate": 1}, "flink": {"rate": 1}, side: {"failure": "it has exited"}}
         return {str(number): failed if (number, ratio) == (23, 2) else compared for number in nexmark.QUERIES}
 
     rounds = map(queries, (1, 2, 4))
+    monkeypatch.setattr(nexmark.flink, "install", lambda: None)
     monkeypatch.setattr(nexmark, "measure_queries", lambda _: next(rounds))
     with pytest.raises(SystemExit) if side == "marble" else nullcontext():
         bench("views --scenarios nexmark")
@@ -280,8 +295,10 @@ def test_nexmark_names_a_failure_of_flink_and_refuses_one_of_marbledb(bench, mon
     if side == "marble":
         assert renewal.refused == {"views nexmark": ["nexmark has failures: q23: it has exited"]}
     else:
-        assert "| Geometric mean of 23 queries | 2.00× (1.00–4.00) | ≥ 3×, **missed** |" in renewal.text
-        assert "q23 is not compared, because Flink failed in 1 of 3 rounds" in renewal.text
+        assert "| Heap: geometric mean of 23 queries | 2.00× (1.00–4.00) | ≥ 0.6× |" in renewal.text
+        assert "stateful queries | 1.00× (0.50–2.00) | ≥ 2×, **missed** |" in renewal.text
+        backend = " with RocksDB" if side == "rocksdb" else ""
+        assert f"q23 is not compared{backend}, because Flink failed in 1 of 3 rounds" in renewal.text
 
 
 def test_large_changes_have_rounds_and_each_size_has_its_own_table(bench, monkeypatch, tmp_path):
