@@ -73,7 +73,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the materialized views with their state and dependencies.",
                 result:
-                    #"`{"views": [{"view", "state", "lag_seconds", "refresh", "sources": [table], "inlined_views": [view], "freezes"}]}`; `freezes` is true with `freeze_after`, a failed view also has `"error"`, and a view that reads a failed one `"upstream_failed": true`"#
+                    #"`{"views": [{"view", "state", "lag_seconds", "refresh", "sources": [table], "inlined_views": [view], "freezes"}]}`; `freezes` is true with `freeze_after`, a failed view also has `"error"`, a view that reads a failed one `"upstream_failed": true`, and a view whose lag exceeds twice its interval plus a minute `"overdue": true`"#
             )
         case .sources:
             Declaration(

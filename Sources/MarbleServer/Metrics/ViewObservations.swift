@@ -63,10 +63,14 @@ extension ViewStatus {
         progress.report?.examinedRowCount ?? progress.position.examinedRowCount
     }
 
+    var isOverdue: Bool {
+        ViewObservations.isOverdue(
+            lagSeconds: lagSeconds, intervalSeconds: intervalSeconds + upstreamIntervalSeconds)
+    }
+
     fileprivate var urgency: Int {
         if state == .failed { return 2 }
         if hasFailedUpstream || conflictsWithRetention || expiryOverdueSeconds > 0 { return 1 }
-        let interval: Double = intervalSeconds + upstreamIntervalSeconds
-        return ViewObservations.isOverdue(lagSeconds: lagSeconds, intervalSeconds: interval) ? 1 : 0
+        return isOverdue ? 1 : 0
     }
 }

@@ -123,7 +123,7 @@ def test_a_plot_follows_a_replacement_and_reports_a_drop(db, watch):
 def test_a_failure_is_listed_and_text_stays_text(db, watch):
     db.sql("insert into s.t values (null, '1', 1)")
     page = watch(f"select city::int as {quoted_name(HOSTILE)} from s.t", name=HOSTILE)
-    healthy = {"View": f"s.{HOSTILE}", "State": "current", "Lag": "0 ms", "Refresh": "incremental", "Sources": "s.t"}
+    healthy = {"View": f"s.{HOSTILE}", "State": "healthy", "Lag": "0 ms", "Refresh": "incremental", "Sources": "s.t"}
     assert page.table("#view-list") == [healthy]
     db.sql("insert into s.t values (null, ?, 2)", [HOSTILE])
     wait_for(page, "#view-list .critical small", "<img src=x")
@@ -134,7 +134,18 @@ def test_a_failure_is_listed_and_text_stays_text(db, watch):
     page.wait(lambda: page.table("#view-list") == [healthy], "the repaired view")
     page.mock(materialized_views=None)
     page.advance_clock(7)
-    wait_for(page, "#view-list .state", "was current")
+    wait_for(page, "#view-list .state", "was healthy")
+
+
+def test_a_view_is_healthy_until_it_is_overdue(cluster, db, open_page):
+    db.sql("create materialized view s.v with (refresh_interval = '30 days') as from s.t")
+    for statement in ("insert into s.t (n) values (1)", "refresh materialized view s.v", "delete from s.t where n = 1"):
+        db.sql(statement)
+    page = open_page(cluster.nodes[0])
+    wait_for(page, "#view-list .good", "healthy")
+    late = {"view": "s.v", "state": "behind", "lag_seconds": 99, "refresh": "full", "sources": [], "overdue": True}
+    page.mock(materialized_views={"views": [late]})
+    wait_for(page, "#view-list .warning", "behind")
 
 
 def test_sources_are_listed_and_text_stays_text(cluster, open_page):

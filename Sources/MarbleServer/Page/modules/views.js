@@ -4,20 +4,22 @@ import { $, make, say, show } from "./dom.js";
 import { age, capitalized, duration } from "./format.js";
 import { watch } from "./live.js";
 
-const stateClasses = { current: "good", building: "warning", failed: "critical" };
+const stateClasses = { healthy: "good", behind: "warning", building: "warning", failed: "critical" };
 
 /** The rows by view, so that a button keeps the focus while its view's lag changes. */
 let rows = new Map();
 
-function cells({ view, state, lag_seconds, refresh, sources, error, upstream_failed }, isOld) {
+function cells({ view, state, lag_seconds, refresh, sources, error, upstream_failed, overdue }, isOld) {
     const isBuilding = state === "building";
     const button = make("button", { type: "button", title: `Plot ${view} live`, click: () => watch(view) }, view);
     const was = isOld ? "was " : "";
-    const stateClass = isOld ? "unknown" : stateClasses[state] ?? (upstream_failed ? "warning" : "");
+    // Under steady writes, a view is nearly always `behind` by a part of its interval.
+    const health = state === "current" || (state === "behind" && !overdue && !upstream_failed) ? "healthy" : state;
+    const stateClass = isOld ? "unknown" : stateClasses[health] ?? "";
     const cause = error ?? (upstream_failed ? "A view that it reads has failed." : "");
     return [
         make("th", { scope: "row" }, isBuilding ? view : button),
-        make("td", { class: `state ${stateClass}` }, was + state, cause ? make("small", {}, cause) : ""),
+        make("td", { class: `state ${stateClass}` }, was + health, cause ? make("small", {}, cause) : ""),
         make("td", { class: "number" }, isBuilding ? "" : was + duration(lag_seconds * 1000)),
         make("td", {}, refresh),
         make("td", { class: "sources" }, sources.join(", ")),
