@@ -70,7 +70,7 @@ final class ClientSessions: Sendable {
     }
 
     /// What the client's session has that its statements could depend on; nil if the client has no session.
-    func contents(of caller: CallOrigin) -> (hasNames: Bool, hasTimeZone: Bool)? {
+    func contents(of caller: CallOrigin) -> (hasNames: Bool, hasSettings: Bool)? {
         session(of: caller).flatMap { sessions.contents(of: $0.token) }
     }
 
@@ -112,17 +112,17 @@ final class ClientSessions: Sendable {
 
     private static let lostWithConnection: FlightError = FlightError(
         .notFound,
-        "the session's time zone, temporary tables and default schema are gone, because the client has reconnected or changed nodes. The statement wasn't run; open a new connection, and set the session up again",
+        "the session's settings, temporary tables and default schema are gone, because the client has reconnected or changed nodes. The statement wasn't run; open a new connection, and set the session up again",
         reason: .objectNotFound)
 
     private static let lostUnread: FlightError = FlightError(
         .notFound,
-        "the session's transaction, time zone, temporary tables and default schema are gone, because the client has reconnected. The statement wasn't run; open a new connection, and set the session up again",
+        "the session's transaction, settings, temporary tables and default schema are gone, because the client has reconnected. The statement wasn't run; open a new connection, and set the session up again",
         reason: .objectNotFound)
 
     private static let lost = FlightError(
         .notFound,
-        "the session's time zone, temporary tables and default schema are gone: the session was unused for an hour, or began on another node or before this node restarted. The statement wasn't run; set the session up again with USE, SET or CREATE TEMP, or open a new connection",
+        "the session's settings, temporary tables and default schema are gone: the session was unused for an hour, or began on another node or before this node restarted. The statement wasn't run; set the session up again with USE, SET or CREATE TEMP, or open a new connection",
         reason: .objectNotFound)
 
     /// The session of a call's client, which is new unless a concurrent call has opened it.
@@ -130,7 +130,7 @@ final class ClientSessions: Sendable {
         guard let client = caller.client else {
             throw FlightError(
                 .failedPrecondition,
-                "a time zone, temporary tables and a default schema need a session, and the connection doesn't identify the client behind a proxy or over plain HTTP; \(ClientTransactions.cookieRemedy)"
+                "settings, temporary tables and a default schema need a session, and the connection doesn't identify the client behind a proxy or over plain HTTP; \(ClientTransactions.cookieRemedy)"
             )
         }
         let connection = caller.hasCookie ? nil : caller.connection

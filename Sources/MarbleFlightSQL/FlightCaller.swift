@@ -23,7 +23,7 @@ final class FlightCaller: SQLCaller {
     /// A client with cookies may make both kinds of requests after it was notified.
     func checkSession(isSettingUp: Bool, isQualified: Bool) throws {
         guard case .lost(let loss) = lookup else { return }
-        let isIndependent = isSettingUp || isQualified && !origin.mark.hasTimeZone
+        let isIndependent = isSettingUp || isQualified && !origin.mark.hasSettings
         if loss == .reported, isIndependent { return }
         throw resources.sessions.report(loss, origin)
     }

@@ -8,7 +8,8 @@ internal import MarbleSQLService
 struct SessionMark: Sendable, Equatable {
     /// Whether the session has temporary objects or a default schema.
     var hasNames: Bool = false
-    var hasTimeZone: Bool = false
+    /// Whether it has a time zone or `wait_for_views`. The part `zone` stands for both.
+    var hasSettings: Bool = false
     /// Whether a client with cookies has been notified that those are gone, so that it may set them up again.
     var isLossReported: Bool = false
     /// The transaction that `BEGIN` has opened, unless the session's cookie names it.
@@ -24,7 +25,7 @@ struct SessionMark: Sendable, Equatable {
     private static let cookieName: String = "marble_state"
 
     /// Whether the client relies on a `NameSession`.
-    var needsSession: Bool { hasNames || hasTimeZone }
+    var needsSession: Bool { hasNames || hasSettings }
 
     /// The mark of a client without state.
     init() {}
@@ -35,7 +36,7 @@ struct SessionMark: Sendable, Equatable {
             metadata.cookies(named: Self.cookieName).first ?? AuthorizationMark.text(in: metadata)
         for part in text?.split(separator: ".") ?? [] {
             if part == "names" { hasNames = true }
-            if part == "zone" { hasTimeZone = true }
+            if part == "zone" { hasSettings = true }
             if part == "reported" { isLossReported = true }
             if let name = Self.name(in: part, after: "begun-") { transaction = name }
             if let name = Self.name(in: part, after: "driver-") { driverTransaction = name }
@@ -64,7 +65,7 @@ struct SessionMark: Sendable, Equatable {
     var text: String {
         var parts: [String] = []
         if hasNames { parts.append("names") }
-        if hasTimeZone { parts.append("zone") }
+        if hasSettings { parts.append("zone") }
         if isLossReported { parts.append("reported") }
         if let transaction { parts.append("begun-\(transaction)") }
         if let driverTransaction { parts.append("driver-\(driverTransaction)") }

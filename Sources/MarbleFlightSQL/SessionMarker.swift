@@ -38,7 +38,7 @@ struct SessionMarker: Sendable {
         var mark: SessionMark = caller.mark
         // Without a session, the mark stays as it is: the client has none, or has lost it.
         if let contents = call.resources.sessions.contents(of: caller) {
-            (mark.hasNames, mark.hasTimeZone) = contents
+            (mark.hasNames, mark.hasSettings) = contents
             mark.isLossReported = false
         }
         mark.transaction =

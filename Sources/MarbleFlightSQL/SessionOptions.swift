@@ -3,7 +3,7 @@ internal import MarbleSQLProcess
 internal import MarbleSQLService
 internal import MarbleSQLSyntax
 
-/// Flight's session options `catalog`, `schema` and `timezone`, by which drivers read and change a session's settings.
+/// Flight's session options, by which drivers read and change a session's settings.
 struct SessionOptions: Sendable {
     let call: FlightCaller
     let session: SQLSession
@@ -13,6 +13,7 @@ struct SessionOptions: Sendable {
             "catalog": .string(SQLCatalog.name),
             "schema": .string(call.session?.schemas.first ?? SQLCatalog.defaultSchema),
             "timezone": .string(call.session?.timeZone ?? SQLTimeZone.utc),
+            ViewWaitSetting.name: .bool(call.session?.waitsForViews == true),
         ]
         return FlightResult(options)
     }
@@ -36,7 +37,11 @@ struct SessionOptions: Sendable {
         case ("timezone", .unset), ("timezone", .string("")):
             try await session.setTimeZone(SQLTimeZone.utc)
         case ("timezone", .string(let text)): try await session.setTimeZone(text)
-        case ("catalog", _), ("schema", _), ("timezone", _): false
+        case (ViewWaitSetting.name, .unset), (ViewWaitSetting.name, .string("")):
+            try await session.setWaitForViews("false")
+        case (ViewWaitSetting.name, .bool(let waits)): try await session.setWaitForViews("\(waits)")
+        case (ViewWaitSetting.name, .string(let text)): try await session.setWaitForViews(text)
+        case ("catalog", _), ("schema", _), ("timezone", _), (ViewWaitSetting.name, _): false
         default: nil
         }
     }

@@ -130,6 +130,7 @@ package struct SQLService: Sendable {
     /// The scope of a statement in a transaction. Only the statement that takes the snapshot needs the leader.
     func scope(in name: String) async throws -> StatementScope {
         let transaction = try resources.transactions.find(name)
+        if !transaction.hasSnapshot { try await ViewWait(self)?.wait(in: transaction) { _ in [] } }
         if !transaction.hasSnapshot { try await host.linearize() }
         return try await StatementScope(host, in: transaction)
     }

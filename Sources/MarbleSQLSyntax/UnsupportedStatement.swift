@@ -12,7 +12,7 @@ package enum UnsupportedStatement {
         (["ATTACH", "DETACH"], oneCatalog),
         (
             ["SET", "RESET"],
-            "statements can't change variables, or settings other than schema, search_path and TimeZone"
+            "statements can't change variables, or settings other than schema, search_path, TimeZone and wait_for_views"
         ),
         (["INSTALL", "LOAD"], "statements can't load extensions"),
         (["CHECKPOINT", "VACUUM", "ANALYZE"], "nodes maintain their files automatically"),

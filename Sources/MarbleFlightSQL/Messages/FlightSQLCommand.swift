@@ -114,9 +114,12 @@ package enum FlightSQLAction: String, Sendable {
         ("EndTransaction", "Flight SQL: commits a transaction, or rolls it back."),
         (
             "SetSessionOptions",
-            "Flight: sets the session options schema (the default schema) and timezone."
+            "Flight: sets the session options schema (the default schema), timezone and wait_for_views."
         ),
-        ("GetSessionOptions", "Flight: returns the session options catalog, schema and timezone."),
+        (
+            "GetSessionOptions",
+            "Flight: returns the session options catalog, schema, timezone and wait_for_views."
+        ),
         (
             "CloseSession",
             "Flight: rolls back the session's transactions, and drops its temporary tables."

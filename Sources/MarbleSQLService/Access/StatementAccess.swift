@@ -72,7 +72,7 @@ struct StatementAccess: Sendable {
     /// Throws unless the caller may make a change. The tables that the statement reads are checked when they are opened.
     func check(_ change: StatementTree) throws(FlightError) {
         switch change {
-        case .object(.setTimeZone): return
+        case .object(.setTimeZone), .object(.setWaitForViews): return
         case .object(.use(let schemas)):
             for schema in schemas where schema.sqlKey != QualifiedName.defaultSchema.sqlKey {
                 try access.requireShown(schema: schema)

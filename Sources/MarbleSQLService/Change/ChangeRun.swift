@@ -44,7 +44,9 @@ struct ChangeRun: Sendable {
         }
         let transaction = try ticket.transaction.map(sql.transaction)
         switch change {
-        case .object(.use), .object(.setTimeZone), .object(.refreshMaterializedView): break
+        case .object(.use), .object(.setTimeZone), .object(.setWaitForViews),
+            .object(.refreshMaterializedView):
+            break
         default: try transaction?.checkWritable()
         }
         do {
@@ -60,6 +62,9 @@ struct ChangeRun: Sendable {
                     }
                 return SQLChangeResult(rowCount: rowCount)
             default:
+                if !statement.names.tables.isEmpty || !statement.names.views.isEmpty {
+                    try await ViewWait(sql)?.wait(for: statement, ticket)
+                }
                 return try await write(in: ticket.transaction) { scope in
                     let (sql, statement) = try rebind(statement, ticket, in: scope)
                     var result = try await ChangeRun(sql: sql).attempt(

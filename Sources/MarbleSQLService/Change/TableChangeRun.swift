@@ -178,6 +178,9 @@ struct TableChangeRun: Sendable {
         if let transaction, transaction.hasSnapshot, sql.temporaryDefinition != nil {
             transactionScope = try await sql.scope(in: transaction.name)
         }
+        try await ViewWait(sql)?.wait(in: transactionScope == nil ? nil : transaction) { _ in
+            sql.names.tables
+        }
         let request = try SQLRequest(
             sql: creation.trial, change: creation.search(), parameters: parameters)
         return try await publication.run { stagingTable, scope in

@@ -114,11 +114,13 @@ struct NameResolver: Sendable {
 
     /// Without a session, new temporary names get a placeholder for its ID.
     var path: SQLSearchPath {
-        SQLSearchPath(
+        var path = SQLSearchPath(
             catalog: catalog, schemas: session?.schemas ?? [],
             temporaryPrefix: QualifiedName.prefix(
                 ofSession: session?.id ?? NameSession.placeholderID),
             searchesTemporary: session != nil)
+        path.waitsForViews = session?.waitsForViews == true
+        return path
     }
 
     /// The type with a stored name. One that the caller may not read doesn't exist for it.

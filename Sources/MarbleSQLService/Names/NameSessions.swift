@@ -2,7 +2,7 @@ internal import Foundation
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
-/// A client's own state: its temporary tables and views, its default schema and its time zone.
+/// A client's own state: its temporary tables and views, its default schema and its settings.
 package struct NameSession: Sendable, Hashable {
     /// Stands for the ID of a session that a statement has yet to open.
     static let placeholderID: String = "00000000-0000-0000-0000-000000000000"
@@ -15,9 +15,13 @@ package struct NameSession: Sendable, Hashable {
     package var schemas: [String] = []
     /// As DuckDB names it; nil for UTC.
     package var timeZone: String?
+    package var waitsForViews: Bool = false
+
+    /// Whether it has a setting that also affects statements with qualified names.
+    var hasSettings: Bool { timeZone != nil || waitsForViews }
 }
 
-/// The sessions of this node's clients that have temporary tables, a default schema or a time zone. Other clients have none.
+/// The sessions of this node's clients that have temporary tables, a default schema or a setting. Other clients have none.
 package final class NameSessions: Sendable {
     private struct Owner: Hashable {
         /// Nil if only the token identifies the session.
@@ -78,7 +82,7 @@ package final class NameSessions: Sendable {
             guard state.entries.count < Self.countMax else {
                 throw FlightError(
                     .resourceExhausted,
-                    "\(Self.countMax) sessions on this node have temporary tables, a default schema or a time zone, which is the limit; close some of them"
+                    "\(Self.countMax) sessions on this node have temporary tables, a default schema or a setting, which is the limit; close some of them"
                 )
             }
             state.insert(Entry(session: session, owner: owner, hold: hold))
@@ -102,9 +106,9 @@ package final class NameSessions: Sendable {
     }
 
     /// What a session has that statements could depend on; nil if it has ended.
-    package func contents(of token: String) -> (hasNames: Bool, hasTimeZone: Bool)? {
+    package func contents(of token: String) -> (hasNames: Bool, hasSettings: Bool)? {
         state.withLockedValue { $0.entries[token] }.map {
-            ($0.hasTemporaryObjects || !$0.session.schemas.isEmpty, $0.session.timeZone != nil)
+            ($0.hasTemporaryObjects || !$0.session.schemas.isEmpty, $0.session.hasSettings)
         }
     }
 
@@ -125,6 +129,10 @@ package final class NameSessions: Sendable {
 
     func setTimeZone(_ timeZone: String?, of session: NameSession) {
         state.withLockedValue { $0.entries[session.token]?.session.timeZone = timeZone }
+    }
+
+    func setWaitsForViews(_ waits: Bool, of session: NameSession) {
+        state.withLockedValue { $0.entries[session.token]?.session.waitsForViews = waits }
     }
 
     func setHasTemporaryObjects(_ hasObjects: Bool, of session: NameSession) {

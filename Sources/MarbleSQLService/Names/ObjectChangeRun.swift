@@ -52,6 +52,10 @@ struct ObjectChangeRun: Sendable {
         case .use(let names): try use(names)
         case .setTimeZone(let expression):
             try await TimeZoneSetting(sql: sql).set(toValueOf: expression)
+        case .setWaitForViews(let waits):
+            // The default needs no session, so it works for every client.
+            guard let session = try (waits ? sql.withSession() : sql).session else { return }
+            sql.resources.nameSessions.setWaitsForViews(waits, of: session)
         }
     }
 

@@ -13,7 +13,11 @@ struct QueryRun: Sendable {
         _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         guard let transaction = ticket.transaction else {
-            try await sql.host.linearize()
+            if let views = ViewWait(sql) {
+                try await views.wait(for: statement, ticket)
+            } else {
+                try await sql.host.linearize()
+            }
             var hasResult = false
             do {
                 return try await read(statement, in: nil) {
@@ -27,6 +31,7 @@ struct QueryRun: Sendable {
         }
         try sql.checkUser(of: transaction)
         do {
+            try await ViewWait(sql)?.wait(for: statement, ticket)
             try await read(statement, in: sql.scope(in: transaction), take)
         } catch let error as FlightError {
             throw error.inTransaction

@@ -10,7 +10,7 @@ package protocol SQLCaller: AnyObject, Sendable {
     /// Nil where the node doesn't authenticate clients.
     var identity: SQLIdentity? { get }
     var address: SocketAddress? { get }
-    /// Nil until the client needs temporary objects, a default schema or a time zone.
+    /// Nil until the client needs temporary objects, a default schema or a setting.
     var session: NameSession? { get }
     /// Whether the client relies on a session that has ended or is on another node.
     var hasLostSession: Bool { get }

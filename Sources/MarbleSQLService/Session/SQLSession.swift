@@ -159,6 +159,14 @@ package struct SQLSession: Sendable {
         } catch let error as FlightError where error.code == .invalidArgument { return false }
     }
 
+    /// Sets `wait_for_views`. Returns false unless the text is a Boolean value.
+    package func setWaitForViews(_ text: String) async throws -> Bool {
+        guard let waits = ViewWaitSetting.value(of: text) else { return false }
+        try await ObjectChangeRun(sql: sql.replacingLostSession(), transaction: nil)
+            .perform(.setWaitForViews(waits))
+        return true
+    }
+
     /// Sets the schemas that are searched before `main`. Returns false if one is unknown.
     package func use(_ schemas: [String]) async throws -> Bool {
         let objects = ObjectChangeRun(sql: try sql.replacingLostSession(), transaction: nil)

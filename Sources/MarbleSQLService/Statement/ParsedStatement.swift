@@ -13,6 +13,8 @@ struct ParsedStatement: Sendable {
     /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
     let catalogVersion: Int?
     let change: StatementTree
+    /// False if it only describes or plans a query.
+    let readsRows: Bool
     /// For an `EXPLAIN`, which counts as a query: its words, and what the explained statement does.
     private(set) var explained: (explanation: SQLExplanation, change: StatementTree)?
     /// Set if its first words rule it out.
@@ -26,6 +28,7 @@ struct ParsedStatement: Sendable {
         self.names = names
         self.catalogVersion = catalogVersion
         self.change = change
+        readsRows = !sql.isDescription
         guard change == .query, names.views.isEmpty else { return }
         refusal = UnsupportedStatement.refusal(of: sql)
         (pointQuery, countedTable) = (SQLPointQuery(sql), SQLPointQuery.countedTable(sql))
@@ -35,6 +38,7 @@ struct ParsedStatement: Sendable {
     init(text: String, explaining statement: ParsedStatement, by explanation: SQLExplanation) {
         (self.text, names, catalogVersion) = (text, statement.names, statement.catalogVersion)
         isQualified = statement.isQualified
+        readsRows = explanation.isAnalyzed
         (change, explained) = (.query, (explanation, statement.change))
     }
 }
@@ -43,7 +47,9 @@ extension StatementTree {
     /// The role that a caller needs, where nodes ask for credentials.
     var requiredRole: FlightRole {
         switch self {
-        case .query, .begin, .rollback, .object(.use), .object(.setTimeZone): .reader
+        case .query, .begin, .rollback, .object(.use), .object(.setTimeZone),
+            .object(.setWaitForViews):
+            .reader
         case .object(.refreshMaterializedView): .reader
         case .object(.dropMaterializedView): .admin
         case .object(.sequence(let change)): change.onlyCreates ? .writer : .admin
@@ -71,10 +77,10 @@ extension StatementTree {
         }
     }
 
-    /// Whether it gives a session a temporary object, a default schema or a time zone.
+    /// Whether it gives a session a temporary object, a default schema or a setting.
     var setsUpSession: Bool {
         switch self {
-        case .object(.use), .object(.setTimeZone): true
+        case .object(.use), .object(.setTimeZone), .object(.setWaitForViews): true
         default: createsTemporary
         }
     }

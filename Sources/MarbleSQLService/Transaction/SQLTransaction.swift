@@ -18,6 +18,7 @@ package final class SQLTransaction: Sendable {
         var transaction: DatabaseTransaction?
         /// The catalog's version just before the snapshot was taken.
         var catalogVersion = 0
+        var awaitedViews: Set<String> = []
         /// Counts the changes of `transaction`.
         var version = 0
         /// What statements have read. Only `SERIALIZABLE` records it.
@@ -52,6 +53,9 @@ package final class SQLTransaction: Sendable {
     var hasSnapshot: Bool { state.withLockedValue { $0.transaction != nil } }
 
     var snapshot: DatabaseState? { state.withLockedValue { $0.transaction?.state } }
+
+    /// The materialized views that are known to have caught up just before the snapshot was taken.
+    var awaitedViews: Set<String> { state.withLockedValue { $0.awaitedViews } }
 
     var hasChanges: Bool { state.withLockedValue { $0.transaction?.isEmpty == false } }
 
@@ -118,7 +122,7 @@ package final class SQLTransaction: Sendable {
     }
 
     /// A copy for a statement. Takes the snapshot if there is none yet.
-    func copy(from host: any SQLHost) async throws -> Copy {
+    func copy(from host: any SQLHost, awaitedViews: Set<String> = []) async throws -> Copy {
         while true {
             let (transaction, version) = try state.withLockedValue { state in
                 guard !state.isClosed else { throw SQLTransactions.notOpen }
@@ -130,7 +134,7 @@ package final class SQLTransaction: Sendable {
             state.withLockedValue { state in
                 // A concurrent statement may have taken a snapshot meanwhile, or even committed it.
                 guard state.transaction == nil, state.version == version else { return }
-                state.catalogVersion = catalogVersion
+                (state.catalogVersion, state.awaitedViews) = (catalogVersion, awaitedViews)
                 state.transaction = DatabaseTransaction(database, snapshot: snapshot)
             }
         }

@@ -51,6 +51,9 @@ struct TypeChangeRun: Sendable {
                 SELECT typeof(NULL::marble_type), EXISTS (FROM system.main.duckdb_types() \
                 WHERE database_name = 'system' AND lower(type_name) = lower(\(name.sqlText)))
                 """, reads: query?.description, tables: [])
+        if query != nil {
+            try await ViewWait(sql)?.wait(in: objects.transaction) { _ in sql.names.tables }
+        }
         var scope: StatementScope?
         if let transaction = objects.transaction, query != nil {
             scope = try await StatementScope(host, in: transaction)

@@ -16,6 +16,7 @@ package enum SQLObjectChange: Sendable, Equatable {
     case use([String])
     /// Sets the session's time zone to the value of an expression; nil for UTC.
     case setTimeZone(expression: String?)
+    case setWaitForViews(Bool)
 
     /// The view that changes; nil for any other statement.
     package var view: String? {
@@ -24,7 +25,7 @@ package enum SQLObjectChange: Sendable, Equatable {
         case .createMaterializedView(let created, _): created.view.name
         case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
         case .dropView(let name, _, _), .renameView(let name, _, _): name
-        case .createSchema, .dropSchema, .sequence, .use, .setTimeZone: nil
+        case .createSchema, .dropSchema, .sequence, .use, .setTimeZone, .setWaitForViews: nil
         }
     }
 }

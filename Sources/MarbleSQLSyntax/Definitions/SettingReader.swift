@@ -1,4 +1,4 @@
-/// Reads `USE`, and `SET` or `RESET` of `schema`, `search_path` or `TimeZone`.
+/// Reads `USE`, and `SET` or `RESET` of `schema`, `search_path`, `TimeZone` or `wait_for_views`.
 struct SettingReader {
     let input: DefinitionCursor
     private var tokens: SQLTokens { input.tokens }
@@ -18,7 +18,16 @@ struct SettingReader {
             return isForSession ? .use(try schemas(isSet: isSet, isList: isList)) : nil
         }
         let isStandard = input.skip("TIME", "ZONE")
-        guard isStandard || input.takeName()?.sqlKey == "timezone".sqlKey else { return nil }
+        let name = isStandard ? nil : input.takeName()?.sqlKey
+        if name == ViewWaitSetting.name.sqlKey {
+            guard isForSession else {
+                throw .unsupported(
+                    tokens.text(0..<input.position),
+                    "the setting belongs to a session; use SET wait_for_views")
+            }
+            return .setWaitForViews(try waitsForViews(isSet: isSet))
+        }
+        guard isStandard || name == "timezone".sqlKey else { return nil }
         guard isForSession else {
             throw .unsupported(
                 tokens.text(0..<input.position),
@@ -28,6 +37,21 @@ struct SettingReader {
     }
 
     private func skipAssignment() -> Bool { input.skip(symbol: "=") || input.skip("TO") }
+
+    private func waitsForViews(isSet: Bool) throws(SQLError) -> Bool {
+        guard !isSet || skipAssignment() else {
+            throw .syntax("expected = or TO after SET wait_for_views")
+        }
+        if !isSet || input.skip("DEFAULT") {
+            try input.expectEnd(of: "resetting wait_for_views")
+            return false
+        }
+        guard input.rest.range.count == 1,
+            let value = ViewWaitSetting.value(
+                of: tokens.string(input.position) ?? input.rest.description)
+        else { throw .syntax("wait_for_views must be true or false") }
+        return value
+    }
 
     private func timeZone(isSet: Bool, isStandard: Bool) throws(SQLError) -> String? {
         guard !isSet || isStandard || skipAssignment() else {

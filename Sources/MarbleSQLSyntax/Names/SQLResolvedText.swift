@@ -11,6 +11,9 @@ package struct SQLResolvedText: Sendable {
     /// Whether it names tables, and only in ways that bypass the search path.
     package private(set) var isQualified: Bool = false
 
+    /// Whether it returns only the columns of its relations.
+    package var isDescription: Bool { tokens.isWord(0, "DESCRIBE", "DESC", "SHOW") }
+
     private typealias Replacement = SQLTokens.Replacement
 
     /// These take the name of a table as their first argument.
@@ -28,6 +31,8 @@ package struct SQLResolvedText: Sendable {
     ) throws(SQLError) {
         tokens = try SequenceReferences.resolved(in: written, path: path)
         guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
+        tokens = ViewWaitSetting.resolved(
+            in: tokens, from: start, path: path, spellings: &spellings)
         let found = TableReferences(tokens, from: start)
         for schema in found.listedSchemas { try path.checkAccess(toSchema: schema) }
         var replacements: [Replacement] = []
@@ -159,7 +164,7 @@ package struct SQLResolvedText: Sendable {
                 if parts != [stored] { replacements.append((item, stored.sqlName.sqlText)) }
             } else if !path.isPlain {
                 throw .unsupported(
-                    "\(call.function)() with this argument, in a session or view that has a default schema or temporary tables,",
+                    "\(call.function)() with this argument, in a session or view that has a setting, a default schema or temporary tables,",
                     "pass a plain string literal, and put a name with special characters in double quotes"
                 )
             }

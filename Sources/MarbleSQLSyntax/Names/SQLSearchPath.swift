@@ -43,7 +43,7 @@ package struct SQLSearchPath: Sendable {
         case system
     }
 
-    private let catalog: (any SQLNameCatalog)?
+    let catalog: (any SQLNameCatalog)?
     /// The schemas that are searched before `main`. The first one takes new tables.
     package var schemas: [String]
     /// What the stored names of the session's temporary tables and views begin with.
@@ -53,6 +53,8 @@ package struct SQLSearchPath: Sendable {
     private var namespace: SQLNamespace = .relations
     /// Whether a name that isn't found counts as one in `main` for every caller, instead of one in the first schema.
     package var defaultsToMain: Bool = false
+    /// The value that the name of the setting `wait_for_views` stands for.
+    package var waitsForViews: Bool = false
 
     package static let catalogName: String = "memory"
     package static let temporaryName: String = "temp"

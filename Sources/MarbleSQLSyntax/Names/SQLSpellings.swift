@@ -16,6 +16,9 @@ package struct SQLSpellings: Sendable {
         written[alias.sqlName + "."] = Self.printed(parts) + "."
     }
 
+    /// - Parameter expression: as DuckDB prints it, with a double quote.
+    mutating func add(expression: String, writtenAs text: String) { written[expression] = text }
+
     package mutating func formUnion(_ other: SQLSpellings) {
         written.merge(other.written) { own, _ in own }
     }

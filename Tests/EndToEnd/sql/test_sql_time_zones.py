@@ -163,7 +163,7 @@ def test_a_python_connection_keeps_its_zone_until_it_reports_the_loss(make_clust
         assert db.sql(ZONE)[0].to_pylist() == ["Cuba"]
         node.kill()
         node.start()
-        with pytest.raises(marbledb.SessionLostError, match="time zone"):
+        with pytest.raises(marbledb.SessionLostError, match="settings"):
             db.sql(ZONE)
 
 
@@ -178,7 +178,7 @@ def test_the_command_line_keeps_its_zone_until_it_reports_the_loss(make_cluster)
         assert "2026-03-01 12:00:00+09" in output
         node.kill()
         node.start()
-        assert "the session's time zone" in shell.communicate(f"{query};", timeout=60)[1]
+        assert "the session's settings" in shell.communicate(f"{query};", timeout=60)[1]
 
 
 def test_the_command_line_closes_its_session(node):

@@ -1,4 +1,4 @@
-"""The cookies by which a node finds a connection's SQL session: its time zone, temporary tables and default schema."""
+"""The cookies by which a node finds a connection's SQL session: its settings, temporary tables and default schema."""
 
 import os
 import threading
@@ -57,6 +57,6 @@ class Cookies:
             loss, self._loss = self._loss, None
         if loss is not None:
             raise SessionLostError(
-                f"the connection's time zone, temporary tables and default schema were lost, because {loss}."
+                f"the connection's settings, temporary tables and default schema were lost, because {loss}."
                 " The statement wasn't run; set them up again"
             )

@@ -98,7 +98,7 @@ class TransactionLostError(OperationalError):
 
 
 class SessionLostError(OperationalError):
-    """The connection's time zone, temporary tables and default schema are gone. The statement wasn't run."""
+    """The connection's settings, temporary tables and default schema are gone. The statement wasn't run."""
 
     reason = "session_lost"
 
