@@ -76,6 +76,10 @@ package struct ColumnOutline: Sendable {
 extension TableCapture {
     /// The outlines of some columns. Each file remembers its own, so the batches of a file are visited only once.
     package func outlines(of columns: [Int], in schema: ArrowSchema) -> [ColumnOutline?] {
+        // A slice has batches of files, but not the runs that list those files.
+        if runs.isEmpty, chunks.contains(where: { $0?.rows.stored != nil }) {
+            return columns.map { _ in nil }
+        }
         var all: [ColumnOutline?] = columns.map { _ in ColumnOutline() }
         func add(_ first: ChunkRows, group: () -> [ChunkRows]) {
             first.outlines.withLock { known in

@@ -26,6 +26,26 @@ package struct TableCapture: Sendable {
         return byteCount / max(rowCount, 1)
     }
 
+    /// The live rows at some positions of a table without a key, for a scan. The search starts at the table's end.
+    package func slice(_ positions: Range<Int>) -> TableCapture {
+        precondition(positions.upperBound <= rowCount, "\(rowCount) rows lack \(positions)")
+        var (kept, end): ([RowChunk?], Int) = ([], rowCount)
+        for case var chunk? in chunks.reversed() {
+            guard end > positions.lowerBound else { break }
+            let own = end - chunk.liveCount..<end
+            end = own.lowerBound
+            guard own.overlaps(positions) else { continue }
+            if own.clamped(to: positions) != own {
+                var live: [Int] = []
+                chunk.forEachLiveRun { live += $0 }
+                let wanted = own.clamped(to: positions)
+                chunk.keep(Array(live[wanted.lowerBound - end..<wanted.upperBound - end]))
+            }
+            kept.append(chunk)
+        }
+        return TableCapture(chunks: kept.reversed(), rowCount: positions.count, version: version)
+    }
+
     /// How many bytes the chunks hold, dead rows included. A batch that shards share counts once.
     package var byteCount: Int {
         var counted: Set<ObjectIdentifier> = []

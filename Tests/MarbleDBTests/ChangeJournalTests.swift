@@ -38,7 +38,7 @@ import Testing
 
     private func write(_ rows: [Row], at seconds: Int64, _ log: LoggedDatabase) throws {
         let payload = try log.payload(DatabaseFixtures.batch(rows))
-        let stamped = CommitTime.stamp([payload], in: log.database.catalog) {
+        let stamped = CommitTime.stamp([payload], in: log.database) {
             CommitTime(microseconds: seconds * 1_000_000)
         }
         try log.commit(stamped[0])
@@ -303,7 +303,7 @@ import Testing
         let log = try create()
         try log.create("u")
         let payload = try log.payload(DatabaseFixtures.batch([Row(id: 1)]), table: "u")
-        #expect(CommitTime.stamp([payload], in: log.database.catalog) { .now } == [payload])
+        #expect(CommitTime.stamp([payload], in: log.database) { .now } == [payload])
     }
 
     @Test func `a merge continues within an entry that takes several reads`() throws {

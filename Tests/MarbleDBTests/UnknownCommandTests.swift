@@ -56,7 +56,7 @@ import Testing
         commands["transaction end"] = transaction.appending([1])
         commands["nested write"] = CommandEncoder.transaction(
             [upsert, upsert.with(32, at: 2)], rowCount: 2, condition: nil)
-        commands["time flag"] = CommandEncoder.timed(upsert, at: time).with(1, at: 2)
+        commands["time flag"] = CommandEncoder.timed(upsert, at: time).with(2, at: 2)
         commands["verdict code"] = refused.with(99, at: 33)
         commands["verdict reason"] = refused.with(99, at: 36)
         commands["option"] = try set("compression", "none").replacing("compression", "compaction_")
@@ -148,7 +148,8 @@ import Testing
         #expect(operations.map(\.rawValue) == Array(numbers.joined()))
         // Only the definition of a materialized view, which is a strict entry, may have that flag.
         let fields: [UInt16] = operations.filter { !$0.isWrite }.map {
-            $0.traits.fields.subtracting($0 == .defineObject ? .limitsPerSchema : []).rawValue
+            $0.traits.fields.subtracting($0 == .defineObject ? .limitsPerSchema : [])
+                .subtracting($0 == .timed ? .opensTail : []).rawValue
         }
         let released: [UInt16] = [
             0x6001, 0x2000, 0x4100, 0x03FF, 0x0100, 0x0100, 0x0300, 0x9403, 0xE100, 0x0100, 0x2101,
@@ -201,6 +202,9 @@ import Testing
             )
             #expect([command, wrapped].map(Database.needsStrictReader) == [isLater, isLater])
         }
+        let time = CommitTime(microseconds: 1)
+        #expect(
+            Database.needsStrictReader(CommandEncoder.timed(upsert, at: time, mayOpenTail: true)))
     }
 }
 

@@ -13,7 +13,7 @@ package struct RefreshRequest: Codable, Sendable {
         /// In a scratch table of the node.
         case stored(String)
         /// In a journal's segment, of which a condition selects new rows, and a select list their columns.
-        case journal(String, condition: String, selectList: String)
+        case journal(String, condition: String?, selectList: String)
     }
 
     package var viewID: String

@@ -13,16 +13,19 @@ package struct DeferredRows: Sendable {
     let sources: [TableCapture]
     /// An estimate, for monitoring.
     let byteCount: Int
+    /// The version of the first row; nil if all rows have the placeholder's version.
+    let firstVersion: UInt64?
     private let producer: Producer
 
     package init(
         placeholder: ArrowRecordBatch, sources: [TableCapture], byteCount: Int,
-        producer: @escaping Producer
+        firstVersion: UInt64? = nil, producer: @escaping Producer
     ) {
         precondition(placeholder.rowCount == 1, "a placeholder has \(placeholder.rowCount) rows")
         self.placeholder = placeholder
         self.sources = sources
         self.byteCount = byteCount
+        self.firstVersion = firstVersion
         self.producer = producer
     }
 
@@ -63,7 +66,8 @@ extension TableCapture {
         return resolved.rowCount
     }
 
-    /// The rows of a store before its first placeholder of at least some version, and that placeholder's version.
+    /// The rows of a store before its first placeholder of at least some version, and the version of the first row that
+    /// the placeholder stands for.
     package func prefix(beforePlaceholderFrom version: UInt64) -> (
         rows: TableCapture, end: UInt64?
     ) {
@@ -72,7 +76,7 @@ extension TableCapture {
         }
         let earlier: [RowChunk?] = Array(chunks[..<place])
         let rowCount: Int = earlier.reduce(0) { $0 + ($1?.liveCount ?? 0) }
-        return (TableCapture(chunks: earlier, rowCount: rowCount), job.version)
+        return (TableCapture(chunks: earlier, rowCount: rowCount), job.firstVersion)
     }
 
     /// The same chunks with all deferred rows in place of their placeholders. Those without files are derived in memory.

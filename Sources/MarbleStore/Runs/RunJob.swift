@@ -68,6 +68,8 @@ package final class RunJob: Sendable {
     private let followed = Mutex<RunOutput?>(nil)
     /// Whether it writes `DeferredRows` instead of its sealed row, which is their placeholder.
     package let isDeferred: Bool
+    /// See `DeferredRows.firstVersion`.
+    let firstVersion: UInt64
     /// Nil once the job has ended, so that their sources are released.
     private let deferred: Mutex<DeferredRows?>
 
@@ -76,6 +78,7 @@ package final class RunJob: Sendable {
         deferred: DeferredRows? = nil
     ) {
         isDeferred = deferred != nil
+        firstVersion = deferred?.firstVersion ?? capture.version
         self.deferred = Mutex(deferred)
         self.runID = runID
         self.inputs = inputs.map { $0.job?.isMerge == true ? $0 : Input(id: $0.id) }

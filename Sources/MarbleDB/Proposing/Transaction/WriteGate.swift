@@ -180,7 +180,7 @@ package final class WriteGate: Sendable {
             state.redefinitions.append(unsettled)
         }
         entry.proposal.propose(
-            CommitTime.stamp(entry.proposal.payloads, in: database.catalog, now: clock))
+            CommitTime.stamp(entry.proposal.payloads, in: database, now: clock))
     }
 
     // MARK: Writes

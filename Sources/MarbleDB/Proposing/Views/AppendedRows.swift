@@ -4,19 +4,22 @@ import MarbleStore
 
 /// A large range of a journal that only adds rows. A refresh reads it in place, instead of copying it into `WeightedRows`.
 package struct AppendedRows: Sendable {
-    /// Selects the range's rows from `state`, in SQL.
-    package let condition: String
-    /// The names in `state` of the used columns, and then of the commit time.
+    /// Selects the range's rows from `state`, in SQL; nil if `state` has no other rows.
+    package let condition: String?
+    /// The names in `state` of the used columns, and then of the commit time, which may be missing unless a view freezes.
     package let columns: [String]
     /// Whether the range gains from several threads.
     package let isLarge: Bool
     private let schema: ArrowSchema
+    /// The segment, or the source itself for a range of the tail.
     var capture: TableCapture
+    /// The positions of the range's rows in the source; nil for a segment.
+    private var tailRows: Range<Int>?
 
     /// Copying less takes no longer than testing the journal's chunks.
     private static let byteCountMin: Int = 4 << 20
 
-    /// Nil unless the range is large, is in one segment on this node, and removes no row.
+    /// Nil unless the range is large, is in the tail or in one segment on this node, and removes no row.
     init?(
         of source: MaterializedView.Source, after start: RaftIndex, through snapshot: DatabaseState,
         in database: Database
@@ -29,6 +32,17 @@ package struct AppendedRows: Sendable {
             let segment = catalog.byID[journal.openSegment.tableID]
         else { return nil }
         isLarge = journal.byteCount(after: start) >= 8 * Self.byteCountMin
+        let appends = journal.tail.appends(after: start, through: snapshot.index)
+        if let first = appends.first, let last = appends.last {
+            guard journal.tail.storedIndex <= start, journal.reachesBack(toView: start),
+                table.failure == nil, !catalog.needsCommitTimes(of: source.table)
+            else { return nil }
+            capture = try snapshot.captured(source.table).capture
+            tailRows = first.rows.lowerBound..<last.rows.upperBound
+            schema = ArrowSchema(table.typedSchema.forChanges.fields)
+            (columns, condition) = (source.columns, nil)
+            return
+        }
         capture = segment.store.capture()
         guard segment.failure == nil, capture.resolvePlaceholders() else { return nil }
         // Expiry changes the journal before it removes rows.
@@ -52,8 +66,8 @@ package struct AppendedRows: Sendable {
         else { return nil }
     }
 
-    /// The journal's segment as the only table of a state.
+    /// The range's rows as the only table of a state.
     package func state(named name: String) throws(DatabaseError) -> DatabaseState {
-        try DatabaseState(capture, schema: schema, named: name)
+        try DatabaseState(tailRows.map(capture.slice) ?? capture, schema: schema, named: name)
     }
 }

@@ -117,6 +117,51 @@ package struct TableChanges: Sendable {
         guard range.columns.first == JournalColumns.index, range.end < .max,
             range.columns.allSatisfy(segment.schema.fields.indices.contains)
         else { throw DatabaseError(.invalidArgument, "a read of a change journal is malformed") }
+        guard let (storedIndex, tail) = try tail(of: segment, through: range.end) else {
+            return try storedRows(of: segment, in: range, at: positions)
+        }
+        guard let position = positions.first(where: { $0.shard == 0 }) else { return [] }
+        var stored: JournalRange = range
+        stored.end = storedIndex
+        // This also finds out whether the position has expired.
+        let earlier: [JournalRows] = try storedRows(of: segment, in: stored, at: [position])
+        guard var rows = earlier.first, rows.isAll else { return earlier }
+        var rest: TailRows = tail
+        rest.appends = tail.appends.drop { $0.index < position.index }
+        let (batches, isAll) = try withTableErrors(segment.name) {
+            try rest.read(
+                offset: position.index > storedIndex ? position.offset : 0, columns: range.columns)
+        }
+        (rows.batches, rows.isAll) = (rows.batches + batches, isAll)
+        return [rows]
+    }
+
+    /// The tail's changes up to an applied entry, and the last entry of the segment that precedes them; nil if there are none.
+    private func tail(of segment: Table, through end: RaftIndex) throws(DatabaseError)
+        -> (storedIndex: RaftIndex, rows: TailRows)?
+    {
+        let owner: Table? = catalog.withLock { catalog in
+            catalog.journals.first { $1.tail.isOpen && $1.openSegment.tableID == segment.id }
+                .flatMap { catalog.byName[$0.key] }
+        }
+        guard let owner else { return nil }
+        // In this order: if the tail still has such a change, the capture has its rows at their positions.
+        let capture: TableCapture = owner.store.capture()
+        try owner.checkIntact()
+        guard let tail = catalog.withLock({ $0.journals[owner.name]?.tail }),
+            case let appends = tail.appends(after: 0, through: end), !appends.isEmpty
+        else { return nil }
+        let rows = TailRows(
+            appends: appends, capture: capture, tableSchema: owner.schema,
+            segmentSchema: segment.schema)
+        return (tail.storedIndex, rows)
+    }
+
+    private func storedRows(
+        of segment: Table, in range: JournalRange, at positions: [JournalPosition]
+    )
+        throws(DatabaseError) -> [JournalRows]
+    {
         var capture: TableCapture = segment.store.capture()
         capture.resolvePlaceholders()
         try segment.checkIntact()

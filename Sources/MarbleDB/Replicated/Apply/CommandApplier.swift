@@ -41,6 +41,8 @@ final class CommandApplier: Sendable {
             switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
             case .write(var command):
                 command.verdict = verdict
+                rows.journal.mayOpenTail = time != nil && CommitTime.mayOpenTail(entry.payload)
+                defer { rows.journal.mayOpenTail = false }
                 return state.sequencer.apply(command, entry)
             case let command: return try applyDespiteDamage(command, entry, verdict: verdict)
             }
@@ -89,6 +91,11 @@ final class CommandApplier: Sendable {
         let index: RaftIndex = entry.index
         try ViewGuard(catalog: catalog.current).check(command)
         catalog.withLock { $0.versions.entryIndex = index }
+        if command.operation.traits.footprint == .definition, let id = command.head.tableID,
+            let table = catalog.withLock({ $0.byID[id] })
+        {
+            rows.journal.closeTail(of: table)
+        }
         let earlier: JournalStateMachine.Earlier? =
             command.operation.traits.footprint.changesTables ? journals.earlier(than: command) : nil
         defer {

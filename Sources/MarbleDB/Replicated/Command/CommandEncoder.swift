@@ -192,8 +192,12 @@ enum CommandEncoder {
         encode(.checked, header: verdict, body: command)
     }
 
-    static func timed(_ command: ByteBuffer, at time: CommitTime) -> ByteBuffer {
-        encode(.timed, number: UInt64(bitPattern: time.microseconds), body: command)
+    static func timed(_ command: ByteBuffer, at time: CommitTime, mayOpenTail: Bool = false)
+        -> ByteBuffer
+    {
+        encode(
+            .timed, number: UInt64(bitPattern: time.microseconds),
+            layout: mayOpenTail ? CommandFormat.opensTailFlag : 0, body: command)
     }
 
     static func expireChanges(_ command: ExpireChangesCommand) -> ByteBuffer {

@@ -38,6 +38,9 @@ enum CommandFormat {
     /// In a drop-object command's layout byte: the object's contents are dropped too.
     static let cascadesFlag: UInt8 = 1
 
+    /// In `timed`: the write may open a `JournalTail`.
+    static let opensTailFlag: UInt8 = 1
+
     /// In a transaction's layout byte: it has truncations. All members must have `RaftFeatures.tableReplacement`.
     static let truncatesFlag: UInt8 = 1
     /// In a transaction's layout byte: it has a `RowRemoval`. All members must have `RaftFeatures.sqlObjects`.

@@ -135,6 +135,7 @@ struct CommandTraits {
 
     /// Whether a command, inside any envelopes, is newer than release 0.3.
     static func needsStrictReader(_ payload: ByteBuffer) -> Bool {
+        if CommitTime.mayOpenTail(payload) { return true }
         let operation: CommandOperation? = CommandFormat.operation(of: Verdict.command(in: payload))
         guard [.setOptions, .defineObject, .dropObject].contains(operation) else {
             return operation?.traits.entry == .strict
@@ -332,7 +333,8 @@ extension CommandOperation {
         case .timed:
             CommandTraits(
                 name: "timed", feature: .streamTables, entry: .placement, footprint: .nothing,
-                verdict: .never, time: .never, space: .consumes, fields: [.sequence, .body])
+                verdict: .never, time: .never, space: .consumes,
+                fields: [.opensTail, .sequence, .body])
         }
     }
 }

@@ -70,6 +70,9 @@ extension RaftFeatures {
     /// Refreshes of several views in one commit, whose positions skip that entry in the journals of upstream views.
     package static let viewGroups: RaftFeatures = RaftFeatures(rawValue: 1 << 29)
 
+    /// Journals that refer to the appended rows of their table.
+    package static let journalTails: RaftFeatures = RaftFeatures(rawValue: 1 << 31)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -77,6 +80,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups,
+        .journalTails,
     ]
 }
 

@@ -154,7 +154,7 @@ package final class TableStorage: Sendable {
 
     var unstoredByteCount: Int {
         memtableByteCount + (files?.jobs.sealedByteCount ?? 0)
-            + maintenance.withLock { $0.livenessByteCount }
+            + maintenance.withLock { $0.livenessByteCount + $0.tailByteCount }
     }
 
     var isWritingFiles: Bool {
@@ -219,6 +219,12 @@ package final class TableStorage: Sendable {
             byteCount: baseConfiguration.sealedByteCount / denominator * numerator
                 - changes.byteCount,
             memoryByteCount: Self.unsealedByteCountMax - memtableByteCount)
+    }
+
+    /// Whether a write fills at least a 1,024th of a memtable. All replicas agree.
+    func isBulk(_ write: (rowCount: Int, byteCount: Int)) -> Bool {
+        write.rowCount >= baseConfiguration.sealedRowCount >> 10
+            || write.byteCount >= baseConfiguration.sealedByteCount >> 10
     }
 
     /// How much `memtableByteCount` can grow until a table's memtable is full, or has some size.
@@ -357,7 +363,11 @@ package final class TableStorage: Sendable {
             ($0.fileCount, $0.fileRowCount, $0.fileVersion)
         }
         let isBusy: Bool = hasJobs || files.directory.damagedFileCount > 0
+        let tailByteCount = catalog.withLock {
+            $0.journals.values.reduce(0) { $0 + $1.tail.byteCount }
+        }
         let (buildsIndexes, listsFiles): (Bool, Bool) = maintenance.withLock { maintenance in
+            maintenance.tailByteCount = tailByteCount
             if count % Maintenance.removalInterval == 0 {
                 maintenance.livenessByteCount = rowCount / 8
             }
@@ -527,6 +537,8 @@ private struct Maintenance: Sendable {
     var blockedIndex: RaftIndex?
     /// About how many bytes a snapshot needs to record which rows of the files are live.
     var livenessByteCount = 0
+    /// What closing the tails of all journals would write.
+    var tailByteCount: Int = 0
     /// See `TableCensus.fileVersion`.
     var fileVersion: Int = 0
     /// The count at which files last came or went, or were about to.

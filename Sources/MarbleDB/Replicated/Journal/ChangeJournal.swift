@@ -37,6 +37,8 @@ struct ChangeJournal: Sendable, Equatable {
     /// The oldest first; at least one.
     var segments: [Segment]
     var spans: [Span] = []
+    /// The changes that follow those of the segments.
+    var tail: JournalTail = JournalTail()
     /// The last change that has expired; 0 if none has.
     var expiredIndex: RaftIndex = 0
     /// The latest commit time. Times never decrease, even if the next leader's clock is behind.
@@ -145,10 +147,22 @@ struct ChangeJournal: Sendable, Equatable {
         let expired: [Span] = Array(spans.prefix { $0.lastIndex <= index })
         expiredIndex = expired.last?.lastIndex ?? expiredIndex
         spans.removeFirst(expired.count)
+        tail.expire(through: expiredIndex)
         vacancies.removeAll { [expiredIndex] in $0.index <= expiredIndex }
         let count: Int = segments.lastIndex { $0.begin <= expiredIndex } ?? 0
         defer { segments.removeFirst(count) }
         return Array(segments.prefix(count))
+    }
+
+    /// Records that the tail has become deferred rows of the segment. Those can only expire together, so their spans merge.
+    mutating func closeTail() {
+        defer { tail.close() }
+        guard let first = tail.appends.first, var merged = spans.last,
+            let position = spans.firstIndex(where: { $0.lastIndex >= first.index })
+        else { return }
+        merged.firstTime = spans[position].firstTime
+        merged.byteCount = spans[position...].reduce(0) { $0 + $1.byteCount }
+        spans.replaceSubrange(position..., with: [merged])
     }
 
     // MARK: Names

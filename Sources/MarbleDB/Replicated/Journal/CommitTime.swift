@@ -1,6 +1,7 @@
 import Foundation
 import MarbleArrow
 import MarbleArrowNIO
+import MarbleReplication
 import NIOCore
 
 /// A time on the clock of the root's leader.
@@ -41,10 +42,18 @@ package struct CommitTime: Sendable, Comparable {
         )
     }
 
+    /// Whether a payload has a time, and the leader's permission to open a `JournalTail`.
+    static func mayOpenTail(_ payload: ByteBuffer) -> Bool {
+        guard CommandFormat.operation(of: payload) == .timed else { return false }
+        let flags: UInt8? = payload.getInteger(at: payload.readerIndex + CommandFormat.layoutOffset)
+        return (flags ?? 0) & CommandFormat.opensTailFlag != 0
+    }
+
     /// Adds the time to those commands that a journal needs it for. The clock is read only if there is one.
     static func stamp(
-        _ payloads: [ByteBuffer], in catalog: SharedCatalog, now: () -> CommitTime
+        _ payloads: [ByteBuffer], in database: Database, now: () -> CommitTime
     ) -> [ByteBuffer] {
+        let catalog: SharedCatalog = database.catalog
         let hasJournals: Bool = catalog.withLock { !$0.journals.isEmpty }
         func needsTime(_ payload: ByteBuffer) -> Bool {
             guard hasJournals || CommandFormat.operation(of: payload)?.isWrite == false,
@@ -61,8 +70,17 @@ package struct CommitTime: Sendable, Comparable {
                         == true
             }
         }
+        func allowsTail(_ payload: ByteBuffer) -> Bool {
+            guard let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(payload)),
+                prefix.operation.isWrite, !prefix.hasPieces
+            else { return false }
+            return catalog.withLock { $0.byID[prefix.tableID] }?.supportsJournalTail == true
+                && database.membersHave(.journalTails)
+        }
         guard payloads.contains(where: needsTime) else { return payloads }
         let time: CommitTime = now()
-        return payloads.map { needsTime($0) ? CommandEncoder.timed($0, at: time) : $0 }
+        return payloads.map {
+            needsTime($0) ? CommandEncoder.timed($0, at: time, mayOpenTail: allowsTail($0)) : $0
+        }
     }
 }

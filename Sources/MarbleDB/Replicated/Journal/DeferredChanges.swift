@@ -24,9 +24,7 @@ struct DeferredChanges: Sendable {
         noting lookups: KeyLookups?
     ) throws -> DeferredRows {
         let blank: ArrowRecordBatch = encoder.blank
-        let placeholder: ArrowRecordBatch = try encoder.rows(
-            of: ReplacedRows.none(of: blank.slice(offset: 0, length: 1), blank: blank)[0], .gap,
-            heading: JournalEncoder.heading(.gap, at: index, time: time, rowCount: 1))
+        let placeholder: ArrowRecordBatch = try encoder.placeholder(at: index, time: time)
         return DeferredRows(
             placeholder: placeholder, sources: steps.map(\.rows) + [before],
             byteCount: steps.reduce(0) { $0 + $1.rows.byteCount }

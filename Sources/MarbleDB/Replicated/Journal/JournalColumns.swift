@@ -153,6 +153,13 @@ struct JournalEncoder: Sendable {
         ]
     }
 
+    /// The row that stands for deferred rows until they are written.
+    func placeholder(at index: UInt64, time: CommitTime) throws(ArrowError) -> ArrowRecordBatch {
+        try rows(
+            of: ReplacedRows.none(of: blank.slice(offset: 0, length: 1), blank: blank)[0], .gap,
+            heading: Self.heading(.gap, at: index, time: time, rowCount: 1))
+    }
+
     /// - Parameter part: its written rows may lack columns, which become null.
     func rows(of part: ReplacedRows, _ operation: TableChange.Operation, heading: [ArrowArray])
         throws(ArrowError) -> ArrowRecordBatch

@@ -29,6 +29,7 @@ final class JournalWriter: Sendable {
     /// By the table ID of the segment.
     private let encoders = Mutex<[UInt64: JournalEncoder]>([:])
     private let entryMicroseconds = Atomic<Int64>(0)
+    private let entryTailFlag: Atomic<Bool> = Atomic(false)
 
     init(_ catalog: SharedCatalog, storage: TableStorage) {
         self.catalog = catalog
@@ -41,8 +42,76 @@ final class JournalWriter: Sendable {
         set { entryMicroseconds.store(newValue.microseconds, ordering: .relaxed) }
     }
 
+    /// Whether the entry that is being applied may open a journal's tail.
+    var mayOpenTail: Bool {
+        get { entryTailFlag.load(ordering: .relaxed) }
+        set { entryTailFlag.store(newValue, ordering: .relaxed) }
+    }
+
     /// Releases what it keeps of segments. Call it when segments have left the catalog.
     func forgetSegments() { encoders.withLock { $0 = [:] } }
+
+    // MARK: The tail
+
+    /// Closes the tail unless it can take a write.
+    func closeTail(of table: Table, before operation: CommandOperation) {
+        guard table.supportsJournalTail else { return }
+        let mustClose: Bool = catalog.withLock { catalog in
+            guard let tail = catalog.journals[table.name]?.tail, tail.isOpen else { return false }
+            return operation == .delete || tail.isFull || catalog.needsCommitTimes(of: table.name)
+        }
+        if mustClose { closeTail(of: table) }
+    }
+
+    /// Has the rows of an open tail written to the segment in the background, so that the table may change in any way.
+    func closeTail(of table: Table) {
+        guard let appends = catalog.withLock({ $0.journals[table.name]?.tail.appends }),
+            let last = appends.last, let encoder = encoder(of: table),
+            let store = encoder.segment.ordinary as? AppendTable
+        else { return }
+        storage.changing(encoder.segment) {
+            // A failed table lacks the rows, and nobody reads its journal.
+            if let failure = table.failure {
+                storage.failedTables.fail(encoder.segment, with: failure)
+                return store.seal()
+            }
+            let rows = TailRows(
+                appends: appends[...], capture: table.store.capture(), tableSchema: table.schema,
+                segmentSchema: encoder.segment.schema)
+            precondition(
+                rows.capture.rowCount == last.rows.upperBound, "a tail ends with its table")
+            orFail {
+                let placeholder = try encoder.placeholder(at: last.index, time: last.time)
+                try store.append(
+                    deferred: rows.deferred(placeholder: placeholder), version: last.index)
+            }
+        }
+        // A reader that finds the tail closed must find its rows in the segment.
+        catalog.withLock { $0.journals[table.name]?.closeTail() }
+    }
+
+    private func belongsInTail(_ pending: Pending) -> Bool {
+        guard pending.table.supportsJournalTail else { return false }
+        let isAppend = pending.operation == .upsert || pending.operation == .insert
+        let mayOpen = isAppend && mayOpenTail && storage.isBulk(pending.size)
+        return catalog.withLock { catalog in
+            guard let tail = catalog.journals[pending.table.name]?.tail else { return false }
+            precondition(isAppend || !tail.isOpen, "only an append may find the tail open")
+            return tail.isOpen
+                || mayOpen && tail.isUnused && !catalog.needsCommitTimes(of: pending.table.name)
+        }
+    }
+
+    private func addToTail(_ pending: Pending, at index: RaftIndex, time: CommitTime) {
+        let (name, end) = (pending.table.name, pending.table.store.capture().rowCount)
+        let append = JournalTail.Append(
+            index: index, time: time, operation: pending.operation,
+            rows: end - pending.size.rowCount..<end, byteCount: pending.size.byteCount)
+        catalog.withLock { catalog in
+            guard let lastIndex = catalog.journals[name]?.lastIndex else { return }
+            catalog.journals[name]?.tail.add(append, after: lastIndex)
+        }
+    }
 
     // MARK: Before the change
 
@@ -209,7 +278,7 @@ final class JournalWriter: Sendable {
     /// Records a write that has taken effect. `TableStorage` must have accounted for it, because this may seal its table.
     func append(_ pending: Pending?, at index: RaftIndex) {
         guard let pending else { return }
-        let (table, segment): (Table, Table) = (pending.table, pending.encoder.segment)
+        let table: Table = pending.table
         let entryTime: CommitTime = entryTime
         let known = catalog.withLock { catalog in
             catalog.journals[table.name].map { ($0.time, $0.rowByteCount) }
@@ -220,6 +289,22 @@ final class JournalWriter: Sendable {
             rowByteCount = Self.mean(rowByteCount, after: pending.size)
         }
         let sizes = sizes(of: pending, rowByteCount: rowByteCount)
+        if belongsInTail(pending) {
+            addToTail(pending, at: index, time: time)
+        } else {
+            store(pending, at: index, time: time, byteCount: sizes.memory)
+        }
+        catalog.withLock { catalog in
+            catalog.journals[table.name]?.time = time
+            catalog.journals[table.name]?.rowByteCount = rowByteCount
+            catalog.journals[table.name]?.add(
+                byteCount: sizes.counted, at: index, options: table.options)
+        }
+    }
+
+    /// Appends a change's rows to the segment.
+    private func store(_ pending: Pending, at index: RaftIndex, time: CommitTime, byteCount: Int) {
+        let segment: Table = pending.encoder.segment
         storage.changing(segment) {
             orFail {
                 let heading: [ArrowArray] = try JournalEncoder.heading(
@@ -236,14 +321,14 @@ final class JournalWriter: Sendable {
                 }
                 // Replicas divide the rows differently, so only the whole change may count towards a seal.
                 for position in pieces.indices {
-                    pieces[position].countedByteCount = position == 0 ? sizes.memory : 0
+                    pieces[position].countedByteCount = position == 0 ? byteCount : 0
                 }
                 guard let store = segment.partitioned else {
-                    return Self.append(pieces, byteCount: sizes.memory, to: segment, at: index)
+                    return Self.append(pieces, byteCount: byteCount, to: segment, at: index)
                 }
                 let write = ShardedWrite(
                     pieces: pieces, missingShards: pending.missingShards,
-                    rowCount: pending.size.rowCount, byteCount: sizes.memory)
+                    rowCount: pending.size.rowCount, byteCount: byteCount)
                 let losesCopy: Bool = write.missingShards.contains(where: store.isFollowing)
                 _ = try store.write(write, as: .upsert, version: index)
                 if losesCopy { storage.distribution.noteCopies(in: catalog.current) }
@@ -251,12 +336,6 @@ final class JournalWriter: Sendable {
         }
         // No node knows the size of all expired rows, so they leave the memory at once.
         if pending.operation == .expired { storage.changing(segment) { segment.store.seal() } }
-        catalog.withLock { catalog in
-            catalog.journals[table.name]?.time = time
-            catalog.journals[table.name]?.rowByteCount = rowByteCount
-            catalog.journals[table.name]?.add(
-                byteCount: sizes.counted, at: index, options: table.options)
-        }
     }
 
     private static func mean(_ rowByteCount: Int, after write: (rowCount: Int, byteCount: Int))

@@ -19,6 +19,7 @@ struct ExpiryStateMachine: Sendable {
             let expiry = table.options.retention?.expiry(at: time, in: table.schema)
         else { return 0 }
         defer { catalog.changes.note(table) }
+        journal.closeTail(of: table)
         let expired: JournalWriter.Pending? = journal.prepare(expiry, of: table)
         let rowCount: Int
         do throws(StoreError) {

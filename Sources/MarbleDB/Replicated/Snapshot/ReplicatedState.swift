@@ -128,7 +128,7 @@ struct ReplicatedState: Sendable {
             hash.combine(rows.contentHash(isKeyed: table.isKeyed))
         }
         for record in ChangeJournal.records(of: catalog.current.journals) + catalog.objects.records
-            + catalog.positions.records
+            + catalog.positions.records + JournalTail.records(of: catalog.current.journals)
         {
             record.withUnsafeReadableBytes { hash.combine($0) }
         }

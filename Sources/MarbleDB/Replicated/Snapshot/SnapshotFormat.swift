@@ -36,6 +36,8 @@ enum SnapshotFormat {
         case position = 22
         /// Follows the sessions, with a part of the `ImportLedger`.
         case imports = 27
+        /// Follows the journals, with a `JournalTail`.
+        case journalTail = 28
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -57,6 +59,8 @@ enum SnapshotFormat {
     static let scaleIncrement: UInt32 = 48
     /// Added to any of these if the snapshot has an `ImportLedger`.
     static let importsIncrement: UInt32 = 96
+    /// Added to any of these if the snapshot has a `JournalTail`.
+    static let tailsIncrement: UInt32 = 192
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -73,6 +73,9 @@ struct SnapshotReader {
         while let journal = try take(.journal, from: source) {
             try ChangeJournal.restore(journal, into: &catalog)
         }
+        while let tail = try take(.journalTail, from: source) {
+            try JournalTail.restore(tail, into: &catalog, incomplete: losses.map(\.table.id))
+        }
         while let object = try take(.object, from: source) { try catalog.objects.restore(object) }
         while let position = try take(.position, from: source) {
             try catalog.positions.restore(position)
@@ -107,6 +110,7 @@ struct SnapshotReader {
             + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
             + SnapshotFormat.objectsIncrement + SnapshotFormat.positionsIncrement
             + SnapshotFormat.scaleIncrement + SnapshotFormat.importsIncrement
+            + SnapshotFormat.tailsIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,

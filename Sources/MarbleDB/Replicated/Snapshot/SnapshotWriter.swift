@@ -83,9 +83,10 @@ struct DatabaseCapture: RaftSnapshotCapture {
         let scaleIncrement: UInt32 = memtableScale == .one ? 0 : SnapshotFormat.scaleIncrement
         let importsIncrement: UInt32 =
             sessions.imports.isEmpty ? 0 : SnapshotFormat.importsIncrement
+        let tails: [ByteBuffer] = JournalTail.records(of: journals)
         let increments: [UInt32] = [
             increment, streamIncrement, objectsIncrement, positionsIncrement, scaleIncrement,
-            importsIncrement,
+            importsIncrement, tails.isEmpty ? 0 : SnapshotFormat.tailsIncrement,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion
@@ -131,6 +132,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         for record in ChangeJournal.records(of: journals) {
             try Self.write(.journal, record, to: sink)
         }
+        for record in tails { try Self.write(.journalTail, record, to: sink) }
         for record in objects.records { try Self.write(.object, record, to: sink) }
         for record in positions.records { try Self.write(.position, record, to: sink) }
         try writeStreams(to: sink)

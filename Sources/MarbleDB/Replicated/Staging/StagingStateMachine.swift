@@ -66,6 +66,7 @@ struct StagingStateMachine: Sendable {
     /// Other nodes do the same, so an error fails this node, or the table of a lost file.
     private func moveRows(of change: StagedTableChange, at index: RaftIndex) throws(DatabaseError) {
         let table: Table = change.table
+        journal.closeTail(of: table)
         // Another write's batch in parts has noted the rows that it will replace, so it is staged again afterward.
         let interrupted: StagedBatch? = definitions.rows.staged.flatMap {
             $0.table.id == table.id ? $0 : nil

@@ -163,6 +163,7 @@ struct TransactionStateMachine: Sendable {
         var rowCount = countedRows ?? 0
         for (table, newID) in truncated {
             if !table.isDistributed { rowCount += table.store.capture().rowCount }
+            rows.journal.closeTail(of: table)
             let empty = try definitions.empty(table, as: newID, at: entry.index)
             rows.journal.append(.truncate, to: empty, at: entry.index)
             for position in ordered.indices where ordered[position].table === table {

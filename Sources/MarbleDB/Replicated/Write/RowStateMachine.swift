@@ -221,6 +221,7 @@ final class RowStateMachine: Sendable {
         }
         var batches: [ArrowRecordBatch] = [batch]
         if command.part == nil { try checkUnique(batches, of: command, in: table) }
+        journal.closeTail(of: table, before: command.operation)
         var confirmed: JournalWriter.Pending?
         defer { journal.append(confirmed, at: version) }
         let unsealedByteCount = table.store.changes.memoryByteCount
