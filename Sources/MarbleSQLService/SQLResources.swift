@@ -13,6 +13,8 @@ package final class SQLResources: Sendable {
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<StatementDescription>()
     let reboundViews: ReboundViews = ReboundViews()
+    /// By the ID of a materialized view and one of its sources: the column lists by which it looks up rows.
+    let viewLookups: BoundedCache<[String], [[String]]> = BoundedCache(costMax: 10_000)
     let functions: NIOLockedValueBox<FunctionCatalog?> = NIOLockedValueBox(nil)
 
     package init(

@@ -19,7 +19,8 @@ struct RefreshService: Sendable {
         let workspace = RefreshWorkspace(view, call, state: state, service: self)
         let columns = view.tables[request.table]?.schema.fields.map(\.name) ?? []
         let run = PlanRun(
-            view.plan, view: (request.table, columns), stageTables: request.stageTables)
+            view.plan, view: (request.table, columns), stageTables: request.stageTables,
+            relations: view.relations)
         do {
             try await workspace.addChanges(of: request, sent: sent[...])
             let count = try await run.refresh(

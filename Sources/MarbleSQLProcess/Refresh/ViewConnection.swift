@@ -33,6 +33,8 @@ final class ViewConnection: @unchecked Sendable {
     let connection: SQLConnection
     /// The sources and the view's own tables.
     private(set) var tables: [String: TableSlot] = [:]
+    /// Their items of `FROM`.
+    private(set) var relations: [String: String] = [:]
     private let database: SQLDatabase
     private let schemas: [String: Data]
     private var slots: [(slot: TableSlot, number: Int64)] = []
@@ -54,7 +56,7 @@ final class ViewConnection: @unchecked Sendable {
         for table in tables {
             let slot = TableSlot(name: table.name, schema: try table.decodedSchema())
             self.tables[table.name] = slot
-            try SQLScanFunction.createView(table.name, of: add(slot), slot.schema, on: connection)
+            relations[table.name] = add(slot)
         }
     }
 
@@ -72,7 +74,7 @@ final class ViewConnection: @unchecked Sendable {
         }
     }
 
-    /// A slot for a scratch table, and its item of `FROM`. A view for it would make DuckDB discard all plans of the connection.
+    /// A slot for a scratch table, and its item of `FROM`.
     func occupy(with table: any SQLTableSource) -> (slot: TableSlot, sql: String) {
         if let free = scratch[table.schema.fields]?.first(where: { $0.slot.table == nil }) {
             free.slot.table = table
@@ -80,7 +82,7 @@ final class ViewConnection: @unchecked Sendable {
         }
         let slot = TableSlot(name: table.name, schema: table.schema)
         slot.table = table
-        let added = (slot, "(\(SQLScanFunction.query(add(slot), slot.schema)))")
+        let added = (slot, add(slot))
         scratch[slot.schema.fields, default: []].append(added)
         return added
     }
@@ -113,9 +115,10 @@ final class ViewConnection: @unchecked Sendable {
         queries[query.text.exact] = query
     }
 
-    private func add(_ slot: TableSlot) -> Int64 {
+    /// Returns an item of `FROM`. DuckDB would plan a query again each time if it read a temporary view.
+    private func add(_ slot: TableSlot) -> String {
         let number = database.add(slot)
         slots.append((slot, number))
-        return number
+        return "(\(SQLScanFunction.query(number, slot.schema)))"
     }
 }

@@ -88,7 +88,9 @@ final class NodeTable: SQLTableSource {
         traits.keyCountMax =
             table.recordsReads
             ? recordedKeyCountMax
-            : max(rowCount / (table.hasRemoteRows ? 16 : table.isLookedUp ? 32 : 256), 1024)
+            : max(
+                rowCount / (table.hasRemoteRows ? 16 : table.isLookedUp ? 32 : 256),
+                table.isLookedUp ? 2048 : 1024)
         traits.hasBounds = !isCountedByScan && !table.hasRemoteRows
         traits.hasHolders = table.hasRemoteRows && !isNumbered
         return traits

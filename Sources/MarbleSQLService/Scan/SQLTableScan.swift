@@ -18,6 +18,8 @@ struct SQLTableScan {
 
     /// A message costs more than DuckDB needs for a batch of numbers, so one message names several.
     private static let stretchCountMax: Int = 64
+    /// For the same reason, a short scan joins small batches.
+    private static let joinedByteCountMax: Int = 256 << 10
 
     /// The keys outside of which the statement needs no row.
     func keys() throws -> ArrowRecordBatch? {
@@ -75,7 +77,17 @@ struct SQLTableScan {
         var pending: SQLStoredRows?
         // The first rows go out at once, for a query that needs few.
         var stretchCountMax: Int = request.isShort ? Self.stretchCountMax : 1
+        var (small, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
         func flush() async throws {
+            if case let batches = exchange(&small, with: []), !batches.isEmpty {
+                byteCount = 0
+                // Joining nested values can exceed a limit of their type.
+                for batch in batches.count == 1
+                    ? batches : (try? [.concatenate(batches)]) ?? batches
+                {
+                    try await writer.write(FlightData(batch: batch), isFollowed: request.isShort)
+                }
+            }
             guard let rows = pending.take() else { return }
             stretchCountMax = min(stretchCountMax * 8, Self.stretchCountMax)
             try await writer.write(
@@ -84,8 +96,12 @@ struct SQLTableScan {
         while let next = try scan.nextStored() {
             switch next {
             case .batch(let batch):
-                try await flush()
-                try await writer.write(FlightData(batch: batch), isFollowed: request.isShort)
+                if pending != nil || byteCount + batch.byteCount > Self.joinedByteCountMax {
+                    try await flush()
+                }
+                small.append(batch)
+                byteCount += batch.byteCount
+                if !request.isShort { try await flush() }
             case .stored(let place):
                 // The state keeps the file where it is.
                 let path: String = "\(database.storage.tableDirectory ?? ".")/\(place.file)"

@@ -54,7 +54,7 @@ struct ViewTables: Sendable {
         for name in Set(sources.map(\.table)).sorted() {
             guard let table = try? host.database.catalog.outline(of: name) else { continue }
             let lookups: [[String]] = try host.database.catalog.views.readers(of: name).flatMap {
-                try ViewProgram($0).lookups(in: .source(name))
+                try self.lookups(of: $0, in: name)
             }
             let needed: [[String]] = Self.indexable(lookups, in: table.schema)
             for columns in needed
@@ -79,6 +79,14 @@ struct ViewTables: Sendable {
                 _ = try? await host.apply(.index(table: name, IndexChange(.dropIndex, index)))
             }
         }
+    }
+
+    /// Each `REFRESH` checks the indexes, and decoding the plans would be a large part of its cost.
+    private func lookups(of view: MaterializedView, in source: String) throws -> [[String]] {
+        if let known = sql.resources.viewLookups[[view.id, source]] { return known }
+        let lookups = try ViewProgram(view).lookups(in: .source(source))
+        sql.resources.viewLookups.insert(lookups, for: [view.id, source])
+        return lookups
     }
 
     private static func indexable(_ lookups: [[String]], in schema: ArrowSchema) -> [[String]] {

@@ -2,14 +2,19 @@
 struct OperatorSQL {
     let plan: ViewPlan
     private let tables: [Node: String]
+    /// The items of `FROM` for the tables that queries don't read by name.
+    let relations: [String: String]
 
-    init(_ plan: ViewPlan, stageTables: [String]) {
+    init(_ plan: ViewPlan, stageTables: [String], relations: [String: String]) {
+        self.relations = relations
         (self.plan, tables) = (
             plan, Dictionary(uniqueKeysWithValues: zip(plan.stages, stageTables))
         )
     }
 
     func table(of stage: Node) -> String { tables[stage] ?? "" }
+
+    func relation(_ table: String) -> String { relations[table] ?? table.quotedName }
 
     static func select(_ items: [String], weight: String = "marble_w", from source: String)
         -> String
@@ -21,10 +26,10 @@ struct OperatorSQL {
     func rows(of node: Node) -> String {
         switch plan[node].kind {
         case .source(let table, _):
-            Self.select(storedColumns(of: node), weight: "1", from: table.quotedName)
+            Self.select(storedColumns(of: node), weight: "1", from: relation(table))
         case .constant(let sql): Self.select(plan[node].columns, weight: "1", from: sql)
         case .aggregate, .window:
-            Self.select(plan[node].columns, weight: "1", from: table(of: node).quotedName)
+            Self.select(plan[node].columns, weight: "1", from: relation(table(of: node)))
         case .join(let join): joining(rows(of: join.left), rows(of: join.right), by: join, as: node)
         case .project, .union: applying(node, to: plan[node].inputs.map(rows))
         }

@@ -9,8 +9,11 @@ package struct PlanRun {
     private var plan: ViewPlan { sql.plan }
     private var columns: [Column] { plan[plan.root].columns }
 
-    package init(_ plan: ViewPlan, view: Table, stageTables: [String]) {
-        (sql, self.view) = (OperatorSQL(plan, stageTables: stageTables), view)
+    /// - Parameter relations: the items of `FROM` for the tables that queries don't read by name.
+    package init(
+        _ plan: ViewPlan, view: Table, stageTables: [String], relations: [String: String] = [:]
+    ) {
+        (sql, self.view) = (OperatorSQL(plan, stageTables: stageTables, relations: relations), view)
     }
 
     /// Computes all rows.
@@ -78,6 +81,6 @@ package struct PlanRun {
         OperatorSQL.select(
             zip(view.columns, columns).map {
                 "\(table.columns.contains($0) ? $0.quotedName : plan.null(like: $1)) AS \($1)"
-            }, weight: "1", from: table.name.quotedName)
+            }, weight: "1", from: sql.relation(table.name))
     }
 }

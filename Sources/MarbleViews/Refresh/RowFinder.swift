@@ -68,7 +68,7 @@ struct RowFinder {
         }
         // A scan takes a limited number of keys, and none if one of them is null.
         let values: String =
-            "SELECT DISTINCT \(lookup.keys.map(\.values).distinct.list) FROM \(keys.name)"
+            "SELECT \(keys.isSmall ? "" : "DISTINCT ")\(lookup.keys.map(\.values).distinct.list) FROM \(keys.name)"
         let nullable: [Lookup.Key] = lookup.keys.filter {
             $0.matchesNulls && keys.columnsWithNulls.contains($0.values)
         }

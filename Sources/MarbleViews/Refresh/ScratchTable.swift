@@ -34,6 +34,8 @@ package struct ScratchTable: Sendable {
     }
 
     var rowCount: Int { summary.rowCount }
+    /// Whether removing duplicates would cost more than it saves. Any scan takes so many keys.
+    var isSmall: Bool { rowCount <= 2048 }
     var insertedCount: Int { summary.insertedCount }
     var removedCount: Int { summary.removedCount }
     var columnsWithNulls: Set<String> { summary.columnsWithNulls }

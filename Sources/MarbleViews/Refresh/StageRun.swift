@@ -1,3 +1,5 @@
+internal import MarbleArrow
+
 /// Derives the change of an aggregate's or a window's table from the change of its input.
 struct StageRun {
     private typealias Part = ScratchUnion.Part
@@ -6,8 +8,18 @@ struct StageRun {
     let node: Node
     let workspace: any Workspace
 
+    /// An index finds more rows of a partition faster than their primary keys do.
+    private static let lookedUpRowCounts: ClosedRange<Int> = 2...8
+
     private var stage: StageSQL { StageSQL(plan: sql.plan, node: node) }
     private var lookup: Lookup { Lookup(inputOf: node, in: sql.plan) }
+    /// Set if each partition stores at most `limit` rows.
+    private var top: (window: Window, limit: Int)? {
+        guard case .window(let window) = sql.plan[node].kind,
+            window.definitions[0].sql.hasPrefix("row_number")
+        else { return nil }
+        return window.limit.map { (window, $0) }
+    }
     private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
     /// Merges the change into the stored states, and recomputes the groups for which that is impossible.
@@ -35,7 +47,11 @@ struct StageRun {
 
     /// Recomputes the groups or partitions that a change affects.
     func recomputing(for change: ScratchTable) async throws -> ScratchTable {
-        let groups = try await workspace.store(stage.groups(of: change.name))
+        var (change, groups) = (change, try await workspace.store(stage.groups(of: change)))
+        if let relevant = try await relevantRows(of: change, in: groups) {
+            guard relevant.rowCount > 0 else { return relevant }
+            (change, groups) = (relevant, try await workspace.store(stage.groups(of: relevant)))
+        }
         let old = try await stored(for: groups)
         let rows =
             if case .window(let window) = sql.plan[node].kind, window.limit != nil {
@@ -45,6 +61,18 @@ struct StageRun {
         guard old.rowCount > 0 else { return new }
         return try await union.of(
             [Part(table: old), Part(table: new)], as: stage.columns, cancels: true)
+    }
+
+    /// Most changes rank below a full top N, which its last row alone shows. Nil if that test is impossible or not worth its cost.
+    private func relevantRows(of change: ScratchTable, in groups: ScratchTable) async throws
+        -> ScratchTable?
+    {
+        guard let (window, limit) = top, limit > 1, let follows = stage.follows(in: window),
+            let last = try await lookUp(groups, rows: limit...limit),
+            4 * last.rowCount >= groups.rowCount
+        else { return nil }
+        return try await workspace.store(
+            stage.relevant(change.name, last: last.name, follows: follows))
     }
 
     /// The rows among which the affected partitions have their top N.
@@ -80,15 +108,35 @@ struct StageRun {
 
     /// The stored rows that have the `marble_key` of some rows, as removed rows.
     private func stored(for groups: ScratchTable) async throws -> ScratchTable {
-        let table = sql.table(of: node)
-        if let keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values(),
-            let rows = try await workspace.rows(withKeys: keys, of: table, columns: stage.columns)
-        {
-            return try await workspace.store(WeightedBatch(rows, weight: -1))
-        }
+        let numbers = top.flatMap { Self.lookedUpRowCounts.contains($0.limit) ? 1...$0.limit : nil }
+        if let rows = try await lookUp(groups, rows: numbers) { return rows }
         return try await workspace.store(
             OperatorSQL.select(
                 stage.columns, weight: "-1",
-                from: "\(table.quotedName) SEMI JOIN \(groups.name) USING (marble_key)"))
+                from:
+                    "\(sql.relation(sql.table(of: node))) SEMI JOIN \(groups.name) USING (marble_key)"
+            ))
+    }
+
+    /// The same by primary key, for the rows with some numbers; nil if only a query can find them.
+    private func lookUp(_ groups: ScratchTable, rows numbers: ClosedRange<Int>?) async throws
+        -> ScratchTable?
+    {
+        guard var keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values()
+        else { return nil }
+        if let numbers {
+            keys = try ArrowRecordBatch(
+                schema: ArrowSchema(keys.schema.fields + [ArrowField("marble_row", .int64)]),
+                columns: [
+                    .concatenate(numbers.map { _ in keys.columns[0] }),
+                    ArrowArray(
+                        numbers.flatMap { repeatElement(Int64($0), count: groups.rowCount) }),
+                ])
+        }
+        guard
+            let rows = try await workspace.rows(
+                withKeys: keys, of: sql.table(of: node), columns: stage.columns)
+        else { return nil }
+        return try await workspace.store(WeightedBatch(rows, weight: -1))
     }
 }

@@ -71,15 +71,39 @@ package struct StageSQL {
             + "\(keys.clause("GROUP BY")) HAVING \(count) FILTER (marble_side < 0) >= \(limit) AND \(count) FILTER (marble_side > 0) < \(limit)"
     }
 
+    /// A condition that a row of `marble_l` follows the row of `marble_r` in a window's order; nil if that needs a sort.
+    ///
+    /// It is null if a null decides, and considers only the leading terms that are plain columns.
+    func follows(in window: Window) -> String? {
+        let directions = ["": ">", " NULLS FIRST": ">", " DESC": "<", " DESC NULLS FIRST": "<"]
+        return window.order.reversed().reduce(nil) { rest, term in
+            let column = String(term.prefix { $0 != " " })
+            guard column.isColumn, !plan.isNested(column),
+                !["BIT", "INTERVAL", "VARIANT"].contains(plan.type(of: column)),
+                let sign = directions[String(term.dropFirst(column.count))]
+            else { return nil }
+            let (left, right) = ("marble_l.\(column)", "marble_r.\(column)")
+            return "\(left) \(sign) \(right)"
+                + (rest.map { " OR \(left) = \(right) AND (\($0))" } ?? "")
+        }
+    }
+
+    /// The rows of a change that don't follow the last row of their partition's top N.
+    func relevant(_ change: String, last: String, follows: String) -> String {
+        let conditions = keys.map { "marble_l.\($0) IS NOT DISTINCT FROM marble_r.\($0)" }
+        return
+            "SELECT marble_l.* FROM \(change) AS marble_l LEFT JOIN \(last) AS marble_r ON \(conditions.conjunction) WHERE (\(follows)) IS NOT TRUE"
+    }
+
     /// The columns of a window's input that it stores.
     var passedColumns: [Column] {
         plan[node].columns.filter(plan[plan[node].inputs[0]].columns.contains)
     }
 
-    /// The groups or partitions that some rows belong to.
-    func groups(of rows: String) -> String {
-        OperatorSQL.select([key] + keys, weight: "1", from: keys.isEmpty ? "(SELECT 1)" : rows)
-            + keys.clause("GROUP BY")
+    /// The groups or partitions that some rows belong to, possibly repeated.
+    func groups(of rows: ScratchTable) -> String {
+        OperatorSQL.select([key] + keys, weight: "1", from: keys.isEmpty ? "(SELECT 1)" : rows.name)
+            + (rows.isSmall ? "" : keys.clause("GROUP BY"))
     }
 
     /// For each group of a change, the states of its new rows, and those of its removed rows.

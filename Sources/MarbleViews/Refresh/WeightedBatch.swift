@@ -63,7 +63,7 @@ package struct WeightedBatch: Sendable {
 
     mutating func keep(_ rows: [Int]) throws {
         guard rows.count < weights.count else { return }
-        columns = try columns.map { try $0.take(rows: rows) }
+        if !columns.isEmpty { columns = try values().take(rows: rows).columns }
         weights = rows.map { weights[$0] }
     }
 
