@@ -14,8 +14,9 @@ final class RefreshMemory: Sendable {
 
     init(byteCountMax: Int) { self.byteCountMax = byteCountMax / 2 }
 
-    /// Returns false if intermediate results have no room for so many more bytes.
-    func reserve(_ byteCount: Int) -> Bool {
+    /// Returns false if intermediate results have no room for so many more bytes. One refresh leaves a quarter to the others.
+    func reserve(_ byteCount: Int, beside ownByteCount: Int) -> Bool {
+guard ownByteCount + byteCount <= byteCountMax / 4 * 3 else { return false }
         guard scratchByteCount.add(byteCount, ordering: .relaxed).newValue > byteCountMax else {
             return true
         }

@@ -22,7 +22,7 @@ struct RefreshService: Sendable {
             view.plan, view: (request.table, columns), stageTables: request.stageTables,
             relations: view.relations)
         do {
-            try await workspace.addChanges(of: request, sent: sent[...])
+            try await workspace.addChanges(of: request, sent: &sent)
             let count = try await run.refresh(
                 in: workspace, isPartitioned: request.isPartitioned,
                 expiryMicroseconds: request.expiryMicroseconds)

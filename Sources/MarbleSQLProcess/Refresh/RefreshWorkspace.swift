@@ -34,7 +34,7 @@ final class RefreshWorkspace: Workspace {
 
     deinit { service.memory.release(reservedByteCount) }
 
-    func addChanges(of request: RefreshRequest, sent: consuming ArraySlice<ArrowRecordBatch>)
+    func addChanges(of request: RefreshRequest, sent: inout [ArrowRecordBatch])
         async throws
     {
         for case (let source, let changes?) in zip(request.sources, request.changes) {
@@ -182,7 +182,7 @@ final class RefreshWorkspace: Workspace {
             held += batches
             let byteCount = batches.reduce(0) { $0 + $1.byteCount }
             if !isSpilled, reservedByteCount - reservedBefore + byteCount <= Self.tableByteCountMax,
-                service.memory.reserve(byteCount)
+                service.memory.reserve(byteCount, beside: reservedByteCount)
             {
                 return reservedByteCount += byteCount
             }

@@ -10,11 +10,12 @@ internal import Synchronization
 package final class SQLViewEvaluator: ViewEvaluator {
     private let sql: SQLService
     private let knownVersion: Mutex<String?> = Mutex(nil)
-    /// The IDs of the views for which a refresh has exceeded the memory of small statements.
-    private let exhausted: Mutex<Set<String>> = Mutex([])
+/// By the ID of a view: how many further refreshes count as large, because a recent one has examined many rows or lacked memory.
+private let largeCounts: BoundedCache<String, Int> = BoundedCache(costMax: 10_000)
 
-    /// So many changes gain from several threads.
-    private static let largeRowCountMin: Int = 500_000
+/// So many rows gain from several threads.
+private static let largeRowCountMin: Int = 500_000
+private static let largeCountMax: Int = 16
 
     package init(host: any SQLHost, resources: SQLResources) {
         var host: any SQLHost = host
@@ -46,15 +47,20 @@ package final class SQLViewEvaluator: ViewEvaluator {
     }
 
     private func applyChanges(of refresh: ViewRefresh) async throws {
-        let id = refresh.view.id
+        let (id, remaining) = (refresh.view.id, largeCounts[refresh.view.id] ?? 0)
+var isExhausted = false
+defer {
+let wasLarge = isExhausted || refresh.examinedRowCount >= Self.largeRowCountMin
+largeCounts.insert(wasLarge ? Self.largeCountMax : max(remaining - 1, 0), for: id)
+}
         let isLarge =
             refresh.examinedRowCount >= Self.largeRowCountMin
             || refresh.appended.values.contains(where: \.isLarge)
-            || exhausted.withLock { $0.contains(id) }
+            || remaining > 0
         do { try await RefreshExchange(refresh, sql: sql).run(isLarge: isLarge) } catch let error
             as FlightError where error.reason == .outOfMemory && !isLarge
         {
-            _ = exhausted.withLock { $0.insert(id) }
+            isExhausted = true
             throw FlightError(.aborted, "the refresh is repeated with more memory", cause: error)
         }
     }

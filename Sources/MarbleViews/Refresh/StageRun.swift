@@ -10,6 +10,8 @@ struct StageRun {
 
     /// An index finds more rows of a partition faster than their primary keys do.
     private static let lookedUpRowCounts: ClosedRange<Int> = 2...8
+/// The rows of more keys would not fit into one message.
+private static let keyCountMax: Int = 1 << 17
 
     private var stage: StageSQL { StageSQL(plan: sql.plan, node: node) }
     private var lookup: Lookup { Lookup(inputOf: node, in: sql.plan) }
@@ -122,7 +124,7 @@ struct StageRun {
     private func lookUp(_ groups: ScratchTable, rows numbers: ClosedRange<Int>?) async throws
         -> ScratchTable?
     {
-        guard var keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values()
+        guard groups.rowCount * (numbers?.count ?? 1) <= Self.keyCountMax, var keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values()
         else { return nil }
         if let numbers {
             keys = try ArrowRecordBatch(

@@ -134,9 +134,10 @@ package struct StageSQL {
             case .min, .max:
                 merged.append("\(function)(\(value))")
                 let extreme = "\(function)(\(value))"
-                // A new row with the same value keeps the extreme, unless another state depends on the row that has it.
+                // A new row with the same value keeps the extreme, unless another state depends on the row that has it,
+// or equal values can differ, as 0.0 and −0.0 do.
                 let replaced =
-                    states.contains { $0.extreme == value }
+                    states.contains { $0.extreme == value } || ["FLOAT", "DOUBLE", "INTERVAL"].contains(where: { plan.type(of: value).contains($0) })
                     ? "" : " AND \(extreme) IS DISTINCT FROM \(extreme) FILTER (marble_w = 1)"
                 losses.append(
                     "\(extreme) IS NOT NULL AND \(extreme) IS NOT DISTINCT FROM \(extreme) FILTER (marble_w < 0)\(replaced)"

@@ -73,8 +73,13 @@ package struct WeightedBatch: Sendable {
 
     /// Whether equal values have the same representation in these fields and in others.
     package static func areAlike(_ fields: [ArrowField], _ others: [ArrowField]) -> Bool {
-        fields.elementsEqual(others) { $0.type == $1.type && $0.declaredType == $1.declaredType }
+        fields.elementsEqual(others) { $0.type == $1.type && $0.declaredType == $1.declaredType && !hasInterval($0) }
     }
+
+/// DuckDB drops the nanoseconds of an interval.
+private static func hasInterval(_ field: ArrowField) -> Bool {
+if case .interval = field.type { true } else { field.type.children.contains(where: hasInterval) }
+}
 
     /// The rows of several; nil unless their types are alike.
     static func union(_ all: [WeightedBatch]) throws -> WeightedBatch? {

@@ -21,7 +21,7 @@ struct SQLProcessCommand: AsyncParsableCommand {
 
     /// - Parameter quarters: of the memory and the disk space that SQL may take.
     private func database(
-        _ name: String, threadCount: Int, quarters: Int
+        _ name: String, threadCount: Int, quarters: Int, less reserved: Int = 0
     ) throws(FlightError) -> SQLDatabase {
         // DuckDB makes only the last folder.
         try? FileManager.default.createDirectory(
@@ -29,7 +29,7 @@ struct SQLProcessCommand: AsyncParsableCommand {
         return try SQLDatabase(
             libraryPath: library ?? DuckDBLibrary.defaultPath,
             limits: SQLLimits(
-                memoryByteCountMax: (memoryBytes - refreshBytes) / 4 * quarters,
+                memoryByteCountMax: memoryBytes / 4 * quarters - reserved,
                 threadCount: threadCount,
                 spillDirectory: "\(spillDirectory)/\(name)",
                 spillByteCountMax: spillBytes / 4 * quarters))
@@ -62,7 +62,7 @@ struct SQLProcessCommand: AsyncParsableCommand {
             // Each statement has a thread of the service.
             let database = try database("one", threadCount: 1, quarters: 1)
             let parallelDatabase = try self.database(
-                "many", threadCount: ProcessInfo.processInfo.activeProcessorCount, quarters: 3)
+                "many", threadCount: ProcessInfo.processInfo.activeProcessorCount, quarters: 3, less: refreshBytes)
             var configuration = FlightClientConfiguration(host: "localhost", port: 0)
             configuration.unixSocketPath = sockets.node
             configuration.messageByteCountMax = 1 << 30

@@ -1,0 +1,109 @@
+"""A kept plan depends on no row, and rows in the SQL process's memory give the same results as rows on the node."""
+
+from random import Random
+
+import pyarrow as pa
+import pytest
+from pyarrow import flight
+from view_session import RARELY, TOTALS, in_new_schema, session
+
+pytestmark = pytest.mark.cluster(size=1)
+
+QUERIES = [
+    TOTALS,
+    "select count(*) as c, min(n) as low, max(n) as high, max(note) as last from t",
+    "select note, count(*) as c from t where n > 100000 or n is null group by note",
+    "select t.id, n, label from t join labels on k = labels.id",
+    "select t.id, label from t left join labels on n = code",
+    "select id, k, n from t qualify row_number() over (partition by k order by n desc, id) <= 3",
+    "select k, n from t qualify row_number() over (partition by k order by n nulls first) <= 12",
+]
+
+
+@pytest.fixture
+def db(cluster, table):
+    with in_new_schema(cluster.nodes[0], table) as own:
+        yield own
+
+
+def create_all(db, count):
+    db.fill(count)
+    db.run(
+        "create table labels (id bigint primary key, code bigint, label varchar)",
+        "insert into labels select range, range * 2, 'a' from range(10)",
+    )
+    for number, query in enumerate(QUERIES):
+        db.create(f"v{number}", query, RARELY)
+
+
+def follow(db, *changes):
+    digest = "select count(*), sum(hash(r)) from ({}) r"
+    for change in changes:
+        db.run(change)
+        for name, query in db.queries.items():
+            db.run(f"refresh materialized view {name}")
+            assert db.sql(digest.format(f"from {name}")) == db.sql(digest.format(query)), (change, query)
+    assert {status["builds"] for status in db.statuses()} == {1}
+
+
+def test_kept_plans_are_right_after_bounds_sizes_and_columns_change(db):
+    create_all(db, 20_000)
+    db.flush("t")
+    lose_extremes = "delete from t where n in (select unnest([min(n), max(n)]) from t)"
+    follow(
+        db,
+        lose_extremes,
+        "update labels set label = 'b' where id = 1",
+        # These lie outside of all earlier bounds and join keys.
+        "insert into t select -range, 9, (range - 3) * 10 ** 15, repeat('z', 20 + range) from range(1, 6)",
+        "insert into t values (-9, null, null, null)",
+        lose_extremes,
+        "update labels set label = 'c', code = 10 ** 15 where id = 9",
+        "alter table t add column extra int default 1",
+        lose_extremes,
+        "alter table t drop column extra",
+        "delete from t where id > 20",
+        lose_extremes,
+        "insert into t select range, range % 5000, range, 'x' from range(100, 10000)",
+        "insert into labels select range, range, 'd' from range(10, 5000)",
+        "update labels set label = 'e' where id = 4000",
+    )
+
+
+def test_a_top_n_follows_changes_around_its_last_row(db):
+    create_all(db, 45)
+    random = Random(0)
+
+    def change():
+        values = (f"({id}, {id % 3}, {random.choice(['null', *range(8)])}, '')" for id in random.sample(range(60), 4))
+        return f"insert or replace into t values {', '.join(values)}"
+
+    follow(db, *(change() if step % 4 else f"delete from t where id % 11 = {step % 11}" for step in range(32)))
+
+
+def test_intermediate_results_can_exceed_their_memory(make_cluster):
+    with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
+        create_all(db, 10)
+        follow(
+            db,
+            "insert into t select range, range % 30000, range * 2, md5(range::varchar) from range(10, 120000)",
+            "update t set n = n - 7 where id % 2 = 0",
+        )
+
+
+@pytest.mark.parametrize(("kind", "old", "new"), [("interval", "1 month", "30 days"), ("double", "-0.0", "0.0")])
+def test_an_extreme_follows_an_update_to_an_equal_value(db, kind, old, new):
+    db.run(f"create table t (id int primary key, d {kind})", f"insert into t values (1, '{old}')")
+    db.create(query="select id, max(d)::varchar as top from t group by id", clauses=RARELY)
+    follow(db, f"update t set d = '{new}'")
+
+
+def test_a_row_with_an_interval_that_sql_rounds_is_removed(db):
+    rows = pa.table({"id": [1, 2, 3], "d": pa.array([(0, 0, 1500)] * 3, pa.month_day_nano_interval())})
+    rows = rows.replace_schema_metadata({"marble.primary_key": "id"})
+    writer, _ = db.client.do_put(flight.FlightDescriptor.for_path(db.stored("t")), rows.schema)
+    with writer:
+        writer.write_table(rows)
+    db.create("plain", "from t", RARELY)
+    db.create("top", "from t order by id limit 2", RARELY)
+    follow(db, "delete from t where id = 1")
