@@ -22,9 +22,10 @@ package struct ReadView: Sendable {
     ///
     /// - Parameter failure: converts the errors of `remote`, for modules that don't import the engine.
     package func state(
-        of names: [String]?, failure: @escaping @Sendable (EngineError) -> any Error = { $0 }
+        of names: [String]?, allowsCaseVariants: Bool = false,
+        failure: @escaping @Sendable (EngineError) -> any Error = { $0 }
     ) async throws -> DatabaseState {
-        let local = try database.reader.state(of: names)
+        let local = try database.reader.state(of: names, allowsCaseVariants: allowsCaseVariants)
         guard local.hasMissingShards else { return local }
         var builder = CutBuilder(reads: self, names: names, defersSizes: true)
         let cut = try await builder.consistent()
@@ -41,7 +42,7 @@ package struct ReadView: Sendable {
     ) async -> [(table: TableDescription, uncounted: ShardSet)] {
         let names = tables.filter { $0.partitionBy != nil }.map(\.name)
         guard database.isDistributed, !names.isEmpty else { return tables.map { ($0, []) } }
-        // Several names are refused if two of them differ only in case.
+        // Releases up to 0.4.0 refuse several names if two of them differ only in case.
         var builder = CutBuilder(reads: self, names: names.count == 1 ? names : nil)
         guard let cut = try? await builder.consistent() else {
             return tables.map { table in

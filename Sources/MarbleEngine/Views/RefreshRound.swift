@@ -107,6 +107,7 @@ struct RefreshRound {
             if isCommitDue {
                 await commit(evaluated.sorted())
                 startReady()
+                dismissStalled()
                 if !running.isEmpty { release(exchange(&exits, with: [])) }
             }
             guard !running.isEmpty, let event = await iterator.next() else { break }
@@ -133,13 +134,13 @@ struct RefreshRound {
             numbers[own.view.table] = members.count
             members.append(Member(refresher: refresher, plan: own, sources: sources))
         }
-        if let change = plan.definitionChange {
-            try await transactions.router.change(change)
+        if !plan.definitionChanges.isEmpty {
+            for change in plan.definitionChanges { try await transactions.router.change(change) }
             try await node.barrier.linearize()
             return .done
         }
         let snapshot = try await ReadView(node).state(
-            of: Set(members.flatMap(\.refresher.tables)).sorted()
+            of: Set(members.flatMap(\.refresher.tables)).sorted(), allowsCaseVariants: true
         ).byOwnNames
         var passes: [JournalPass.Key: JournalPass] = [:]
         for number in members.indices {
@@ -193,6 +194,23 @@ struct RefreshRound {
         }
     }
 
+    /// Leaves the views that only lack a slot to another round, if much slower views have all slots.
+    private mutating func dismissStalled() {
+        let stalled = waiting.filter {
+            members[$0].sources.allSatisfy(hasResult)
+                && runsOnlySlowViews(comparedTo: members[$0].plan.usualDuration)
+        }
+        for number in stalled { end(number, .lost) }
+    }
+
+    private func runsOnlySlowViews(comparedTo duration: Duration) -> Bool {
+        running.allSatisfy { number in
+            guard case .running(_, let since) = members[number].phase else { return false }
+            return max(node.runtime.now - since, members[number].plan.usualDuration)
+                > Self.patience + duration * 2
+        }
+    }
+
     private func hasResult(_ number: Int) -> Bool {
         switch members[number].phase {
         case .waiting, .running: false
@@ -232,6 +250,7 @@ struct RefreshRound {
     private mutating func handle(_ event: Event) {
         switch event {
         case .tick:
+            for number in waiting + running { members[number].refresher.releaseFlushedRows() }
             for number in running where members[number].refresher.isSuperseded {
                 // A view that another node has advanced would be ahead of the others, or behind them.
                 if catalog.views[id: members[number].plan.view.id] != nil {
@@ -304,15 +323,7 @@ struct RefreshRound {
 
     /// Whether only slow views are still running.
     private var isCommitDue: Bool {
-        let times = running.map { number -> Duration in
-            guard case .running(_, let since) = members[number].phase else { return .zero }
-            return max(node.runtime.now - since, members[number].plan.usualDuration)
-        }
-        guard let shortest = times.min() else { return true }
-        return shortest > Self.patience
-            && evaluated.allSatisfy {
-                shortest > Self.patience + (members[$0].duration ?? .zero) * 2
-            }
+        runsOnlySlowViews(comparedTo: evaluated.compactMap { members[$0].duration }.max() ?? .zero)
     }
 
     private mutating func commit(_ numbers: [Int]) async {

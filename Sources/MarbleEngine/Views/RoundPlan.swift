@@ -22,6 +22,6 @@ struct RoundPlan: Sendable {
     var takesOver: Bool = false
     /// Whether it first asks other nodes to pause, because their commits keep superseding it.
     var claims: Bool
-    /// Starts a journal for the only member, or publishes it, instead of refreshing it.
-    var definitionChange: ObjectChange?
+    /// They start the journals for the only member, or publish it, instead of refreshing it.
+    var definitionChanges: [ObjectChange]
 }

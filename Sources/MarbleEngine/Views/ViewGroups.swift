@@ -18,22 +18,11 @@ struct ViewGroups: Sendable {
         guard isEnabled else { return }
         let all = views.withUpstream(views.all)
         for (rank, view) in all.enumerated() { ranks[view.id] = rank }
-        func tables(_ view: MaterializedView) -> [String] {
-            view.sources.map(\.table) + [view.table]
-        }
-        // One snapshot can't have two tables whose names differ only in case.
-        let spellings = Dictionary(grouping: Set(all.flatMap(tables))) { $0.lowercased() }
         func links(_ view: MaterializedView) -> [String] {
-            tables(view).map { "\(view.intervalMilliseconds) \($0)" }
+            (view.sources.map(\.table) + [view.table]).map { "\(view.intervalMilliseconds) \($0)" }
         }
         for group in Self.components(of: all, linkedBy: links) {
-            let names = Set(group.flatMap(tables))
-            let members = group.filter { view in
-                tables(view).allSatisfy {
-                    spellings[$0.lowercased()]?.count(where: names.contains) == 1
-                }
-            }
-            for view in members { groups[view.id] = members }
+            for view in group { groups[view.id] = group }
         }
         let families = Self.components(of: all) {
             links($0) + [$0.id] + views.sourceViews(of: $0).map(\.id)

@@ -91,6 +91,12 @@ final class ViewRefresher: Sendable {
         inputs.withLockedValue { $0 = own }
     }
 
+    /// Keeps a refresh that has yet to begin from retaining sealed rows after their flush.
+    func releaseFlushedRows() {
+        // Remote shards come with a cut, which retains the local rows too.
+        inputs.withLockedValue { if $0.state?.remote == nil { _ = $0.state?.releaseFlushedRows() } }
+    }
+
     func releaseInputs() { inputs.withLockedValue { $0 = Inputs() } }
 
     /// It may block.

@@ -20,7 +20,9 @@ struct ViewSchedule: Sendable {
     private var isBroken: Bool = false
     private var claimedAt: Instant?
     /// Those of the last two evaluations.
-    private var durations: (Duration, Duration) = (.zero, .zero)
+    private var durations: (Duration, Duration)?
+    /// Whether the current round, or else the last one, changes the view's definition without an error.
+    private(set) var hasChangedDefinition: Bool = false
 
     private static let takeoverDelay: Duration = RefreshReporter.interval * 3
     private static let claimDuration: Duration = RefreshRound.patience * 2
@@ -72,7 +74,7 @@ struct ViewSchedule: Sendable {
     var owner: RaftNodeID? { progress?.report?.node ?? progress?.position.node }
 
     /// How long an evaluation takes, apart from a single long one.
-    var usualDuration: Duration { min(durations.0, durations.1) }
+    var usualDuration: Duration { durations.map { min($0, $1) } ?? .zero }
 
     func intervalEnd(of view: MaterializedView) -> Instant? { startedAt.map { $0 + view.interval } }
 
@@ -90,15 +92,23 @@ struct ViewSchedule: Sendable {
     }
 
     mutating func noteStart(at now: Instant) {
-        (startedAt, startEntry) = (now, progress?.positionEntry)
+        (startedAt, startEntry, hasChangedDefinition) = (now, progress?.positionEntry, false)
     }
 
-    mutating func noteEnd(_ outcome: RefreshOutcome, after duration: Duration?, at now: Instant) {
-        if let duration { durations = (durations.1, duration) }
+    mutating func noteDefinitionChange() { hasChangedDefinition = true }
+
+    mutating func noteEvaluation(of view: MaterializedView, taking duration: Duration) {
+        // An incremental view first builds or catches up, which says nothing about its later refreshes.
+        durations = (durations?.1 ?? (view.isIncremental ? .zero : duration), duration)
+    }
+
+    mutating func noteEnd(_ outcome: RefreshOutcome, at now: Instant) {
         let isUnmoved = startEntry == progress?.positionEntry
         switch outcome {
         case .done: lossCount = 0
-        case .lost: if isUnmoved { lossCount += 1 }
+        case .lost:
+            hasChangedDefinition = false
+            if isUnmoved { lossCount += 1 }
         case .failed(let error):
             lossCount = error.passesByItself && isUnmoved ? 1 : 0
             noteFailure(at: now, isTransient: error.passesByItself)
@@ -111,7 +121,7 @@ struct ViewSchedule: Sendable {
     /// A failing view takes at most a fifth of the time.
     mutating func noteFailure(at now: Instant, isTransient: Bool) {
         failureCount += 1
-        isBroken = !isTransient
+        (isBroken, hasChangedDefinition) = (!isTransient, false)
         let backoff: Duration = min(.milliseconds(50 << min(failureCount, 8)), Self.retryDelayMax)
         retryAt = now + (isTransient ? backoff : max(backoff, (now - (startedAt ?? now)) * 4))
         if !isTransient, waitingSince != nil { waitingSince = now }

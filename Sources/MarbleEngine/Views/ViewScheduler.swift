@@ -120,9 +120,9 @@ struct ViewScheduler: Sendable {
     mutating func start(_ ids: [String], isRequested: Bool, at now: Instant) -> RoundPlan? {
         let wanted = ids.compactMap { groups.views[id: $0] }
         guard let first = wanted.first else { return nil }
-        let change = definitionChange(for: first)
+        let changes = definitionChanges(for: first)
         let members =
-            change == nil ? members(for: wanted, isRequested: isRequested, at: now) : [first]
+            changes.isEmpty ? members(for: wanted, isRequested: isRequested, at: now) : [first]
         guard members.contains(where: { $0.id == first.id }) else {
             // Two slow upstream views might otherwise never be free at the same time.
             let upstream = groups.views.withUpstream([first]).dropLast().map(\.id)
@@ -149,7 +149,11 @@ struct ViewScheduler: Sendable {
         rounds[lastRoundID] = Round(memberCount: members.count, slowAt: now + RefreshRound.patience)
         for view in members {
             roundIDs[view.id] = lastRoundID
-            if change == nil { schedules[view.id, default: ViewSchedule()].noteStart(at: now) }
+            if changes.isEmpty {
+                schedules[view.id, default: ViewSchedule()].noteStart(at: now)
+            } else {
+                schedules[view.id, default: ViewSchedule()].noteDefinitionChange()
+            }
         }
         return RoundPlan(
             id: lastRoundID,
@@ -160,7 +164,7 @@ struct ViewScheduler: Sendable {
                     hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0)
             }, isGrouped: groups.isEnabled, isRequested: isRequested,
             claims: members.count > 1 && isContested,
-            definitionChange: change)
+            definitionChanges: changes)
     }
 
     /// Frees the views that have left a round. The others are slow.
@@ -168,7 +172,10 @@ struct ViewScheduler: Sendable {
         for (id, outcome, duration) in exits {
             precondition(roundIDs[id] == round, "a view is in one round at a time")
             roundIDs[id] = nil
-            schedules[id]?.noteEnd(outcome, after: duration, at: now)
+            if let duration, let view = groups.views[id: id] {
+                schedules[id]?.noteEvaluation(of: view, taking: duration)
+            }
+            schedules[id]?.noteEnd(outcome, at: now)
         }
         let count = (rounds[round]?.memberCount ?? 0) - exits.count
         rounds[round] = count == 0 ? nil : Round(memberCount: count, slowAt: now)
@@ -197,14 +204,17 @@ struct ViewScheduler: Sendable {
         return groups.round(for: wanted, isAvailable: isAvailable) { catalog.hasAllWrites($0) }
     }
 
-    /// The step of its creation that a view needs instead of a refresh.
-    private func definitionChange(for view: MaterializedView) -> ObjectChange? {
+    /// The steps of its creation that a view needs instead of a refresh.
+    private func definitionChanges(for view: MaterializedView) -> [ObjectChange] {
         if !view.isPublished, catalog.progress(of: view)?.position.index ?? 0 > 0 {
             var published = view
             published.isPublished = true
-            return published.continuation
+            return [published.continuation]
         }
-        return view.isIncremental && view.sources.contains { !catalog.hasJournal($0.table) }
-            ? view.continuation : nil
+        // A journal can't start at the limits of a schema. The next round then rebuilds the view.
+        guard view.isIncremental, schedules[view.id]?.hasChangedDefinition != true else {
+            return []
+        }
+        return view.sources.filter { !catalog.hasJournal($0.table) }.map { _ in view.continuation }
     }
 }

@@ -1,6 +1,8 @@
 """Related materialized views share a snapshot and a commit, and a failing or slow one doesn't hold back the others."""
 
+import pyarrow as pa
 import pytest
+from rig.client import create_table
 from rig.commits import SMALL_ENTRIES, in_parts, repeating
 from rig.sql import changes
 from view_session import OFTEN, RARELY, in_new_schema
@@ -94,3 +96,30 @@ def test_a_slow_view_holds_back_neither_its_group_nor_its_source(db):
         db.wait_count("quick", count)
     db.check("quick")
     assert db.status("slow")["state"] == "behind"
+
+
+def test_slow_views_in_all_slots_of_a_round_do_not_hold_back_a_waiting_view(db):
+    db.fill(1)
+    # It takes longer than the others at first, so it starts last.
+    finite = "select id, (select sum(hash(x)) from range(20_000_000) r(x)) from t"
+    db.create("waiting", finite, "with (refresh = 'full', refresh_interval = '20 ms')")
+    endless = "select id, (select sum(hash(x)) from range(t.n) r(x)) from t"
+    for number in range(4):
+        db.create(f"slow{number}", endless, "with (refresh = 'full', refresh_interval = '20 ms')")
+    db.run("update t set k = 1")
+    db.wait_equal()
+    for count in (2, 3):
+        db.run(f"insert into t (id, n) values ({count}, 1e15)")
+        db.wait_count("waiting", count)
+
+
+def test_a_round_reads_tables_whose_names_differ_only_in_case(db):
+    for name in "Tt":
+        create_table(db.node, db.stored(name), pa.schema([("n", pa.int64())]))
+    db.create("a", 'select sum(n) as x from "T"', RARELY)
+    db.create("b", 'select sum(n) as y from "t"', "with (refresh_interval = '29 days')")
+    # The first writes can still be refreshed in the background, one view at a time.
+    for count in (1, 2, 3):
+        db.run('insert into "T" values (1)', 'insert into "t" values (10)')
+        db.replace("c", "from a, b")
+        assert db.sql("from c") == [(count, count * 10)]

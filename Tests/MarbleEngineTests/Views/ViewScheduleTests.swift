@@ -95,6 +95,33 @@ import Testing
         #expect(schedule.claimant(at: time(100)) == nil)
     }
 
+    @Test(arguments: [false, true])
+    mutating func `only a full view is slow after one long evaluation`(isIncremental: Bool) {
+        view.isIncremental = isIncremental
+        schedule.noteEvaluation(of: view, taking: .seconds(60))
+        #expect(schedule.usualDuration == .seconds(isIncremental ? 0 : 60))
+        schedule.noteEvaluation(of: view, taking: .seconds(2))
+        #expect(schedule.usualDuration == .seconds(2))
+    }
+
+    @Test mutating func `a view is refreshed even if its journals don't start`() throws {
+        view.isIncremental = true
+        view.sources = ["a", "b"].map { MaterializedView.Source(table: $0, columns: []) }
+        let catalog = SharedCatalog()
+        catalog.withLock { [view, positions] in
+            $0.objects.add(view.object)
+            $0.positions = positions
+        }
+        var scheduler = ViewScheduler(node: 1, catalog: catalog)
+        let failed = RefreshOutcome.failed(EngineError(.unavailable, "no leader"))
+        for (changeCount, outcome) in [(2, failed), (2, .done), (0, .done), (2, .done)] {
+            let started = scheduler.start([view.id], isRequested: true, at: start)
+            let plan = try #require(started)
+            #expect(plan.definitionChanges.count == changeCount)
+            scheduler.release([(view.id, outcome, nil)], from: plan.id, at: start)
+        }
+    }
+
     @Test mutating func `failures back off until a refresh commits`() throws {
         try commit(by: 1, at: 0)
         schedule.noteFailure(at: time(0), isTransient: true)

@@ -43,13 +43,7 @@ package struct RefreshSnapshot: Sendable {
     package mutating func releaseFlushedRows() -> Bool {
         // Remote shards come with a cut, which retains the local rows too.
         guard state.remote == nil else { return true }
-        var byteCount: Int = 0
-        for name in state.tables.names where !uncommitted.contains(name) {
-            guard var capture = state.tables[name]?.capture else { continue }
-            capture.releaseFlushedRows()
-            state.tables.replace(name, with: capture)
-            byteCount += capture.sealedByteCount
-        }
+        var byteCount = state.releaseFlushedRows(except: uncommitted)
         for name in Array(appended.keys) {
             appended[name]?.capture.releaseFlushedRows()
             byteCount += appended[name]?.capture.sealedByteCount ?? 0

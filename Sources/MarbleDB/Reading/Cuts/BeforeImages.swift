@@ -81,7 +81,7 @@ struct BeforeImages: Sendable {
 
     /// The watched tables as they are now.
     func capture(_ catalog: SharedCatalog) throws(DatabaseError) -> CapturedTables {
-        let tables: CapturedTables = try catalog.capture(names)
+        let tables: CapturedTables = try catalog.capture(names, allowsCaseVariants: true)
         return includesOrdinaryTables ? tables : tables.onlyPartitioned
     }
 

@@ -57,7 +57,7 @@ package final class TableWatches: Sendable {
     /// Begins a watch at the last applied entry.
     ///
     /// - Parameters:
-    ///   - names: as for `TableReader.state(of:)`.
+    ///   - names: as for `TableReader.state(of:)`. They may differ only in case.
     ///   - includesOrdinaryTables: false to watch only partitioned tables.
     package func begin(
         _ names: [String]?, includesOrdinaryTables: Bool = true, offload: @escaping Offload

@@ -83,12 +83,25 @@ package struct DatabaseState: Sendable {
             objects: objects)
     }
 
+    /// Reads the rows that have been flushed from their files, and returns the size of the other sealed rows.
+    package mutating func releaseFlushedRows(except excluded: Set<String> = []) -> Int {
+        var byteCount = 0
+        for name in tables.names where !excluded.contains(name) {
+            guard var capture = tables[name]?.capture else { continue }
+            capture.releaseFlushedRows()
+            tables.replace(name, with: capture)
+            byteCount += capture.sealedByteCount
+        }
+        return byteCount
+    }
+
     /// What names of SQL stand for: one that isn't there exactly, for the only one that differs in case. Names that
     /// stand for nothing are passed over.
     ///
-    /// - Throws: `invalidArgument` if two whose names differ only in case are wanted at once.
+    /// - Throws: `invalidArgument` if two whose names differ only in case are wanted at once, unless `allowsCaseVariants`.
     static func select<Value>(
-        _ names: [String], by resolve: (String) -> (key: String, value: Value)?
+        _ names: [String], allowsCaseVariants: Bool = false,
+        by resolve: (String) -> (key: String, value: Value)?
     ) throws(DatabaseError) -> [String: Value] {
         var selected: [String: Value] = [:]
         var known: [String: String] = [:]
@@ -96,7 +109,8 @@ package struct DatabaseState: Sendable {
             guard let (found, table) = resolve(name) else { continue }
             // A name that only looks like the table's, with an accent encoded differently, is another name.
             guard found.lowercased().exact == name.lowercased().exact else { continue }
-            guard let other = known.updateValue(found, forKey: name.lowercased()) else {
+            let key = allowsCaseVariants ? found : name.lowercased()
+            guard let other = known.updateValue(found, forKey: key) else {
                 selected[name] = table
                 continue
             }
@@ -112,9 +126,9 @@ package struct DatabaseState: Sendable {
 
     /// The tables of a catalog that some names of SQL stand for; for nil, all but the staging tables.
     static func tables(
-        _ names: [String]?, in catalog: Catalog
+        _ names: [String]?, in catalog: Catalog, allowsCaseVariants: Bool = false
     ) throws(DatabaseError) -> [String: Table] {
         guard let names else { return catalog.byName.filter { !StagingTable.isName($0.key) } }
-        return try select(names, by: catalog.resolve)
+        return try select(names, allowsCaseVariants: allowsCaseVariants, by: catalog.resolve)
     }
 }

@@ -34,12 +34,15 @@ package struct TableReader: Sendable {
     ///
     /// - Parameter names: as SQL has them: one that no table has exactly stands for the only one that differs in case.
     ///   Names without a table are passed over. Nil for all tables.
-    /// - Throws: `invalidArgument` if two tables whose names differ only in case are wanted at once.
-    package func state(of names: [String]?) throws(DatabaseError) -> DatabaseState {
+    /// - Throws: `invalidArgument` if two tables whose names differ only in case are wanted at once, unless `allowsCaseVariants`.
+    package func state(of names: [String]?, allowsCaseVariants: Bool = false) throws(DatabaseError)
+        -> DatabaseState
+    {
         try progress.betweenEntries { () throws(DatabaseError) in
             try storage.checkUndamaged()
             return DatabaseState(
-                index: progress.lastApplied, tables: try catalog.capture(names),
+                index: progress.lastApplied,
+                tables: try catalog.capture(names, allowsCaseVariants: allowsCaseVariants),
                 objects: catalog.objects)
         }
     }

@@ -64,10 +64,13 @@ package final class SharedCatalog: Sendable {
     /// Some tables as they are now. Only between entries.
     ///
     /// - Parameter names: as for `TableReader.state(of:)`.
-    func capture(_ names: [String]?) throws(DatabaseError) -> CapturedTables {
+    func capture(_ names: [String]?, allowsCaseVariants: Bool = false) throws(DatabaseError)
+        -> CapturedTables
+    {
         guard let names else { return captures.withLock { $0.current(in: self) } }
         return .named(
-            try DatabaseState.tables(names, in: current).mapValues { ($0, $0.store.capture()) })
+            try DatabaseState.tables(names, in: current, allowsCaseVariants: allowsCaseVariants)
+                .mapValues { ($0, $0.store.capture()) })
     }
 
     /// Only between entries.
