@@ -60,6 +60,9 @@ package protocol SQLHost: Sendable {
     /// Returns once a materialized view is published, and includes all writes that were acknowledged before the call.
     func refresh(_ view: MaterializedView) async throws
 
+    /// The views that `refresh` would evaluate now, including upstream views and the other members of their groups.
+    func views(refreshedWith view: MaterializedView) -> [MaterializedView]
+
     /// Writes the batches of an Arrow stream one by one, creating the table if necessary, and returns how many rows they had.
     ///
     /// - Parameter produce: sends the stream's messages, beginning with its schema.

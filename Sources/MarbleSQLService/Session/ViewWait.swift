@@ -3,7 +3,7 @@ internal import MarbleFlight
 
 /// Has the materialized views of a statement catch up with all acknowledged writes, in a session with `wait_for_views`.
 ///
-/// It refreshes only what the caller could refresh with `REFRESH`, and only views that lack a write.
+/// It acts like a `REFRESH` by the caller, which includes upstream views and their groups, but only if a view lacks a write.
 struct ViewWait: Sendable {
     private let sql: SQLService
 
@@ -46,7 +46,14 @@ struct ViewWait: Sendable {
     /// Does nothing for a table that isn't a view's.
     private func refresh(_ table: String, to index: UInt64) async throws {
         guard let view = catalog.views.owner(of: table) else { return }
-        for own in catalog.views.withUpstream([view]) where lacksWrites(own, upTo: index) {
+        let chain = catalog.views.withUpstream([view])
+        if chain.dropLast().contains(where: { lacksWrites($0, upTo: index) }) {
+            // One round refreshes the whole chain. After an error, the loop finds the view that causes it.
+            do { return try await sql.host.refresh(view) } catch let error as FlightError
+                where Self.isOfView(error)
+            {}
+        }
+        for own in chain where lacksWrites(own, upTo: index) {
             do { try await sql.host.refresh(own) } catch var error as FlightError
                 where Self.isOfView(error)
             {
@@ -66,23 +73,30 @@ struct ViewWait: Sendable {
 
     /// Refreshes the views that a transaction's later statements may read, and returns those that have caught up.
     ///
-    /// The transaction may never read them, so it neither recomputes a whole view nor fails because of one.
+    /// The transaction may never read them, so it skips those that aren't cheap, and doesn't fail because of one.
     private func refreshAll(except named: Set<String>, to index: UInt64) async throws -> [String] {
         let views = catalog.views
         var awaited: [String] = []
-        for view in views.all where view.isPublished && !named.contains(view.name) {
+        // Readers come first, because their rounds include their sources.
+        for view in views.withUpstream(views.all).reversed()
+        where view.isPublished && !named.contains(view.name) {
             guard sql.host.access.allows(.reader, table: view.name) else { continue }
-            let pending = views.withUpstream([view]).drop { !lacksWrites($0, upTo: index) }
-            let isCheap = pending.allSatisfy {
-                $0.isIncremental && catalog.progress(of: $0)?.report?.error == nil
-            }
-            guard isCheap else { continue }
             do {
-                if !pending.isEmpty { try await refresh(view.name, to: index) }
+                if views.withUpstream([view]).contains(where: { lacksWrites($0, upTo: index) }) {
+                    guard isCheap(view) else { continue }
+                    try await sql.host.refresh(view)
+                }
                 awaited.append(view.name)
             } catch let error as FlightError where Self.isOfView(error) {}
         }
         return awaited
+    }
+
+    /// Whether a view's refresh needs no failed view, and evaluates only incremental ones.
+    private func isCheap(_ view: MaterializedView) -> Bool {
+        catalog.views.withUpstream([view]).allSatisfy {
+            catalog.progress(of: $0)?.report?.error == nil
+        } && sql.host.views(refreshedWith: view).allSatisfy(\.isIncremental)
     }
 
     /// Throws if a view in a transaction's snapshot may lack writes that preceded the transaction.

@@ -94,8 +94,8 @@ struct MaterializedViewRun: Sendable {
     {
         try sql.host.require(.materializedViews, for: "a materialized view")
         if ifExists == .keep, try await exists(statement.view.name) { return }
-        var compiled: ViewCompiler.Compiled = try await ViewCompiler(sql: sql).compile(statement)
-        compiled.view.isReplacing = ifExists == .replace
+        let compiled = try await ViewCompiler(sql: sql).compile(
+            statement, isReplacing: ifExists == .replace)
         var view: MaterializedView = compiled.view
         try sql.host.access.require(
             view.isReplacing ? .admin : .writer, table: view.name, writtenAs: statement.view.name,

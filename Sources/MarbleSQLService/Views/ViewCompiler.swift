@@ -26,11 +26,12 @@ struct ViewCompiler {
 
     private var catalog: SharedCatalog { sql.host.database.catalog }
 
-    func compile(_ statement: SQLMaterializedView) async throws -> Compiled {
+    func compile(_ statement: SQLMaterializedView, isReplacing: Bool) async throws -> Compiled {
         let name: String =
             catalog.views.named(statement.view.name).first?.name ?? statement.view.name
         var view: MaterializedView = MaterializedView(
             id: RandomID.make(), name: name, stagingTable: StagingTable.name(RandomID.make()))
+        view.isReplacing = isReplacing
         let freezeAfter: Duration? = try readOptions(of: statement, into: &view)
         var names: StatementNames = try sql.resolver.names(ofNew: statement.view)
         let sources: [DatabaseState.TableOutline] = names.tables.compactMap { try? sql.table($0) }
@@ -100,7 +101,11 @@ struct ViewCompiler {
             )
         }
         var keys = ViewKeys(catalog)
-        if view.freeze != nil { program.frozenKey = keys.frozenKey(ofNew: view) }
+        if view.freeze != nil {
+            // `EXPLAIN` shows the key, and needs no role for the view's name.
+            let inherits = isReplacing && sql.host.access.allows(.reader, table: name)
+            program.frozenKey = inherits ? keys.frozenKey(ofNew: view) : []
+        }
         if !view.isIncremental,
             let plan = try await keyPlan(of: all, program.views, by: planner, bound)
         {
@@ -154,8 +159,7 @@ struct ViewCompiler {
         let key: [String]?
         var keys = ViewKeys(catalog)
         if case .createMaterializedView(let statement, let ifExists) = change {
-            var compiled = try await compile(statement)
-            compiled.view.isReplacing = ifExists == .replace
+            let compiled = try await compile(statement, isReplacing: ifExists == .replace)
             view = compiled.view
             key = keys.key(of: view, program: compiled.program, schema: compiled.schema)
         } else {

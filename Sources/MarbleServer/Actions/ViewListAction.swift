@@ -22,6 +22,7 @@ struct ViewListAction: Sendable {
                 writer.member("inlined_views", strings: view.views)
                 writer.member("freezes", view.freeze != nil)
                 if status.hasFailedUpstream { writer.member("upstream_failed", true) }
+                if status.isLate { writer.member("late", true) }
                 if status.isOverdue { writer.member("overdue", true) }
                 if let error: String = status.error {
                     writer.member("error", access.shown(error: error, of: view))

@@ -127,6 +127,10 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
+    func views(refreshedWith view: MaterializedView) -> [MaterializedView] {
+        RefreshForecast.views(refreshedWith: view, in: database)
+    }
+
     /// A bulk load is an ordinary write stream, with its pipelining, backpressure, type conversions and
     /// continuation across changes of leader.
     func load(

@@ -137,15 +137,20 @@ def test_a_failure_is_listed_and_text_stays_text(db, watch):
     wait_for(page, "#view-list .state", "was healthy")
 
 
-def test_a_view_is_healthy_until_it_is_overdue(cluster, db, open_page):
+def test_a_view_is_healthy_only_while_it_keeps_up(cluster, db, open_page):
     db.sql("create materialized view s.v with (refresh_interval = '30 days') as from s.t")
     for statement in ("insert into s.t (n) values (1)", "refresh materialized view s.v", "delete from s.t where n = 1"):
         db.sql(statement)
     page = open_page(cluster.nodes[0])
     wait_for(page, "#view-list .good", "healthy")
-    late = {"view": "s.v", "state": "behind", "lag_seconds": 99, "refresh": "full", "sources": [], "overdue": True}
-    page.mock(materialized_views={"views": [late]})
-    wait_for(page, "#view-list .warning", "behind")
+    view = {"view": "s.v", "lag_seconds": 59, "refresh": "full", "sources": []}
+    for facts, selector in [
+        ({"state": "behind", "late": True}, ".state:not(.good, .warning)"),
+        ({"state": "behind", "late": True, "overdue": True}, ".warning"),
+        ({"state": "current", "upstream_failed": True}, ".warning"),
+    ]:
+        page.mock(materialized_views={"views": [view | facts]})
+        wait_for(page, f"#view-list {selector}", facts["state"])
 
 
 def test_sources_are_listed_and_text_stays_text(cluster, open_page):

@@ -10,8 +10,10 @@ import pytest
 from pyarrow import flight
 from rig import placement
 from rig.client import TIMEOUT
+from rig.commits import last_index
+from rig.grants import SharedCluster
 from rig.processes import Process, binary, wait_until
-from rig.sql import REFUSED
+from rig.sql import REFUSED, changes
 from view_queries import LISTED, TABLES, definitions, generated, insertion, two_rounds
 from view_session import RARELY, TOTALS, in_new_schema, session
 
@@ -205,6 +207,31 @@ def test_a_subscriber_that_has_applied_a_truncation_resumes_with_all_rows(db):
         db.hold("update t set n = n + 1 where id = 0")
     assert copy.open(commit_time=True).read_all()["_commit_time"].is_valid().to_pylist() == [True, True]
     assert copy.check(truncated=True) == ["truncate", *["upsert"] * 4]
+
+
+def test_former_rows_are_kept_only_once_a_view_has_had_a_keyed_subscriber(db):
+    db.fill()
+    db.create("v", TOTALS, KEPT)
+    for expected in (["truncate", *["upsert"] * 3], ["upsert"]):
+        start = last_index(db.node)
+        db.run("update t set n = n + 100 where id = 0", "refresh materialized view v")
+        assert changes(db.node, db.stored("v"), after=start, keyed=True)["_operation"].to_pylist() == expected
+
+
+def test_explain_inherits_a_key_only_when_replacing_a_readable_rollup(tmp_path):
+    shared = SharedCluster(tmp_path, size=1)
+    shared.token("guest", "reader", "main.a")
+    rollup = "materialized view v with (freeze_after = '1 day') as select t::date as day, {} as id, count(*) from a group by all"
+    with (
+        shared,
+        session(shared.caller("root", shared.nodes[0])) as root,
+        session(shared.caller("guest", shared.nodes[0])) as guest,
+    ):
+        root.run(*definitions(), f"create {rollup.format('id')}")
+        for caller, verb in itertools.product([root, guest], ["create", "create or replace"]):
+            plan = caller.sql(f"explain {verb} {rollup.format('max(id)')}")[0][1]
+            (key,) = (line for line in plan.splitlines() if line.startswith("Key: "))
+            assert ("id" in key) == (caller is root and verb != "create")
 
 
 def test_keyed_changes_are_refused_without_the_whole_key_of_a_view(db):

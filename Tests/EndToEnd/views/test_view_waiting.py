@@ -7,10 +7,11 @@ import marbledb
 import pytest
 from rig.client import act, read_system
 from rig.commands import try_marble
+from rig.commits import last_index
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
-from rig.sql import REFUSED
-from view_session import RARELY, TOTALS, in_new_schema, session
+from rig.sql import REFUSED, changes
+from view_session import OFTEN, RARELY, TOTALS, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
 WAIT = "set wait_for_views = true"
@@ -82,8 +83,18 @@ def test_only_reading_a_view_that_lacks_writes_refreshes_it(db):
 def test_doctor_accepts_a_view_within_its_interval(db):
     db.run(NEW_GROUP)
     (listed,) = act(db.node, "materialized_views")["views"]
-    assert listed["state"] == "behind" and "overdue" not in listed
+    assert listed["state"] == "behind" and not {"late", "overdue"} & set(listed)
     assert "none is failing or far behind" in try_marble("doctor", "--endpoint", db.node.endpoint).stdout
+
+
+def test_a_view_is_late_before_it_is_overdue(db):
+    def late():
+        return [each for each in act(db.node, "materialized_views")["views"] if each.get("late")]
+
+    db.create("fragile", FRAGILE, OFTEN)
+    db.run(BAD_ROW)
+    wait_until(late, 30, "the view is late")
+    assert [each["view"] for each in late()] == [db.stored("fragile")]
 
 
 def test_the_setting_is_shown_and_validated(db):
@@ -143,6 +154,29 @@ def test_a_transaction_refuses_an_outdated_view_that_it_has_not_waited_for(db):
     assert len(db.sql("from whole", transaction=begin(db))) == 4
     with pytest.raises(REFUSED, match="may lack earlier writes"):
         db.sql("from WHOLE", transaction=transaction)
+
+
+@pytest.mark.parametrize("relation", ["sibling", "reader", "volatile_source"])
+def test_a_transaction_recomputes_no_view_that_it_does_not_read(db, relation):
+    if relation == "volatile_source":
+        db.run("create table u as select 1 as k")
+        db.create("whole", "select k, now() as moment from u", FULL.replace("30", "29"))
+        db.create("joined", "select id, moment from t join whole using (k)", RARELY)
+    else:
+        db.create("whole", TOTALS if relation == "sibling" else "from v", FULL)
+    db.run(NEW_GROUP)
+    before = db.status("whole")["refreshes"]
+    db.sql("select 1", transaction=begin(db))
+    assert db.status("whole")["refreshes"] == before
+
+
+def test_a_chain_is_refreshed_in_one_commit(db):
+    db.create("overall", "select sum(c)::bigint as c from v", "with (refresh_interval = '29 days')")
+    db.run(NEW_GROUP)
+    start = last_index(db.node)
+    assert db.sql("from overall") == [(30,)]
+    first, second = (set(changes(db.node, db.stored(each), after=start)["_index"].to_pylist()) for each in db.queries)
+    assert first == second
 
 
 def test_a_snapshot_from_before_the_setting_has_only_its_current_views(db):

@@ -52,6 +52,10 @@ final class ChangeFeed: Sendable {
         var lastRecovery: RaftIndex = 0
         var replaced: FormerViewRows = FormerViewRows()
 
+        func hasKeyedSubscriber(of tableID: UInt64) -> Bool {
+            subscribers.values.contains { $0.tableID == tableID && $0.comparedIndex != nil }
+        }
+
         mutating func shrinkReplacedRows() {
             let positions = subscribers.values.compactMap { own in
                 own.comparedIndex.map { (tableID: own.tableID, index: $0) }
@@ -215,6 +219,9 @@ final class ChangeFeed: Sendable {
     func publish(through index: RaftIndex) {
         state.withLock { state in
             state.end = index
+            for id in state.replaced.endWaits(at: now()) where !state.hasKeyedSubscriber(of: id) {
+                state.replaced.remove(id)
+            }
             guard !state.unannounced.isEmpty else { return }
             for id in state.order {
                 guard let subscriber = state.subscribers[id] else { continue }
@@ -252,7 +259,9 @@ final class ChangeFeed: Sendable {
                 let index = state.holds[node]?.indexes.removeValue(forKey: tableID)
                 state.holds[node]?.indexes[newID] = index
             }
-            state.replaced.truncate(tableID, to: newID, at: index, rows: rows)
+            state.replaced.truncate(
+                tableID, to: newID, at: index, rows: rows,
+                hasSubscriber: state.hasKeyedSubscriber(of: newID))
             if rows != nil { state.shrinkReplacedRows() }
         }
         let overhead = 256
@@ -416,7 +425,10 @@ final class ChangeFeed: Sendable {
         let subscriber = state.withLock { state in
             state.order.removeAll { $0 == id }
             let removed = state.subscribers.removeValue(forKey: id)
-            if removed?.comparedIndex != nil { state.shrinkReplacedRows() }
+            if let removed, removed.comparedIndex != nil {
+                state.replaced.noteDeparture(from: removed.tableID, at: now())
+                state.shrinkReplacedRows()
+            }
             return removed
         }
         subscriber?.signal.finish()

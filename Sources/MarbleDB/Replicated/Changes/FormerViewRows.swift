@@ -12,6 +12,10 @@ struct FormerViewRows {
 
     /// By the ID that writes name the table by, oldest first.
     private var entries: [UInt64: [Entry]] = [:]
+    /// By the same IDs, until when a keyed subscriber that has left may resume.
+    private var deadlines: [UInt64: ContinuousClock.Instant] = [:]
+
+    private static let resumeTime: Duration = .seconds(300)
 
     /// This bounds the number of entries, each of which can keep files mapped.
     private static let byteCountMin: Int = 32 << 10
@@ -24,12 +28,29 @@ struct FormerViewRows {
         entries[tableID]?.first { $0.index > index }?.index
     }
 
+    mutating func noteDeparture(from tableID: UInt64, at now: ContinuousClock.Instant) {
+        deadlines[tableID] = now + Self.resumeTime
+    }
+
+    /// Ends the waits for subscribers that are over, and returns their tables.
+    mutating func endWaits(at now: @autoclosure () -> ContinuousClock.Instant) -> [UInt64] {
+        guard !deadlines.isEmpty else { return [] }
+        let now = now()
+        let ended = deadlines.compactMap { $0.value <= now ? $0.key : nil }
+        for id in ended { deadlines[id] = nil }
+        return ended
+    }
+
+    /// Keeps the rows only if a keyed subscriber is connected, or may resume.
+    ///
     /// - Parameter rows: nil if they aren't kept.
     mutating func truncate(
-        _ tableID: UInt64, to newID: UInt64, at index: RaftIndex, rows: TableCapture?
+        _ tableID: UInt64, to newID: UInt64, at index: RaftIndex, rows: TableCapture?,
+        hasSubscriber: Bool
     ) {
         entries[newID] = entries.removeValue(forKey: tableID)
-        guard let rows else { return }
+        deadlines[newID] = deadlines.removeValue(forKey: tableID)
+        guard let rows, hasSubscriber || deadlines[newID] != nil else { return }
         entries[newID, default: []].append(
             Entry(index: index, rows: rows, byteCount: max(rows.byteCount, Self.byteCountMin)))
     }

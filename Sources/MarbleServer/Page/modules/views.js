@@ -4,18 +4,18 @@ import { $, make, say, show } from "./dom.js";
 import { age, capitalized, duration } from "./format.js";
 import { watch } from "./live.js";
 
-const stateClasses = { healthy: "good", behind: "warning", building: "warning", failed: "critical" };
+const stateClasses = { healthy: "good", building: "warning", failed: "critical" };
 
 /** The rows by view, so that a button keeps the focus while its view's lag changes. */
 let rows = new Map();
 
-function cells({ view, state, lag_seconds, refresh, sources, error, upstream_failed, overdue }, isOld) {
+function cells({ view, state, lag_seconds, refresh, sources, error, upstream_failed, late, overdue }, isOld) {
     const isBuilding = state === "building";
     const button = make("button", { type: "button", title: `Plot ${view} live`, click: () => watch(view) }, view);
     const was = isOld ? "was " : "";
     // Under steady writes, a view is nearly always `behind` by a part of its interval.
-    const health = state === "current" || (state === "behind" && !overdue && !upstream_failed) ? "healthy" : state;
-    const stateClass = isOld ? "unknown" : stateClasses[health] ?? "";
+    const health = ["current", "behind"].includes(state) && !late && !upstream_failed ? "healthy" : state;
+    const stateClass = isOld ? "unknown" : stateClasses[health] ?? (overdue || upstream_failed ? "warning" : "");
     const cause = error ?? (upstream_failed ? "A view that it reads has failed." : "");
     return [
         make("th", { scope: "row" }, isBuilding ? view : button),
