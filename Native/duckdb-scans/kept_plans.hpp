@@ -18,7 +18,7 @@ inline bool KeepsOnlyStates(const PhysicalOperator &op) {
       Type::UNNEST,           Type::HASH_GROUP_BY,     Type::PERFECT_HASH_GROUP_BY, Type::UNGROUPED_AGGREGATE,
       Type::WINDOW,           Type::STREAMING_WINDOW,  Type::HASH_JOIN,            Type::CROSS_PRODUCT,
       Type::NESTED_LOOP_JOIN, Type::BLOCKWISE_NL_JOIN, Type::PIECEWISE_MERGE_JOIN, Type::COLUMN_DATA_SCAN,
-      Type::DUMMY_SCAN,       Type::EXPRESSION_SCAN,   Type::EMPTY_RESULT};
+      Type::DUMMY_SCAN,       Type::EXPRESSION_SCAN,   Type::EMPTY_RESULT,         Type::STREAMING_LIMIT};
   return types.count(op.type) > 0;
 }
 

@@ -274,7 +274,7 @@ extension NodeSetting {
                 standard: "a quarter of machine or container memory",
                 text: "The memory limit shared by all SQL statements.",
                 details:
-                    "At least \(128 << 20). A quarter is reserved for statements on tables of up to 500,000 rows, and the rest for larger tables",
+                    "At least \(128 << 20). A quarter is reserved for statements on tables of up to 500,000 rows, a sixteenth for materialized views, and the rest for larger tables",
                 canChange: true)
         case .sqlSpillByteCountMax:
             Declaration(

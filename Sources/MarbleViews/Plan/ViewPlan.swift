@@ -36,6 +36,15 @@ package struct ViewPlan: Codable, Sendable {
             || type(of: column).hasPrefix("TIMESTAMP") && !type(of: column).hasSuffix("]")
     }
 
+    /// Whether comparisons, sorting and sort keys agree on its order. They don't for some other types, such as `BIT` and `INTERVAL`.
+    func isPlainlyOrdered(_ column: Column) -> Bool {
+        let type = type(of: column)
+        return !isNested(column)
+            && (isTime(column) || ["BOOLEAN", "UUID", "VARCHAR", "FLOAT", "DOUBLE"].contains(type)
+                || type.hasPrefix("DECIMAL") || type.hasSuffix("INTEGER")
+                || type.hasSuffix("INT") && type != "UHUGEINT")
+    }
+
     /// An error message of DuckDB, with the sources' names for generated ones.
     package func namingColumns(in message: String) -> String {
         var known: [Column: String] = [:]

@@ -76,7 +76,7 @@ struct AggregatePlanner {
                     ["CAST(\(arguments[0]) AS INTEGER)"], on: &node)
             } else if isSum && Self.sumMerge(of: type) == nil
                 || Self.logical.contains(call.function) && type != "BOOLEAN"
-                || !order.allSatisfy(hasSortKey)
+                || !order.allSatisfy(builder.plan.isPlainlyOrdered)
             {
                 calls = nil
             } else if !order.isEmpty {
@@ -99,13 +99,6 @@ struct AggregatePlanner {
         let count: Int = function == .argMin || function == .argMax ? 2 : 1
         return call.arguments.count == count || function == .count && !call.flag("distinct")
             ? function : nil
-    }
-
-    /// The sort keys of some other types, such as `BIT` and `INTERVAL`, have another order than their values.
-    private func hasSortKey(_ column: Column) -> Bool {
-        let type: String = builder.plan.type(of: column)
-        return builder.plan.isTime(column) || Self.sumMerge(of: type) != nil
-            || ["BOOLEAN", "UUID", "VARCHAR"].contains(type)
     }
 
     /// The empty string keeps a short key from being an integer.

@@ -8,20 +8,11 @@ struct StageRun {
     let node: Node
     let workspace: any Workspace
 
-    /// An index finds more rows of a partition faster than their primary keys do.
-    private static let lookedUpRowCounts: ClosedRange<Int> = 2...8
-/// The rows of more keys would not fit into one message.
-private static let keyCountMax: Int = 1 << 17
+    /// The rows of more keys would not fit into one message.
+    private static let keyCountMax: Int = 1 << 17
 
-    private var stage: StageSQL { StageSQL(plan: sql.plan, node: node) }
+    var stage: StageSQL { StageSQL(plan: sql.plan, node: node) }
     private var lookup: Lookup { Lookup(inputOf: node, in: sql.plan) }
-    /// Set if each partition stores at most `limit` rows.
-    private var top: (window: Window, limit: Int)? {
-        guard case .window(let window) = sql.plan[node].kind,
-            window.definitions[0].sql.hasPrefix("row_number")
-        else { return nil }
-        return window.limit.map { (window, $0) }
-    }
     private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
     /// Merges the change into the stored states, and recomputes the groups for which that is impossible.
@@ -33,10 +24,16 @@ private static let keyCountMax: Int = 1 << 17
         guard partial.rowCount > 0 else { return partial }
         let old = try await stored(for: partial)
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
-        let merged = try await workspace.store(
-            stage.merging(
+        let query: String
+        if let aligned = AlignedStates(states, of: stage), let old = old.rows,
+            let partial = partial.rows, let rows = try aligned.rows(old: old, partial: partial)
+        {
+            query = aligned.merging(try await workspace.store(rows).name)
+        } else {
+            query = stage.merging(
                 partial.name, with: old.name, states: states, hasRemovals: partial.removedCount > 0)
-        )
+        }
+        let merged = try await workspace.store(query)
         var parts = [Part(table: old), Part(table: merged, only: 1)]
         if merged.rowCount > merged.insertedCount {
             let groups = try await union.of(
@@ -49,11 +46,8 @@ private static let keyCountMax: Int = 1 << 17
 
     /// Recomputes the groups or partitions that a change affects.
     func recomputing(for change: ScratchTable) async throws -> ScratchTable {
-        var (change, groups) = (change, try await workspace.store(stage.groups(of: change)))
-        if let relevant = try await relevantRows(of: change, in: groups) {
-            guard relevant.rowCount > 0 else { return relevant }
-            (change, groups) = (relevant, try await workspace.store(stage.groups(of: relevant)))
-        }
+        if let rows = try await TopRun(self)?.change(for: change) { return rows }
+        let groups = try await workspace.store(stage.groups(of: change))
         let old = try await stored(for: groups)
         let rows =
             if case .window(let window) = sql.plan[node].kind, window.limit != nil {
@@ -63,18 +57,6 @@ private static let keyCountMax: Int = 1 << 17
         guard old.rowCount > 0 else { return new }
         return try await union.of(
             [Part(table: old), Part(table: new)], as: stage.columns, cancels: true)
-    }
-
-    /// Most changes rank below a full top N, which its last row alone shows. Nil if that test is impossible or not worth its cost.
-    private func relevantRows(of change: ScratchTable, in groups: ScratchTable) async throws
-        -> ScratchTable?
-    {
-        guard let (window, limit) = top, limit > 1, let follows = stage.follows(in: window),
-            let last = try await lookUp(groups, rows: limit...limit),
-            4 * last.rowCount >= groups.rowCount
-        else { return nil }
-        return try await workspace.store(
-            stage.relevant(change.name, last: last.name, follows: follows))
     }
 
     /// The rows among which the affected partitions have their top N.
@@ -103,15 +85,14 @@ private static let keyCountMax: Int = 1 << 17
     }
 
     /// The current input rows of some groups or partitions.
-    private func input(for groups: ScratchTable) async throws -> String {
+    func input(for groups: ScratchTable) async throws -> String {
         try await RowFinder(sql: sql, workspace: workspace).rows(
             lookup, keys: groups, isExact: true)
     }
 
     /// The stored rows that have the `marble_key` of some rows, as removed rows.
     private func stored(for groups: ScratchTable) async throws -> ScratchTable {
-        let numbers = top.flatMap { Self.lookedUpRowCounts.contains($0.limit) ? 1...$0.limit : nil }
-        if let rows = try await lookUp(groups, rows: numbers) { return rows }
+        if let keys = groups.rows, let rows = try await lookUp(keys, rows: nil) { return rows }
         return try await workspace.store(
             OperatorSQL.select(
                 stage.columns, weight: "-1",
@@ -121,10 +102,11 @@ private static let keyCountMax: Int = 1 << 17
     }
 
     /// The same by primary key, for the rows with some numbers; nil if only a query can find them.
-    private func lookUp(_ groups: ScratchTable, rows numbers: ClosedRange<Int>?) async throws
+    func lookUp(_ groups: WeightedBatch, rows numbers: ClosedRange<Int>?) async throws
         -> ScratchTable?
     {
-        guard groups.rowCount * (numbers?.count ?? 1) <= Self.keyCountMax, var keys = try groups.rows?.selecting(["marble_key"], as: ["marble_key"])?.values()
+        guard groups.weights.count * (numbers?.count ?? 1) <= Self.keyCountMax,
+            var keys = try groups.selecting(["marble_key"], as: ["marble_key"])?.values()
         else { return nil }
         if let numbers {
             keys = try ArrowRecordBatch(
@@ -132,7 +114,7 @@ private static let keyCountMax: Int = 1 << 17
                 columns: [
                     .concatenate(numbers.map { _ in keys.columns[0] }),
                     ArrowArray(
-                        numbers.flatMap { repeatElement(Int64($0), count: groups.rowCount) }),
+                        numbers.flatMap { repeatElement(Int64($0), count: groups.weights.count) }),
                 ])
         }
         guard

@@ -25,7 +25,7 @@ package struct StageSQL {
     var keys: [Column] { plan[node].stageKeys ?? [] }
 
     /// It admits nulls, and is equal for the values that SQL equates. Times come first, so recent groups are stored together.
-    private var key: String {
+    var key: String {
         let terms: [String] = (keys.filter(plan.isTime) + keys.filter { !plan.isTime($0) }).map {
             plan.type(of: $0) == "INTERVAL" ? "normalized_interval(\($0))" : $0
         }
@@ -71,30 +71,6 @@ package struct StageSQL {
             + "\(keys.clause("GROUP BY")) HAVING \(count) FILTER (marble_side < 0) >= \(limit) AND \(count) FILTER (marble_side > 0) < \(limit)"
     }
 
-    /// A condition that a row of `marble_l` follows the row of `marble_r` in a window's order; nil if that needs a sort.
-    ///
-    /// It is null if a null decides, and considers only the leading terms that are plain columns.
-    func follows(in window: Window) -> String? {
-        let directions = ["": ">", " NULLS FIRST": ">", " DESC": "<", " DESC NULLS FIRST": "<"]
-        return window.order.reversed().reduce(nil) { rest, term in
-            let column = String(term.prefix { $0 != " " })
-            guard column.isColumn, !plan.isNested(column),
-                !["BIT", "INTERVAL", "VARIANT"].contains(plan.type(of: column)),
-                let sign = directions[String(term.dropFirst(column.count))]
-            else { return nil }
-            let (left, right) = ("marble_l.\(column)", "marble_r.\(column)")
-            return "\(left) \(sign) \(right)"
-                + (rest.map { " OR \(left) = \(right) AND (\($0))" } ?? "")
-        }
-    }
-
-    /// The rows of a change that don't follow the last row of their partition's top N.
-    func relevant(_ change: String, last: String, follows: String) -> String {
-        let conditions = keys.map { "marble_l.\($0) IS NOT DISTINCT FROM marble_r.\($0)" }
-        return
-            "SELECT marble_l.* FROM \(change) AS marble_l LEFT JOIN \(last) AS marble_r ON \(conditions.conjunction) WHERE (\(follows)) IS NOT TRUE"
-    }
-
     /// The columns of a window's input that it stores.
     var passedColumns: [Column] {
         plan[node].columns.filter(plan[plan[node].inputs[0]].columns.contains)
@@ -135,9 +111,12 @@ package struct StageSQL {
                 merged.append("\(function)(\(value))")
                 let extreme = "\(function)(\(value))"
                 // A new row with the same value keeps the extreme, unless another state depends on the row that has it,
-// or equal values can differ, as 0.0 and −0.0 do.
+                // or equal values can differ, as 0.0 and −0.0 do.
                 let replaced =
-                    states.contains { $0.extreme == value } || ["FLOAT", "DOUBLE", "INTERVAL"].contains(where: { plan.type(of: value).contains($0) })
+                    states.contains { $0.extreme == value }
+                        || ["FLOAT", "DOUBLE", "INTERVAL"].contains(where: {
+                            plan.type(of: value).contains($0)
+                        })
                     ? "" : " AND \(extreme) IS DISTINCT FROM \(extreme) FILTER (marble_w = 1)"
                 losses.append(
                     "\(extreme) IS NOT NULL AND \(extreme) IS NOT DISTINCT FROM \(extreme) FILTER (marble_w < 0)\(replaced)"

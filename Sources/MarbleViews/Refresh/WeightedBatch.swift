@@ -59,8 +59,20 @@ package struct WeightedBatch: Sendable {
         try ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns)
     }
 
+    mutating func add(_ column: ArrowArray, named names: [String], metadata: ArrowMetadata = [:]) {
+        precondition(column.length == weights.count, "a column has a value for each row")
+        fields += names.map { ArrowField($0, column.type, metadata: metadata) }
+        columns += names.map { _ in column }
+    }
+
+    mutating func keepDistinct() throws {
+        let firsts = DistinctRows.firstPositions(in: columns, rowCount: weights.count)
+        try keep(firsts.indices.filter { firsts[$0] == $0 })
+    }
+
     mutating func negate() { weights = weights.map(-) }
 
+    /// - Parameter rows: ascending.
     mutating func keep(_ rows: [Int]) throws {
         guard rows.count < weights.count else { return }
         if !columns.isEmpty { columns = try values().take(rows: rows).columns }
@@ -73,13 +85,19 @@ package struct WeightedBatch: Sendable {
 
     /// Whether equal values have the same representation in these fields and in others.
     package static func areAlike(_ fields: [ArrowField], _ others: [ArrowField]) -> Bool {
-        fields.elementsEqual(others) { $0.type == $1.type && $0.declaredType == $1.declaredType && !hasInterval($0) }
+        fields.elementsEqual(others) {
+            $0.type == $1.type && $0.declaredType == $1.declaredType && !hasInterval($0)
+        }
     }
 
-/// DuckDB drops the nanoseconds of an interval.
-private static func hasInterval(_ field: ArrowField) -> Bool {
-if case .interval = field.type { true } else { field.type.children.contains(where: hasInterval) }
-}
+    /// DuckDB drops the nanoseconds of an interval.
+    private static func hasInterval(_ field: ArrowField) -> Bool {
+        if case .interval = field.type {
+            true
+        } else {
+            field.type.children.contains(where: hasInterval)
+        }
+    }
 
     /// The rows of several; nil unless their types are alike.
     static func union(_ all: [WeightedBatch]) throws -> WeightedBatch? {

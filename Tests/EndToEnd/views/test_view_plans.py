@@ -17,6 +17,8 @@ QUERIES = [
     "select t.id, label from t left join labels on n = code",
     "select id, k, n from t qualify row_number() over (partition by k order by n desc, id) <= 3",
     "select k, n from t qualify row_number() over (partition by k order by n nulls first) <= 12",
+    "select k, n from t qualify row_number() over (partition by k order by n desc) = 1",
+    "select k, n from t qualify rank() over (partition by k order by n desc) <= 2",
 ]
 
 

@@ -3,6 +3,7 @@ import Testing
 
 @testable import MarbleDB
 @testable import MarbleSQLProcess
+@testable import MarbleSQLService
 
 /// The JSON that is stored for views. A renamed key fails to decode, or is missing from the encoded value.
 struct StoredViewTests {

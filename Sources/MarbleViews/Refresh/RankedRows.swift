@@ -1,0 +1,55 @@
+internal import MarbleArrow
+internal import MarbleStore
+
+/// Ranks rows in memory by the bytes of their sort keys. The first column is the partition's key, and the second the sort key.
+struct RankedRows {
+    let rows: WeightedBatch
+    /// For each row, the first row of its partition.
+    private let partitions: [Int32]
+    private let order: ArrowArray
+
+    init(_ rows: WeightedBatch) {
+        (self.rows, order) = (rows, rows.columns[1])
+        partitions = DistinctRows.firstPositions(
+            in: [rows.columns[0]], rowCount: rows.weights.count)
+    }
+
+    private func precedes(_ row: Int, _ other: Int) -> Bool {
+        order.withBytes(at: row) { bytes in
+            order.withBytes(at: other) { bytes.lexicographicallyPrecedes($0) }
+        }
+    }
+
+    /// The first `boundCount` rows each bound one partition. Returns the other rows that don't follow their bound, counted from 0.
+    func rows(within boundCount: Int) -> [Int] {
+        (boundCount..<partitions.count).filter {
+            partitions[$0] >= boundCount || !precedes(Int(partitions[$0]), $0)
+        }.map { $0 - boundCount }
+    }
+
+    /// The bounds up to which fewer than `limit` rows are known, and the rows of all other partitions, counted from 0.
+    func depleted(boundCount: Int, limit: Int) -> (bounds: [Int], otherRows: [Int]) {
+        var counts = [Int](repeating: 0, count: partitions.count)
+        for row in rows(within: boundCount) { counts[Int(partitions[boundCount + row])] += 1 }
+        let others = (boundCount..<partitions.count).filter {
+            partitions[$0] >= boundCount || counts[Int(partitions[$0])] >= limit
+        }
+        return ((0..<boundCount).filter { counts[$0] < limit }, others.map { $0 - boundCount })
+    }
+
+    /// The first rows of each partition, ascending by position, and their ranks. Of tied rows, the earlier one comes first.
+    func top(_ limit: Int) -> (rows: [Int], ranks: [Int64]) {
+        var best = [[Int]](repeating: [], count: partitions.count)
+        for (row, first) in partitions.enumerated() {
+            let partition = Int(first)
+            var place = best[partition].count
+            while place > 0, precedes(row, best[partition][place - 1]) { place -= 1 }
+            guard place < limit else { continue }
+            if best[partition].count == limit { best[partition].removeLast() }
+            best[partition].insert(row, at: place)
+        }
+        var ranks = [Int64](repeating: 0, count: partitions.count)
+        for rows in best { for (place, row) in rows.enumerated() { ranks[row] = Int64(place + 1) } }
+        return (ranks.indices.filter { ranks[$0] > 0 }, ranks.filter { $0 > 0 })
+    }
+}
