@@ -59,6 +59,11 @@ import Testing
                 return error
             }
         }
+        func filter(of bytes: ByteBuffer) throws -> String {
+            String(
+                reflecting: try FlightSQLTableFilter(ProtobufFields(ProtobufFields(bytes).bytes(2)))
+            )
+        }
         #expect(refusal(of: bytes) == nil)
         let withoutFields = message("CommandGetTables")
         for position in 0..<bytes.readableBytes {
@@ -75,8 +80,8 @@ import Testing
             where value != bytes.getInteger(at: bytes.readerIndex + position) {
                 damaged.setInteger(value, at: bytes.readerIndex + position)
                 #expect(
-                    String(reflecting: try? FlightSQLCommand(decoding: damaged))
-                        != String(reflecting: try? FlightSQLCommand(decoding: bytes)))
+                    try refusal(of: damaged) != nil || filter(of: damaged) != filter(of: bytes),
+                    "byte \(position)")
             }
         }
     }

@@ -3,7 +3,7 @@ package import MarbleFlight
 package import MarbleViews
 internal import NIOCore
 
-// An incremental refresh is one `do_exchange`, in which the SQL process runs the view's plan (`docs/internals/views.md`).
+// An incremental refresh is one `do_exchange`, in which the SQL process runs the view's plan (`docs/internals/view-execution.md`).
 
 /// The node's first message. The rows of each `Changes.sent` follow in order, and then a `RefreshState`.
 package struct RefreshRequest: Codable, Sendable {

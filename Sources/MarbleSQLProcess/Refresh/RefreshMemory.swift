@@ -16,7 +16,7 @@ final class RefreshMemory: Sendable {
 
     /// Returns false if intermediate results have no room for so many more bytes. One refresh leaves a quarter to the others.
     func reserve(_ byteCount: Int, beside ownByteCount: Int) -> Bool {
-guard ownByteCount + byteCount <= byteCountMax / 4 * 3 else { return false }
+        guard ownByteCount + byteCount <= byteCountMax / 4 * 3 else { return false }
         guard scratchByteCount.add(byteCount, ordering: .relaxed).newValue > byteCountMax else {
             return true
         }

@@ -65,7 +65,7 @@ final class RefreshWorkspace: Workspace {
     private func fillSlots() {
         for table in state.state.tables {
             guard let (slot, selection) = scanned[table.name] else { continue }
-            // A refresh reads each scan to its end.
+            // No client waits for the first rows of a refresh's scan.
             let source = NodeTable(
                 table, schema: slot.schema, in: (state.state.id, isLarge: false),
                 selection: SQLRowSelection(), node: service.node)
@@ -224,8 +224,7 @@ final class RefreshWorkspace: Workspace {
                 try await service.threads.run { [view] in try view.prepare(text) }
             }
         if written.contains(where: { name in query.scans.contains { $0.slot === view.tables[name] }
-            })
-        {
+        }) {
             try await reopen()
         }
         let tables = query.scans.compactMap { $0.slot.table as? NodeTable }

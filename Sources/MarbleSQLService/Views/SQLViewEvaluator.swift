@@ -10,12 +10,14 @@ internal import Synchronization
 package final class SQLViewEvaluator: ViewEvaluator {
     private let sql: SQLService
     private let knownVersion: Mutex<String?> = Mutex(nil)
-/// By the ID of a view: how many further refreshes count as large, because a recent one has examined many rows or lacked memory.
-private let largeCounts: BoundedCache<String, Int> = BoundedCache(costMax: 10_000)
+    /// By the ID of a view: how many further refreshes count as large, because a recent one has examined many rows or lacked memory.
+    private let largeCounts: BoundedCache<String, Int> = BoundedCache(costMax: 10_000)
 
-/// So many rows gain from several threads.
-private static let largeRowCountMin: Int = 500_000
-private static let largeCountMax: Int = 16
+    /// So many rows gain from several threads.
+    private static let largeRowCountMin: Int = 500_000
+    private static let largeCount: Int = 16
+    /// Running out of memory also affects clients' statements, so it must stay rare.
+    private static let exhaustedCount: Int = 10_000
 
     package init(host: any SQLHost, resources: SQLResources) {
         var host: any SQLHost = host
@@ -48,11 +50,14 @@ private static let largeCountMax: Int = 16
 
     private func applyChanges(of refresh: ViewRefresh) async throws {
         let (id, remaining) = (refresh.view.id, largeCounts[refresh.view.id] ?? 0)
-var isExhausted = false
-defer {
-let wasLarge = isExhausted || refresh.examinedRowCount >= Self.largeRowCountMin
-largeCounts.insert(wasLarge ? Self.largeCountMax : max(remaining - 1, 0), for: id)
-}
+        var isExhausted = false
+        defer {
+            let count =
+                isExhausted
+                ? Self.exhaustedCount
+                : refresh.examinedRowCount >= Self.largeRowCountMin ? Self.largeCount : 0
+            largeCounts.insert(max(count, remaining - 1), for: id)
+        }
         let isLarge =
             refresh.examinedRowCount >= Self.largeRowCountMin
             || refresh.appended.values.contains(where: \.isLarge)

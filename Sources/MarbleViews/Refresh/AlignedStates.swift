@@ -52,7 +52,16 @@ struct AlignedStates {
             let (old, new, removed) = (names[0], names[1], names[2])
             switch state.merge {
             case .exactSum:
-                merged.append("coalesce(\(old), 0) - coalesce(\(removed), 0) + coalesce(\(new), 0)")
+                let (old, new, removed) = (
+                    "coalesce(\(old), 0)", "coalesce(\(new), 0)", "coalesce(\(removed), 0)"
+                )
+                let sum = "\(old) - \(removed) + \(new)"
+                // In this order, no step overflows unless the result does. Counts are far from that.
+                merged.append(
+                    stage.plan.type(of: state.column) == "BIGINT"
+                        ? sum
+                        : "CASE WHEN (\(new) < 0) = (\(removed) < 0) THEN \(old) + (\(new) - \(removed)) ELSE \(sum) END"
+                )
             case .floatSum:
                 merged.append("coalesce(\(old) + \(new), \(old), \(new))")
                 losses.append("\(removed) IS NOT NULL")

@@ -3,13 +3,12 @@ internal import MarbleStore
 
 /// Ranks rows in memory by the bytes of their sort keys. The first column is the partition's key, and the second the sort key.
 struct RankedRows {
-    let rows: WeightedBatch
     /// For each row, the first row of its partition.
     private let partitions: [Int32]
     private let order: ArrowArray
 
     init(_ rows: WeightedBatch) {
-        (self.rows, order) = (rows, rows.columns[1])
+        order = rows.columns[1]
         partitions = DistinctRows.firstPositions(
             in: [rows.columns[0]], rowCount: rows.weights.count)
     }

@@ -74,9 +74,11 @@ struct TopRun {
                 try last.keep(bounds)
                 try known.keep(others)
                 let rows = try await run.input(for: run.workspace.store(last))
-                let current = try await keyed(
+                var current = try await keyed(
                     "SELECT * FROM (\(rows)) LIMIT \(Self.rereadRowCountMax)")
-                guard current.weights.count < Self.rereadRowCountMax else { throw NeedsQuery() }
+                if current.weights.count == Self.rereadRowCountMax {
+                    current = try await keyed(stage.computing(from: rows))
+                }
                 known = try union(known, current)
             }
         }

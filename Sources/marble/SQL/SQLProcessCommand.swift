@@ -62,7 +62,8 @@ struct SQLProcessCommand: AsyncParsableCommand {
             // Each statement has a thread of the service.
             let database = try database("one", threadCount: 1, quarters: 1)
             let parallelDatabase = try self.database(
-                "many", threadCount: ProcessInfo.processInfo.activeProcessorCount, quarters: 3, less: refreshBytes)
+                "many", threadCount: ProcessInfo.processInfo.activeProcessorCount, quarters: 3,
+                less: refreshBytes)
             var configuration = FlightClientConfiguration(host: "localhost", port: 0)
             configuration.unixSocketPath = sockets.node
             configuration.messageByteCountMax = 1 << 30

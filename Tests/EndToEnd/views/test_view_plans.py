@@ -109,3 +109,11 @@ def test_a_row_with_an_interval_that_sql_rounds_is_removed(db):
     db.create("plain", "from t", RARELY)
     db.create("top", "from t order by id limit 2", RARELY)
     follow(db, "delete from t where id = 1")
+
+
+def test_a_sum_near_the_limit_of_its_type_follows_an_update(db):
+    zeros = "0" * 37
+    db.run("create table t (id int primary key, n decimal(38))")
+    db.run(f"insert into t values (1, '6{zeros}'), (2, '-6{zeros}'), (3, '6{zeros}')")
+    db.create(query="select sum(n) as total from t", clauses=RARELY)
+    follow(db, f"update t set n = '-5{zeros}' where id = 2")

@@ -181,7 +181,8 @@ def test_a_chain_is_refreshed_in_one_commit(db):
 
 def test_a_snapshot_from_before_the_setting_has_only_its_current_views(db):
     db.run("reset wait_for_views", NEW_GROUP)
-    db.create("fresh", "select distinct k from t", FULL)
+    # With the same interval, its creation would refresh v too.
+    db.create("fresh", "select distinct k from t", FULL.replace("30 days", "29 days"))
     transaction = begin(db)
     for statement in ("from t", WAIT):
         db.sql(statement, transaction=transaction)
