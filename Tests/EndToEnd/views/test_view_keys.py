@@ -228,10 +228,12 @@ def test_explain_inherits_a_key_only_when_replacing_a_readable_rollup(tmp_path):
         session(shared.caller("guest", shared.nodes[0])) as guest,
     ):
         root.run(*definitions(), f"create {rollup.format('id')}")
-        for caller, verb in itertools.product([root, guest], ["create", "create or replace"]):
-            plan = caller.sql(f"explain {verb} {rollup.format('max(id)')}")[0][1]
+        for verb in "create", "create or replace":
+            statement = f"explain {verb} {rollup.format('max(id)')}"
+            guest.refuses(statement, "lacks the role reader")
+            plan = root.sql(statement)[0][1]
             (key,) = (line for line in plan.splitlines() if line.startswith("Key: "))
-            assert ("id" in key) == (caller is root and verb != "create")
+            assert ("id" in key) == (verb != "create")
 
 
 def test_keyed_changes_are_refused_without_the_whole_key_of_a_view(db):
