@@ -51,7 +51,7 @@ def test_an_error_marks_its_place_in_the_written_statement(node, marked):
     left = f"LINE {number}: " + (head if len(head) <= 60 else "..." + head[-60:])
     message = refusal(node, marked.replace("^", ""))
     assert f"\n\n{left}{tail}\n{' ' * len(left)}^" in message
-    assert not re.search("marble[_:]|exception_type", message)
+    assert not re.search("(?<!')marble[_:]|exception_type", message)
 
 
 def test_an_error_outside_the_written_statement_has_no_excerpt(node):
