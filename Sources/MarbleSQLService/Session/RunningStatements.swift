@@ -92,6 +92,11 @@ package final class RunningStatements: Sendable {
         return error.code == .cancelled ? .cancelled : .failed
     }
 
+    /// Runs work that serves several statements. Its task may have inherited one, whose cancellation and timeout must not apply.
+    static func apart<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+        try await $current.withValue(nil, operation: body)
+    }
+
     /// Runs a part of the current statement that a cancellation or the timeout may end. It must not commit anything.
     package static func interruptibly<Result>(
         _ body: () async throws -> Result

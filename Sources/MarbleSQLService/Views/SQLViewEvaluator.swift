@@ -34,7 +34,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
     }
 
     package func blocking(_ body: () async throws -> Void) async throws {
-        try await BlockingExecutor.run(body)
+        try await RunningStatements.apart { try await BlockingExecutor.run(body) }
     }
 
     package func evaluate(_ refresh: ViewRefresh) async throws {
