@@ -15,7 +15,7 @@ struct SessionMarker: Sendable {
     /// Nil unless the mark is an `AuthorizationMark`.
     private var stored: AuthorizationMark.Stored? {
         guard !caller.hasCookie,
-            let stored = AuthorizationMark.stored(in: context, isOpening: isOpening)
+            let stored = call.resources.unreadMarks.stored(by: caller, isOpening: isOpening)
         else { return nil }
         // Releases before 0.5.0 take a lone mark for a credential, and so reject a client with a certificate.
         let isRejectable = stored == .nothing && context.identity != nil

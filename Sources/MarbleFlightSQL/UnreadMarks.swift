@@ -11,6 +11,26 @@ final class UnreadMarks: Sendable {
     /// By the client's ID.
     private let entries: RecentValues<String, Entry> = RecentValues(countMax: 10_000)
 
+    /// What each driver had stored when it opened its connection.
+    private let openings: RecentValues<FlightServerConnection, AuthorizationMark.Stored> =
+        RecentValues(countMax: 10_000)
+
+    /// What a caller's driver has stored. A driver sometimes misses the mark of its opening call, so a later call with the same
+    /// credential counts as that call.
+    func stored(by caller: CallOrigin, isOpening: Bool) -> AuthorizationMark.Stored? {
+        guard let connection = caller.context.connection else { return nil }
+        guard let stored = AuthorizationMark.stored(in: caller.context, isOpening: isOpening) else {
+            let opening = openings[connection]
+            return opening == AuthorizationMark.stored(in: caller.context, isOpening: true)
+                ? opening : nil
+        }
+        if isOpening, openings[connection] == nil {
+            openings.set(stored, for: connection)
+            connection.whenClosed { [openings] in openings.remove(connection) }
+        }
+        return stored
+    }
+
     /// Notes the mark that a caller should have.
     func record(_ mark: SessionMark, for caller: CallOrigin) {
         guard let id = caller.mark.clientID else { return }

@@ -294,6 +294,8 @@ def test_a_script_s_state_is_missed_after_a_reconnect(site, table, setup):
     node, options = site
     sql(node, f"create table {table} as select 1 as id")
     with relayed(node, options) as (connection, reconnect), connection.cursor() as cursor:
+        # The driver sometimes misses the mark of its opening call, and only a query or an action makes up for that.
+        run(connection, "select 1")
         cursor.executescript(setup.format(t=table))
         reconnect(waits=False)
         for _ in range(2):
