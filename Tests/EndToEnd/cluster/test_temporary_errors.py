@@ -6,6 +6,7 @@ import subprocess
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+import os
 from functools import partial
 
 import adbc_driver_flightsql.dbapi as adbc
@@ -160,6 +161,8 @@ def test_an_interrupted_replacement_reports_that_it_had_no_effect(make_cluster):
         yield rows
         wait_until(lambda: placement.applied_index(gateway) >= written["index"] + 2, 60, "a batch is staged")
         leader.pause()
+        # On a busy machine, the leader's threads can run on for a while after the signal.
+        os.waitid(os.P_PID, leader.process.pid, os.WSTOPPED | os.WNOWAIT)
         yield rows
 
     with adbc.connect(gateway.location, autocommit=True) as connection, connection.cursor() as cursor:
