@@ -7,7 +7,7 @@ extension ArrowArray {
         let isNull: Bool = isNull(row)
         guard !isNull, !other.isNull(otherRow) else { return isNull && other.isNull(otherRow) }
         if type.isNested { return value(at: row).isIdentical(to: other.value(at: otherRow)) }
-        if type == .bool { return bool(at: row) == other.bool(at: otherRow) }
+        if case .bool = type { return bool(at: row) == other.bool(at: otherRow) }
         return withBytes(at: row) { bytes in
             other.withBytes(at: otherRow) { ChunkKeys.compare(bytes, $0) == 0 }
         }

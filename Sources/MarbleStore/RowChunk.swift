@@ -116,6 +116,7 @@ final class ChunkRows: Sendable {
     /// Nil if the rows are stored with the table's current columns. Positions in this class's interface are the table's.
     let columnMap: ColumnMap?
     private let order = Mutex<KeyOrder?>(nil)
+    private let slots: Mutex<KeySlots?> = Mutex(nil)
     /// Made by the first who looks for a key among rows in memory.
     private let filter = Mutex<KeyFilter?>(nil)
     /// Of rows in memory, by column, once a scan has needed them.
@@ -284,6 +285,15 @@ final class ChunkRows: Sendable {
             prefixes.contains(sought.prefixes[$0]) && filter.mayContain(sought.hashes[$0])
         }
         if candidates.isEmpty { return [] }
+        if !keys.havePrefixOnly, order.withLock({ $0 == nil }) {
+            let table = slots.withLock { $0 } ?? KeySlots(keys)
+            slots.withLock { $0 = table }
+            return candidates.compactMap { position in
+                table.row(withKey: Int(sought.rows[position]), of: sought.keys).map {
+                    (position, $0)
+                }
+            }
+        }
         let order = keyOrder(of: keys)
         return candidates.compactMap { position in
             sought.keys.withKey(Int(sought.rows[position])) { bytes in

@@ -89,7 +89,8 @@ struct ScanSelection {
             return
         }
         var indexedFiles: [ObjectIdentifier] = []
-        let candidates: [[Int]?]? = try index()?.candidates(in: capture, files: &indexedFiles)
+        let candidates: [[Int]?]? = try index()?.candidates(
+            in: capture, files: &indexedFiles, where: mayMatch)
         var files: [ObjectIdentifier: Bool] = [:]
         for file in indexedFiles { files[file] = false }
         var needed: [Needed] = []

@@ -155,8 +155,9 @@ extension TableCapture {
                 }
             }
         }
-        for index in chunks.indices where !sought.open.isEmpty {
-            guard let rows = chunks[index]?.rows, rows.stored == nil else { continue }
+        for index in chunks.indices.reversed() where !sought.open.isEmpty {
+            guard chunks[index]?.liveCount != 0, let rows = chunks[index]?.rows, rows.stored == nil
+            else { continue }
             // Many keys often ascend, and then lie apart from those of most chunks.
             if keys.count > 1024, let own = rows.keys, own.count > 0,
                 sought.hull?.overlaps(own.prefixes) == false
@@ -221,6 +222,9 @@ extension ArrowRecordBatch {
 extension ChunkKeys {
     /// Rows whose key a later row has too, each with the next of these.
     var repeated: [(earlier: Int, later: Int)] {
+        guard count > 1, !areAscending, havePrefixOnly || KeySlots(self).hasRepetitions else {
+            return []
+        }
         let order = KeyOrder(sorting: self)
         var found: [(earlier: Int, later: Int)] = []
         for position in 1..<max(count, 1) {

@@ -97,7 +97,10 @@ import Testing
         let lookup = try #require(
             IndexLookup(condition, indexes: [columns], schema: StoreFixtures.schema))
         var files: [ObjectIdentifier] = []
-        #expect(try lookup.candidates(in: stored, files: &files) == [[0, 999], [0, 999], []])
+        #expect(
+            try lookup.candidates(in: stored, files: &files, where: { _ in true }) == [
+                [0, 999], [0, 999], [],
+            ])
     }
 
     @Test func `values that only share a hash are no duplicates`() throws {

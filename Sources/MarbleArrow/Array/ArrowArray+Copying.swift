@@ -33,7 +33,8 @@ extension ArrowArray {
     /// Traps if an index is out of bounds; throws `limitExceeded` as `concatenate` does.
     public func take(rows: some Sequence<Int>) throws(ArrowError) -> ArrowArray {
         var runs = ArrowRunList()
-        for row in rows {
+        // Callers in other modules get no specialized loop.
+        for row in Array(rows) {
             checkRow(row)
             runs.append(source: 0, row..<row + 1)
         }

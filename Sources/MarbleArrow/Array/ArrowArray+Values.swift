@@ -105,16 +105,20 @@ extension ArrowArray {
 
     /// Calls a closure with the bytes of a string, binary or fixed-size binary value. The pointer
     /// is valid only during the call.
-    @inline(__always)
+    @inlinable @inline(__always)
     public func withBytes<Result, Failure: Error>(
         at row: Int, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
     ) throws(Failure) -> Result {
+        defer { withExtendedLifetime(self) {} }
+        return try body(unretainedBytes(at: row))
+    }
+
+    @usableFromInline @inline(__always)
+    func unretainedBytes(at row: Int) -> UnsafeRawBufferPointer {
         checkRow(row)
-        defer { withExtendedLifetime(owner) {} }
-        if case .view = layout { return try body(viewedBytes(row)) }
+        if case .view = layout { return viewedBytes(row) }
         let range = byteRange(row)
-        return try body(
-            UnsafeRawBufferPointer(start: valuesBase + range.lowerBound, count: range.count))
+        return UnsafeRawBufferPointer(start: valuesBase + range.lowerBound, count: range.count)
     }
 
     /// The size in bytes of a string, binary or fixed-size binary value.

@@ -10,7 +10,13 @@ package struct ExactText: Sendable, Hashable {
     }
 
     package static func == (left: ExactText, right: ExactText) -> Bool {
-        left.text.utf8.elementsEqual(right.text.utf8)
+        // Strings compare quickly, but also equate some texts whose bytes differ. Those aren't ASCII.
+        guard left.text.utf8.count == right.text.utf8.count, left.text == right.text else {
+            return false
+        }
+        var text = left.text
+        return text.withUTF8 { UTF8Check.isASCII(UnsafeRawBufferPointer($0)) }
+            || left.text.utf8.elementsEqual(right.text.utf8)
     }
 
     /// Of the bytes as well: else names that look the same would all have one hash.

@@ -6,13 +6,11 @@ enum UTF8Check {
         let count = bytes.count
         var index = 0
         while count - index >= 64 {
-            var gathered = SIMD8<UInt64>(repeating: 0)
+            var gathered: UInt64 = 0
             for lane in 0..<8 {
-                gathered[lane] = base.loadUnaligned(
-                    fromByteOffset: index + lane * 8, as: UInt64.self)
+                gathered |= base.loadUnaligned(fromByteOffset: index &+ lane &* 8, as: UInt64.self)
             }
-            let high = gathered & 0x8080_8080_8080_8080
-            if high != SIMD8<UInt64>(repeating: 0) { return false }
+            if gathered & 0x8080_8080_8080_8080 != 0 { return false }
             index += 64
         }
         while count - index >= 8 {

@@ -3,7 +3,7 @@ internal import MarbleEnvironment
 internal import MarbleRaft
 internal import NIOConcurrencyHelpers
 
-/// Refreshes related views from one snapshot (`docs/internals/views.md`). Any number of nodes may do so at the same time.
+/// Refreshes related views from one snapshot (`docs/internals/view-groups.md`). Any number of nodes may do so at the same time.
 ///
 /// The views share one commit, except that slow views and their readers commit later.
 struct RefreshRound {

@@ -1,6 +1,6 @@
 internal import MarbleDB
 
-/// Decides which materialized views are refreshed together (`docs/internals/views.md`).
+/// Decides which materialized views are refreshed together (`docs/internals/view-groups.md`).
 ///
 /// A *group* consists of the views with one interval that share a source or read each other, directly or through other members.
 struct ViewGroups: Sendable {

@@ -57,6 +57,8 @@ package enum RefreshStep: Codable, Sendable {
     case apply(scratch: String, table: String)
     /// The reply has the rows with the message's keys, or no batch if they are too large.
     case lookUp(table: String, columns: [Int])
+    /// The same for the values of a secondary index, whose columns the message's rows name. There is also no batch without that index.
+    case find(table: String, columns: [Int])
     /// The reply is a new `RefreshState`, which closes the previous one.
     case reopen
     case finish(ignoredChangeCount: Int)

@@ -98,20 +98,25 @@ final class RefreshWorkspace: Workspace {
         return table
     }
 
+    func fields(_ names: [String], of table: String) -> [ArrowField] {
+        guard let schema = view.tables[table]?.schema else { return [] }
+        return names.compactMap(schema.index(of:)).map { schema.fields[$0] }
+    }
+
     func rows(withKeys keys: ArrowRecordBatch, of name: String, columns: [String]) async throws
         -> ArrowRecordBatch?
     {
         let primaryKey = try table(name).primaryKey
         let positions = primaryKey.compactMap(keys.schema.index(of:))
-        guard let schema = view.tables[name]?.schema, !primaryKey.isEmpty,
-            positions.count == primaryKey.count,
-            case let keys = keys.select(positions),
+        let isPrimary = !primaryKey.isEmpty && positions.count == primaryKey.count
+        guard let schema = view.tables[name]?.schema,
+            case let keys = isPrimary ? keys.select(positions) : keys,
             keys.schema.fields.allSatisfy(Self.comparesByBytes),
             WeightedBatch.areAlike(
-                keys.schema.fields, schema.select(primaryKey.compactMap(schema.index(of:))).fields),
-            // The node would decode the other columns too.
+                keys.schema.fields, fields(keys.schema.fields.map(\.name), of: name)),
             case let wanted = columns.compactMap(schema.index(of:)), wanted.count == columns.count,
-            2 * wanted.count >= schema.fields.count
+            // The node would decode the other columns too.
+            !isPrimary || 2 * wanted.count >= schema.fields.count
         else { return nil }
         let firsts = DistinctRows.firstPositions(in: keys.columns, rowCount: keys.rowCount)
         let nullable = keys.columns.filter { $0.nullCount > 0 }
@@ -119,7 +124,8 @@ final class RefreshWorkspace: Workspace {
             firsts[row] == row && !nullable.contains { $0.isNull(row) }
         }
         let reply = try await call.reply(
-            to: .lookUp(table: name, columns: wanted),
+            to: isPrimary
+                ? .lookUp(table: name, columns: wanted) : .find(table: name, columns: wanted),
             distinct.count == keys.rowCount ? keys : keys.take(rows: distinct))
         guard reply.dataHeader.readableBytes > 0 else { return nil }
         return try ArrowRecordBatch(schema: schema.select(wanted), columns: reply.rows().columns)

@@ -108,6 +108,12 @@ final class RefreshExchange {
                     try await writer.write(
                         FlightData(
                             message: table, rows: rows(withKeys: data.rows(), of: table, columns)))
+                case .find(let table, let columns):
+                    let rows = try SnapshotRows(refresh.state, of: database).rows(
+                        withValues: data.rows(), of: table, columns: columns,
+                        byteCountMax: Self.foundByteCountMax)
+                    refresh.countScannedRows { [count = rows?.rowCount ?? 0] in count }
+                    try await writer.write(FlightData(message: table, rows: rows))
                 case .reopen: return true
                 case .finish(let count):
                     refresh.ignoredChangeCount = count

@@ -74,6 +74,9 @@ struct ViewCompiler {
             if let freezeAfter {
                 try await freeze(&plan, of: &view, after: freezeAfter, by: planner)
             }
+            if sql.host.database.membersHave(.viewPlans), !statement.isPartitioned {
+                plan.storeLastStageInView()
+            }
             view.stageTables = StageSQL.all(of: plan).map { _ in StagingTable.name(RandomID.make())
             }
             program.plan = plan

@@ -140,6 +140,10 @@ actor SQLProcess: SQLProcessCalling {
         let (input, output) = (Pipe(), Pipe())
         process.executableURL = URL(fileURLWithPath: program)
         process.arguments = arguments(settings, directory)
+        // DuckDB allocates megabytes for each grouping, which huge pages provide with far fewer faults. Only glibc reads this.
+        process.environment = ProcessInfo.processInfo.environment.merging([
+            "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"
+        ]) { given, _ in given }
         process.standardInput = input
         process.standardOutput = output
         let answer = Task.detached { [handle = output.fileHandleForReading] in

@@ -68,7 +68,7 @@ package struct EncodedColumn: Sendable {
         if let mapped { return try decode(mapped.take(rows: rows)) }
         if case .constant = values { return try stored(0..<rows.count) }
         guard hull.count / Self.scatteredDistance >= rows.count, !rows.isEmpty else {
-            return try decode(stored(hull).take(rows: rows.lazy.map { $0 - hull.lowerBound }))
+            return try decode(stored(hull).take(rows: rows.map { $0 - hull.lowerBound }))
         }
         var single: [ArrowArray] = []
         for row in rows { single.append(try stored(row..<row + 1)) }
@@ -223,6 +223,9 @@ package struct EncodedColumn: Sendable {
 
     /// Appends the key bytes of a row, without decoding the column.
     func appendKeyBytes(_ row: Int, to key: inout [UInt8]) throws(ArrowError) {
+        if let mapped, mapped.nullCount == 0, dictionary == nil, mapped.type.byteWidth == nil {
+            return mapped.appendKeyBytes(row, to: &key)
+        }
         guard let mapped, mapped.nullCount == 0, let width = mapped.type.byteWidth else {
             let value: ArrowArray = try array(row..<row + 1)
             guard value.nullCount == 0 else { throw .corruptEncoding }

@@ -14,6 +14,8 @@ struct IndexLookup {
 
     private let columns: [Int]
     private let probes: IndexProbes
+    /// Whether the condition also limits columns outside the index.
+    private let hasOtherColumns: Bool
 
     /// Chooses the index with the most columns. Nil if none fits.
     ///
@@ -28,6 +30,7 @@ struct IndexLookup {
         }
         guard let best else { return nil }
         columns = best.columns
+        hasOtherColumns = !condition.columns.allSatisfy(best.columns.contains)
         let (all, firsts): Values = best.values
         probes = IndexProbes(
             hashes: all.map(IndexValues.hash),
@@ -37,14 +40,21 @@ struct IndexLookup {
 
     /// By the places of the chunks: the live rows that may match, ascending; nil for a chunk that has to be scanned.
     ///
-    /// - Parameter files: gets the identities of the files whose indexes were used.
-    func candidates(in capture: TableCapture, files: inout [ObjectIdentifier]) throws(StoreError)
+    /// - Parameters:
+    ///   - files: gets the identities of the files whose indexes were used.
+    ///   - mayMatch: false for a chunk that its statistics rule out, as a range of time does for most of a key's history.
+    func candidates(
+        in capture: TableCapture, files: inout [ObjectIdentifier],
+        where mayMatch: (RowChunk) -> Bool
+    ) throws(StoreError)
         -> [[Int]?]
     {
         var candidates = [[Int]?](repeating: nil, count: capture.chunks.count)
         for (file, places) in capture.placedFiles {
             guard let stored = capture.storedPositions(of: columns, at: places),
-                let index = file.indexes[stored]
+                let index = file.indexes[stored],
+                !hasOtherColumns
+                    || places.contains(where: { capture.chunks[Int($0)].map(mayMatch) == true })
             else { continue }
             let found: [Int]?
             do throws(HashIndex.Damage) { found = try rows(in: index) } catch {
@@ -57,7 +67,7 @@ struct IndexLookup {
         }
         for place in candidates.indices where candidates[place] == nil {
             guard let chunk = capture.chunks[place], chunk.rows.stored == nil,
-                chunk.liveCount >= Self.memoryRowCountMin
+                chunk.liveCount >= Self.memoryRowCountMin, !hasOtherColumns || mayMatch(chunk)
             else { continue }
             let index: HashIndex = try chunk.rows.index(on: columns)
             candidates[place] = (try? rows(in: index))?.filter(chunk.isLive)

@@ -58,6 +58,9 @@ package struct PlanAccess {
 
     /// The positions of the view's columns by which its rows are best found: keys of sources and groups, or else the first few.
     package func identifyingPositions(primaryKeys: [String: [String]]) -> [Int] {
+        if case .window(let window) = plan[plan.result.node].kind, window.isStoredInView == true {
+            return window.keys.compactMap(plan.result.columns.firstIndex(of:))
+        }
         /// Nil if an outer join can make it null.
         func isKey(_ column: Column, of node: Node) -> Bool? {
             switch plan[node].kind {

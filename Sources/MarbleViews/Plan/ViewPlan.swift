@@ -4,6 +4,7 @@
 package struct ViewPlan: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case operators = "operators"
+        case operatorsOfVersion2 = "operators2"
         case types = "types"
         case freeze = "freeze"
     }
@@ -14,10 +15,54 @@ package struct ViewPlan: Codable, Sendable {
     var types: [Column: String] = [:]
     package internal(set) var freeze: Freeze?
 
+    init() {}
+
+    package init(from decoder: any Decoder) throws {
+        let members = try decoder.container(keyedBy: CodingKeys.self)
+        operators = try members.decode(
+            [Operator].self,
+            forKey: members.contains(.operators) ? .operators : .operatorsOfVersion2)
+        types = try members.decode([Column: String].self, forKey: .types)
+        freeze = try members.decodeIfPresent(Freeze.self, forKey: .freeze)
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var members = encoder.container(keyedBy: CodingKeys.self)
+        try members.encode(operators, forKey: version == 1 ? .operators : .operatorsOfVersion2)
+        try members.encode(types, forKey: .types)
+        try members.encodeIfPresent(freeze, forKey: .freeze)
+    }
+
+    /// Release 0.4.0 runs version 1. It fails to decode version 2, whose further members it would otherwise ignore.
+    package var version: Int { operators.contains(where: \.requiresVersion2) ? 2 : 1 }
+
+    /// The last operator that does more than rename columns, and its names for the view's columns.
+    var result: (node: Node, columns: [Column]) {
+        var (node, columns) = (root, self[root].columns)
+        while case .project(let input, let definitions, nil) = self[node].kind,
+            definitions.allSatisfy(\.sql.isColumn)
+        {
+            let defined = definitions.byColumn
+            (node, columns) = (input, columns.map { defined[$0] ?? $0 })
+        }
+        return (node, columns)
+    }
+
+    /// Lets the view's table replace the stage of a final top N, if it has all columns of that, apart from the rank.
+    package mutating func storeLastStageInView() {
+        let (node, columns) = result
+        guard case .window(var window) = self[node].kind, window.limit != nil, freeze == nil,
+            !window.keys.isEmpty, window.keys.allSatisfy(isPlainlyOrdered), window.keys.count <= 4,
+            self[node].columns.dropLast().allSatisfy(columns.contains)
+        else { return }
+        window.isStoredInView = true
+        operators[node].kind = .window(window: window)
+    }
+
     var root: Node { operators.count - 1 }
 
     /// The operators whose rows are stored, in the order of their tables.
-    var stages: [Node] { operators.indices.filter { self[$0].stageKeys != nil } }
+    var stages: [Node] { operators.indices.filter { self[$0].hasStage } }
 
     subscript(node: Node) -> Operator { operators[node] }
 
@@ -164,6 +209,16 @@ struct Operator: Codable, Sendable {
         }
     }
 
+    var hasStage: Bool {
+        if case .window(let window) = kind {
+            window.isStoredInView != true
+        } else {
+            stageKeys != nil
+        }
+    }
+
+    fileprivate var requiresVersion2: Bool { stageKeys != nil && !hasStage }
+
     /// The columns that identify a group or a partition; nil unless the operator's rows are stored.
     var stageKeys: [Column]? {
         switch kind {
@@ -251,6 +306,7 @@ struct Window: Codable, Sendable {
         case definitions = "definitions"
         case isRanking = "isRanking"
         case limit = "limit"
+        case isStoredInView = "isStoredInView"
     }
 
     var input: Node
@@ -262,6 +318,8 @@ struct Window: Codable, Sendable {
     var isRanking: Bool
     /// Rows with a higher rank aren't stored.
     var limit: Int?
+    /// Whether the view's table serves as its stage.
+    var isStoredInView: Bool?
 }
 
 /// The option `freeze_after`.

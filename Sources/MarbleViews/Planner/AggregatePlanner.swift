@@ -82,7 +82,11 @@ struct AggregatePlanner {
             } else if !order.isEmpty {
                 // Neither is ever null, so `arg_min` and `arg_max` skip no row.
                 arguments = try await builder.define(
-                    ["[\(arguments[0])]", Self.sortKey(order, call.orders)], on: &node)
+                    [
+                        "[\(arguments[0])]",
+                        zip(order, call.orders).compactMap { OrderTerm(parsing: $0 + $1.direction) }
+                            .sortKey,
+                    ], on: &node)
             }
             let filter: Column? = call.child("filter").map { _ in columns.removeFirst() }
             calls?.append(
@@ -99,14 +103,6 @@ struct AggregatePlanner {
         let count: Int = function == .argMin || function == .argMax ? 2 : 1
         return call.arguments.count == count || function == .count && !call.flag("distinct")
             ? function : nil
-    }
-
-    /// The empty string keeps a short key from being an integer.
-    private static func sortKey(_ columns: [Column], _ terms: [Syntax]) -> String {
-        let arguments: [String] = zip(columns, terms.map(\.direction)).map {
-            "\($0), '\($1.contains("DESC") ? "DESC" : "ASC") NULLS \($1.contains("FIRST") ? "FIRST" : "LAST")'"
-        }
-        return "create_sort_key(\(arguments.list), '', 'ASC NULLS LAST')"
     }
 
     private static func sumMerge(of type: String) -> AggregateState.Merge? {

@@ -4,8 +4,8 @@ internal import MarbleJSON
 struct Conjunct {
     var sql: String
     var equality: (left: String, right: String, matchesNulls: Bool)?
-    /// It is false if the column is larger.
-    var bound: (column: Column, maximum: Int)?
+    /// It is false if the column is larger. An exact bound is true for every rank up to that.
+    var bound: (column: Column, maximum: Int, isExact: Bool)?
 
     static func equal(_ left: String, _ right: String, matchesNulls: Bool = false) -> Conjunct {
         Conjunct(
@@ -136,12 +136,19 @@ final class PlanBuilder {
     }
 
     func filter(_ node: inout Node, by conjuncts: [Conjunct]) throws {
-        guard !conjuncts.isEmpty else { return }
-        for case let (column, maximum)? in conjuncts.map(\.bound) {
-            node = try limiting(node, column, to: maximum) ?? node
+        var open: [String] = []
+        for conjunct in conjuncts {
+            if let (column, maximum, isExact) = conjunct.bound,
+                let limited = try limiting(node, column, to: maximum)
+            {
+                node = limited
+                if isExact { continue }
+            }
+            open.append(conjunct.sql)
         }
+        guard !open.isEmpty else { return }
         node = try add(
-            .project(input: node, definitions: [], filter: conjuncts.map(\.sql).conjunction),
+            .project(input: node, definitions: [], filter: open.conjunction),
             columns: plan[node].columns)
     }
 
@@ -180,7 +187,11 @@ final class PlanBuilder {
                 where: condition.type.hasPrefix),
                 let column = sides.first?.name, let maximum = sides.last?.integer
             {
-                conjunct.bound = (column, maximum)
+                conjunct.bound = (
+                    column, maximum,
+                    condition.type.hasSuffix("OREQUALTO")
+                        || condition.type == "COMPARE_EQUAL" && maximum == 1
+                )
             }
             conjuncts.append(conjunct)
         }

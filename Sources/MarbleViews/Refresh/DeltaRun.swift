@@ -193,7 +193,7 @@ struct DeltaRun {
 
     private func write(_ rows: ScratchTable, to node: Node) async throws -> Change? {
         guard rows.rowCount > 0 else { return nil }
-        try await workspace.apply(rows, to: sql.table(of: node))
+        if plan[node].hasStage { try await workspace.apply(rows, to: sql.table(of: node)) }
         return Change(.init(table: rows), as: plan[node].columns)
     }
 }

@@ -2,11 +2,13 @@
 struct OperatorSQL {
     let plan: ViewPlan
     private let tables: [Node: String]
+    let view: PlanRun.Table
     /// The items of `FROM` for the tables that queries don't read by name.
     let relations: [String: String]
 
-    init(_ plan: ViewPlan, stageTables: [String], relations: [String: String]) {
-        self.relations = relations
+    init(_ plan: ViewPlan, view: PlanRun.Table, stageTables: [String], relations: [String: String])
+    {
+        (self.view, self.relations) = (view, relations)
         (self.plan, tables) = (
             plan, Dictionary(uniqueKeysWithValues: zip(plan.stages, stageTables))
         )
@@ -28,6 +30,8 @@ struct OperatorSQL {
         case .source(let table, _):
             Self.select(storedColumns(of: node), weight: "1", from: relation(table))
         case .constant(let sql): Self.select(plan[node].columns, weight: "1", from: sql)
+        case .window(let window) where window.isStoredInView == true:
+            StageSQL(plan: plan, node: node).computing(from: rows(of: window.input))
         case .aggregate, .window:
             Self.select(plan[node].columns, weight: "1", from: relation(table(of: node)))
         case .join(let join): joining(rows(of: join.left), rows(of: join.right), by: join, as: node)
@@ -35,10 +39,24 @@ struct OperatorSQL {
         }
     }
 
-    /// A select list for a source's table.
+    /// The table of a source or a stage, and its names for the operator's columns.
+    func storage(of node: Node) -> (table: String, names: [Column: String]) {
+        switch plan[node].kind {
+        case .source(let table, let names): (table, names)
+        case .window(let window) where window.isStoredInView == true:
+            (view.name, Dictionary(zip(plan.result.columns, view.columns)) { first, _ in first })
+        default:
+            (
+                table(of: node),
+                Dictionary(uniqueKeysWithValues: zip(plan[node].columns, plan[node].columns))
+            )
+        }
+    }
+
+    /// A select list for that table. A view can lack the rank of its top N.
     func storedColumns(of node: Node) -> [String] {
-        guard case .source(_, let names) = plan[node].kind else { return [] }
-        return plan[node].columns.map { "\((names[$0] ?? "").quotedName) AS \($0)" }
+        let names = storage(of: node).names
+        return plan[node].columns.map { "\(names[$0]?.quotedName ?? plan.null(like: $0)) AS \($0)" }
     }
 
     /// A projection or a union, which commute with changes.

@@ -4,8 +4,8 @@ package struct PlanRun {
     package typealias Table = (name: String, columns: [String])
 
     private let sql: OperatorSQL
-    private let view: Table
 
+    private var view: Table { sql.view }
     private var plan: ViewPlan { sql.plan }
     private var columns: [Column] { plan[plan.root].columns }
 
@@ -13,7 +13,7 @@ package struct PlanRun {
     package init(
         _ plan: ViewPlan, view: Table, stageTables: [String], relations: [String: String] = [:]
     ) {
-        (sql, self.view) = (OperatorSQL(plan, stageTables: stageTables, relations: relations), view)
+        sql = OperatorSQL(plan, view: view, stageTables: stageTables, relations: relations)
     }
 
     /// Computes all rows.

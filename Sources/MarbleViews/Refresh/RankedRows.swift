@@ -26,6 +26,11 @@ struct RankedRows {
         }.map { $0 - boundCount }
     }
 
+    /// The later rows whose partition has one of the first rows, counted from 0.
+    func rows(sharingPartitionsOf count: Int) -> [Int] {
+        (count..<partitions.count).filter { partitions[$0] < count }.map { $0 - count }
+    }
+
     /// The bounds up to which fewer than `limit` rows are known, and the rows of all other partitions, counted from 0.
     func depleted(boundCount: Int, limit: Int) -> (bounds: [Int], otherRows: [Int]) {
         var counts = [Int](repeating: 0, count: partitions.count)
@@ -38,17 +43,28 @@ struct RankedRows {
 
     /// The first rows of each partition, ascending by position, and their ranks. Of tied rows, the earlier one comes first.
     func top(_ limit: Int) -> (rows: [Int], ranks: [Int64]) {
-        var best = [[Int]](repeating: [], count: partitions.count)
+        // Each partition has a list of its best rows, from the worst of them to the first.
+        var worst = [Int](repeating: -1, count: partitions.count)
+        var (better, counts) = (worst, [Int](repeating: 0, count: partitions.count))
         for (row, first) in partitions.enumerated() {
             let partition = Int(first)
-            var place = best[partition].count
-            while place > 0, precedes(row, best[partition][place - 1]) { place -= 1 }
-            guard place < limit else { continue }
-            if best[partition].count == limit { best[partition].removeLast() }
-            best[partition].insert(row, at: place)
+            var (previous, next) = (-1, worst[partition])
+            while next >= 0, precedes(row, next) { (previous, next) = (next, better[next]) }
+            better[row] = next
+            if previous < 0 { worst[partition] = row } else { better[previous] = row }
+            if counts[partition] < limit {
+                counts[partition] += 1
+            } else {
+                worst[partition] = better[worst[partition]]
+            }
         }
         var ranks = [Int64](repeating: 0, count: partitions.count)
-        for rows in best { for (place, row) in rows.enumerated() { ranks[row] = Int64(place + 1) } }
+        for var (row, rank) in zip(worst, counts) {
+            while row >= 0 {
+                ranks[row] = Int64(rank)
+                (row, rank) = (better[row], rank - 1)
+            }
+        }
         return (ranks.indices.filter { ranks[$0] > 0 }, ranks.filter { $0 > 0 })
     }
 }

@@ -19,6 +19,8 @@ struct RowFinder {
             guard let rows = try await fetching(lookup, keys: keys) else {
                 return try await filtering(lookup, keys: keys)
             }
+            // Only a primary key can leave out some of the keys.
+            if lookup.keys.count == 1 { return rows }
             found = rows
         case .inputs(let lookups):
             var inputs: [String] = []
@@ -36,12 +38,13 @@ struct RowFinder {
         return isExact ? OperatorSQL.matching(found, lookup.keys, in: keys.sql) : found
     }
 
-    /// The rows by a source's primary key, which needs neither a join nor a scan; nil if the keys don't determine it.
+    /// The rows by a table's primary key or index, which needs neither a join nor a scan; nil if the keys don't determine it.
     private func fetching(_ lookup: Lookup, keys: ScratchTable) async throws -> String? {
-        guard let node = lookup.table, case .source(let table, let names) = sql.plan[node].kind
-        else { return nil }
+        guard let node = lookup.table else { return nil }
+        let (table, names) = sql.storage(of: node)
         let direct = lookup.keys.compactMap(lookup.stored).filter { names[$0.expression] != nil }
-        guard !direct.isEmpty,
+        guard !direct.isEmpty, !direct.contains(where: \.matchesNulls),
+            !lookup.keys.compactMap(lookup.stored).contains(where: lookup.isBucket),
             let values = try keys.rows?.selecting(
                 direct.map(\.values), as: direct.compactMap { names[$0.expression] })?.values(),
             let rows = try await workspace.rows(
@@ -66,13 +69,19 @@ struct RowFinder {
         for key in lookup.keys where lookup.stored(key).map(lookup.isBucket) == true {
             rows = "SELECT * FROM (\(rows)) WHERE \(try await ranges(of: key, in: keys))"
         }
+        return matching(rows, lookup, keys: keys)
+    }
+
+    /// Those of a table's rows that have one of some keys.
+    func matching(_ rows: String, _ lookup: Lookup, keys: ScratchTable) -> String {
+        let lookup = lookup.withNulls(in: keys.columnsWithNulls)
         // A scan takes a limited number of keys, and none if one of them is null.
         let values: String =
             "SELECT \(keys.isSmall ? "" : "DISTINCT ")\(lookup.keys.map(\.values).distinct.list) FROM \(keys.name)"
         let nullable: [Lookup.Key] = lookup.keys.filter {
             $0.matchesNulls && keys.columnsWithNulls.contains($0.values)
         }
-        guard !nullable.isEmpty, lookup.table != nil else {
+        guard !nullable.isEmpty else {
             return OperatorSQL.matching(rows, lookup.keys, in: values)
         }
         let hasNull: String = nullable.map { "\($0.values) IS NULL" }.disjunction

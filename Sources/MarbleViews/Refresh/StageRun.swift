@@ -24,16 +24,17 @@ struct StageRun {
         guard partial.rowCount > 0 else { return partial }
         let old = try await stored(for: partial)
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
-        let query: String
-        if let aligned = AlignedStates(states, of: stage), let old = old.rows,
-            let partial = partial.rows, let rows = try aligned.rows(old: old, partial: partial)
+        let merged: ScratchTable
+        if let old = old.rows, let partial = partial.rows,
+            let rows = try MergedStates.rows(states, of: stage, old: old, partial: partial)
         {
-            query = aligned.merging(try await workspace.store(rows).name)
+            merged = try await workspace.store(rows)
         } else {
-            query = stage.merging(
-                partial.name, with: old.name, states: states, hasRemovals: partial.removedCount > 0)
+            merged = try await workspace.store(
+                stage.merging(
+                    partial.name, with: old.name, states: states,
+                    hasRemovals: partial.removedCount > 0))
         }
-        let merged = try await workspace.store(query)
         var parts = [Part(table: old), Part(table: merged, only: 1)]
         if merged.rowCount > merged.insertedCount {
             let groups = try await union.of(
@@ -91,8 +92,14 @@ struct StageRun {
     }
 
     /// The stored rows that have the `marble_key` of some rows, as removed rows.
-    private func stored(for groups: ScratchTable) async throws -> ScratchTable {
+    func stored(for groups: ScratchTable) async throws -> ScratchTable {
         if let keys = groups.rows, let rows = try await lookUp(keys, rows: nil) { return rows }
+        guard sql.plan[node].hasStage else {
+            let rows = OperatorSQL.select(
+                sql.storedColumns(of: node), weight: "-1", from: sql.relation(sql.view.name))
+            return try await workspace.store(
+                RowFinder(sql: sql, workspace: workspace).matching(rows, lookup, keys: groups))
+        }
         return try await workspace.store(
             OperatorSQL.select(
                 stage.columns, weight: "-1",
@@ -105,6 +112,7 @@ struct StageRun {
     func lookUp(_ groups: WeightedBatch, rows numbers: ClosedRange<Int>?) async throws
         -> ScratchTable?
     {
+        guard sql.plan[node].hasStage else { return try await lookUpInView(groups) }
         guard groups.weights.count * (numbers?.count ?? 1) <= Self.keyCountMax,
             var keys = try groups.selecting(["marble_key"], as: ["marble_key"])?.values()
         else { return nil }
@@ -122,5 +130,24 @@ struct StageRun {
                 withKeys: keys, of: sql.table(of: node), columns: stage.columns)
         else { return nil }
         return try await workspace.store(WeightedBatch(rows, weight: -1))
+    }
+
+    /// All rows of some partitions, by the view's index.
+    private func lookUpInView(_ groups: WeightedBatch) async throws -> ScratchTable? {
+        let (table, names) = sql.storage(of: node)
+        let columns = stage.columns.filter { names[$0] != nil }
+        let stored = columns.compactMap { names[$0] }
+        guard
+            let keys = try groups.selecting(stage.keys, as: stage.keys.compactMap { names[$0] })?
+                .values(),
+            keys.rowCount <= Self.keyCountMax, keys.columns.allSatisfy({ $0.nullCount == 0 }),
+            let found = try await workspace.rows(withKeys: keys, of: table, columns: stored),
+            var rows = WeightedBatch(found, weight: -1).selecting(stored, as: columns)
+        else { return nil }
+        // Only the rank can be missing, and then no result depends on its value.
+        try rows.add(
+            ArrowArray([Int64](repeating: 1, count: found.rowCount)),
+            named: Array(stage.columns[columns.count...]))
+        return try await workspace.store(rows)
     }
 }

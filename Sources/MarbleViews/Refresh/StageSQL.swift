@@ -8,6 +8,7 @@ package struct StageSQL {
     }
 
     package var primaryKey: [String] {
+        guard plan[node].hasStage else { return [] }
         guard case .window(let window) = plan[node].kind,
             window.limit != 1 || !window.definitions[0].sql.hasPrefix("row_number")
         else { return ["marble_key"] }
@@ -29,14 +30,12 @@ package struct StageSQL {
         let terms: [String] = (keys.filter(plan.isTime) + keys.filter { !plan.isTime($0) }).map {
             plan.type(of: $0) == "INTERVAL" ? "normalized_interval(\($0))" : $0
         }
-        // Without a string, a short sort key would be an integer.
-        return
-            "hex(create_sort_key(\((terms + ["''"]).map { "\($0), 'ASC NULLS LAST'" }.list))) AS marble_key"
+        return "hex(\(terms.map { OrderTerm($0) }.sortKey)) AS marble_key"
     }
 
     /// The table's rows for all rows of some groups or partitions.
     func computing(from input: String) -> String {
-        var (items, clauses): ([String], String) = ([key], "")
+        var (items, clauses): ([String], String) = (primaryKey.isEmpty ? [] : [key], "")
         switch plan[node].kind {
         case .aggregate(_, _, let states):
             (items, clauses) = (

@@ -23,20 +23,12 @@ struct TopRun {
             window.definitions[0].sql.hasPrefix("row_number"), let limit = window.limit,
             Self.limits.contains(limit)
         else { return nil }
-        let directions = [
-            "": "ASC NULLS LAST", " NULLS FIRST": "ASC NULLS FIRST", " DESC": "DESC NULLS LAST",
-            " DESC NULLS FIRST": "DESC NULLS FIRST",
-        ]
-        var arguments: [String] = []
-        for term in window.order {
-            let column = String(term.prefix { $0 != " " })
-            guard column.isColumn, plan.isPlainlyOrdered(column),
-                let direction = directions[String(term.dropFirst(column.count))]
-            else { return nil }
-            arguments += [column, direction.quotedText]
-        }
-        // Without a string, a short sort key would be an integer.
-        sortKey = "create_sort_key(\((arguments + ["'', 'ASC NULLS LAST'"]).list)) AS marble_order"
+        let terms = window.order.compactMap(OrderTerm.init(parsing:))
+        guard terms.count == window.order.count,
+            terms.allSatisfy({ plan.isPlainlyOrdered($0.sql) }),
+            !run.stage.passedColumns.contains(where: { plan.type(of: $0).contains("INTERVAL") })
+        else { return nil }
+        sortKey = "\(terms.sortKey) AS marble_order"
         (self.run, self.limit, rank) = (run, limit, window.definitions[0].column)
     }
 
@@ -44,26 +36,29 @@ struct TopRun {
     func change(for input: ScratchTable) async throws -> ScratchTable? {
         guard input.rows != nil else { return nil }
         do {
-            return try await run.workspace.store(change(for: keyed(input.sql)))
+            return try await run.workspace.store(change(for: keyed(input)))
         } catch is NeedsQuery { return nil }
     }
 
     private func change(for input: WeightedBatch) async throws -> WeightedBatch {
-        // Most changes rank below a full top N, which its last row alone shows.
+        // Most changes rank below a full top N, which its last row alone shows. The view's table can't return only that row.
+        let hasStage = run.sql.plan[run.node].hasStage
         var old = try await stored(for: input, rows: limit...limit)
-        var last = try await keyed(old.sql)
+        var known = try await keyed(old)
+        var last = try hasStage ? known : bounds(of: known)
         var change = input
         try change.keep(RankedRows(union(last, input)).rows(within: last.weights.count))
         guard !change.weights.isEmpty else { return change }
-        var known = last
-        if limit > 1 {
+        if hasStage, limit > 1 {
             old = try await stored(for: change, rows: 1...limit)
-            known = try await keyed(old.sql)
-            // The bounds of unaffected partitions no longer matter.
-            let (rows, ranks) = RankedRows(known).top(limit)
-            last = known
-            try last.keep(zip(rows, ranks).filter { $1 == limit }.map(\.0))
+            known = try await keyed(old)
         }
+        let affected = try RankedRows(union(change, known)).rows(
+            sharingPartitionsOf: change.weights.count)
+        var removed = try present(old.rows)
+        try removed.keep(affected)
+        try known.keep(affected)
+        last = try bounds(of: known)
         known.negate()
         known = try cancelled(union(known, change))
         try known.keep(weight: 1)
@@ -86,7 +81,36 @@ struct TopRun {
         try known.keep(rows)
         try known.add(ArrowArray(ranks), named: ["marble_row", rank])
         return try cancelled(
-            union(present(old.rows), present(known.selecting(stage.columns, as: stage.columns))))
+            union(removed, present(known.selecting(stage.columns, as: stage.columns))))
+    }
+
+    /// The last row of each full top N.
+    private func bounds(of rows: WeightedBatch) throws -> WeightedBatch {
+        guard limit > 1 else { return rows }
+        let (kept, ranks) = RankedRows(rows).top(limit)
+        var rows = rows
+        try rows.keep(zip(kept, ranks).filter { $1 == limit }.map(\.0))
+        return rows
+    }
+
+    /// The rows of a table in the form of `RankedRows`, in their order. Rows with the stored types don't pass through DuckDB.
+    private func keyed(_ table: ScratchTable) async throws -> WeightedBatch {
+        let (name, names) = run.sql.storage(of: run.node)
+        let columns = stage.passedColumns
+        let rows = try present(table.rows?.selecting(columns, as: columns))
+        guard
+            WeightedBatch.areAlike(
+                rows.fields, run.workspace.fields(columns.compactMap { names[$0] }, of: name))
+        else { return try await keyed(table.sql) }
+        var keys = try present(
+            try await run.workspace.store(
+                OperatorSQL.select([stage.key, sortKey], from: table.name)
+            ).rows)
+        precondition(keys.weights == rows.weights, "a projection keeps the order of its rows")
+        for (field, column) in zip(rows.fields, rows.columns) {
+            keys.add(column, named: [field.name], metadata: field.metadata)
+        }
+        return keys
     }
 
     /// The rows of a query in the form of `RankedRows`.
@@ -100,9 +124,12 @@ struct TopRun {
     private func stored(for rows: WeightedBatch, rows numbers: ClosedRange<Int>) async throws
         -> ScratchTable
     {
-        var partitions = try present(rows.selecting(["marble_key"], as: ["marble_key"]))
+        let keys = ["marble_key"] + stage.keys
+        var partitions = try present(rows.selecting(keys, as: keys))
         try partitions.keepDistinct()
-        return try present(try await run.lookUp(partitions, rows: numbers))
+        if let found = try await run.lookUp(partitions, rows: numbers) { return found }
+        guard !run.sql.plan[run.node].hasStage else { throw NeedsQuery() }
+        return try await run.stored(for: run.workspace.store(partitions))
     }
 
     private func union(_ first: WeightedBatch, _ second: WeightedBatch) throws -> WeightedBatch {

@@ -6,7 +6,7 @@ internal import MarbleStore
 package struct WeightedBatch: Sendable {
     package private(set) var fields: [ArrowField]
     private(set) var columns: [ArrowArray]
-    private(set) var weights: [Int8]
+    var weights: [Int8]
     private var weightName: String
 
     /// - Parameter batch: its last column has the weights.
@@ -65,8 +65,9 @@ package struct WeightedBatch: Sendable {
         columns += names.map { _ in column }
     }
 
+    /// Keeps one row for each value of the first column.
     mutating func keepDistinct() throws {
-        let firsts = DistinctRows.firstPositions(in: columns, rowCount: weights.count)
+        let firsts = DistinctRows.firstPositions(in: [columns[0]], rowCount: weights.count)
         try keep(firsts.indices.filter { firsts[$0] == $0 })
     }
 

@@ -10,9 +10,12 @@ package protocol Workspace {
 
     func store(_ rows: WeightedBatch) async throws -> ScratchTable
 
-    /// Some columns of the rows whose primary key is among some values; nil if only a query can find them.
+    /// Some columns of a table.
+    func fields(_ names: [String], of table: String) -> [ArrowField]
+
+    /// Some columns of the rows that have some values, by an index of those columns or a primary key among them; nil if only a query can find them.
     ///
-    /// - Parameter keys: have the table's names, and may repeat.
+    /// - Parameter keys: have the table's names, and may repeat. Those with a null match nothing.
     func rows(withKeys keys: ArrowRecordBatch, of table: String, columns: [String]) async throws
         -> ArrowRecordBatch?
 

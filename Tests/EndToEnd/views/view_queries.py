@@ -173,6 +173,9 @@ LISTED = {
     ],
     "windows": [
         "select * from (select *, row_number() over (partition by k order by t desc, id) n from a) where n = 1",
+        "select v, t, k as p, k, id from a qualify row_number() over (partition by k order by t, id) <= 2",
+        "select *, row_number() over (partition by s, f order by id) as n from a qualify n <= 3",
+        "select id, v from c qualify dense_rank() over (partition by id order by v) = 1",
         "select distinct on (k) k, s from a order by k, t desc nulls first, id",
         "select k, v, rank() over (partition by k order by v) r from c qualify 3 > r",
         "select id, lag(v) over w, sum(d) over w, count(*) over (partition by s) from a window w as (partition by k order by id)",

@@ -78,6 +78,57 @@ package struct SnapshotRows: Sendable {
             return try all.rows(withKeys: keys, schema: table.schema)
         }
     }
+
+    /// Some columns of the rows that have some values; nil unless a local index of exactly those columns finds them within a limit.
+    ///
+    /// - Parameter values: have the table's names, and meet the requirements of `ValueLookup`.
+    package func rows(
+        withValues values: ArrowRecordBatch, of name: String, columns: [Int], byteCountMax: Int
+    ) throws -> ArrowRecordBatch? {
+        try database.reader.storage.checkUndamaged()
+        let (table, capture) = try state.captured(name)
+        let given = values.schema.fields.compactMap { table.schema.index(of: $0.name) }
+        guard capture.missingShards.isEmpty, state.remote(of: table) == nil,
+            given.allSatisfy(columns.contains),
+            let index = table.indexes.columns.first(where: { $0.sorted() == given.sorted() })
+        else { return nil }
+        let lookup = ValueLookup(
+            values.select(index.compactMap(given.firstIndex(of:))), columns: index)
+        return try withTableErrors(name) {
+            try lookup.rows(
+                in: capture, schema: table.schema, columns: columns, byteCountMax: byteCountMax)
+        }
+    }
+
+    /// The result of a `RangeLookup` in a table without partitions, as removed rows. It may block.
+    package func rows(inRanges ranges: WeightedRows, of name: String, before: Int, after: Int)
+        throws -> WeightedRows
+    {
+        try database.reader.storage.checkUndamaged()
+        let (table, capture) = try state.captured(name)
+        guard table.partitioned == nil, table.keyPositions == [0, 1, 2],
+            ranges.columnsWithNulls.isEmpty
+        else {
+            throw DatabaseError(
+                .internalError, "these ranges can't be looked up in table \"\(name)\"")
+        }
+        var lookup = RangeLookup(in: capture, before: before, after: after)
+        try ranges.forEach(columns: [0, 1, 2]) { part in
+            try withTableErrors(name) { try lookup.add(part) }
+        }
+        let schema = ArrowSchema(table.typedSchema.fields + [ArrowField("marble_w", .int8)])
+        var (found, result) = (lookup.rows, try WeightedRows(schema: schema, in: database))
+        let columns = Array(table.schema.fields.indices)
+        while let part = try withTableErrors(
+            name, { try found.next(columns: columns, of: table.schema) })
+        {
+            try result.append(
+                ArrowRecordBatch(
+                    schema: schema,
+                    columns: part.columns + [.repeating(Int8(-1), part.rowCount, as: .int8)]))
+        }
+        return result
+    }
 }
 
 extension DatabaseState {

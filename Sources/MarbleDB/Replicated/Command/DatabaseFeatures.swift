@@ -70,6 +70,9 @@ extension RaftFeatures {
     /// Refreshes of several views in one commit, whose positions skip that entry in the journals of upstream views.
     package static let viewGroups: RaftFeatures = RaftFeatures(rawValue: 1 << 29)
 
+    /// Version 2 of the plans of materialized views.
+    package static let viewPlans: RaftFeatures = RaftFeatures(rawValue: 1 << 30)
+
     /// Journals that refer to the appended rows of their table.
     package static let journalTails: RaftFeatures = RaftFeatures(rawValue: 1 << 31)
 
@@ -79,8 +82,7 @@ extension RaftFeatures {
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
-        .viewGroups,
-        .journalTails,
+        .viewGroups, .viewPlans, .journalTails,
     ]
 }
 
