@@ -204,6 +204,7 @@ final class ViewRefresher: Sendable {
             view, changes: changes, appended: snapshot.appended, history: history,
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
+            times: (CommitTime(microseconds: progress.position.microseconds), started),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)

@@ -24,6 +24,8 @@ package struct RefreshRequest: Codable, Sendable {
     package var sources: [String]
     /// For each source; nil if it has none.
     package var changes: [Changes?] = []
+    /// The times of the old and the new position, in microseconds since 1970.
+    package var times: [Int64] = []
     package var isPartitioned: Bool = false
     package var expiryMicroseconds: Int64?
     /// Whether it needs the threads and the memory of large statements.
@@ -50,6 +52,17 @@ package struct RefreshState: Codable, Sendable {
 
 /// What the SQL process asks of the node. The node handles these in order.
 package enum RefreshStep: Codable, Sendable {
+    /// The arguments of `Workspace.rows(inRanges:)`.
+    package struct Seek: Codable, Sendable {
+        package let table: String
+        /// A scratch table of the node; nil for the message's rows.
+        package let ranges: String?
+        package let before: Int
+        package let after: Int
+        /// The scratch table that gets the rows if they are too large for the reply.
+        package let result: String
+    }
+
     /// Removes and adds the message's rows.
     case write(table: String)
     /// Adds the message's rows to a scratch table, because they exceed the memory of the process.
@@ -59,6 +72,7 @@ package enum RefreshStep: Codable, Sendable {
     case lookUp(table: String, columns: [Int])
     /// The same for the values of a secondary index, whose columns the message's rows name. There is also no batch without that index.
     case find(table: String, columns: [Int])
+    case seek(Seek)
     /// The reply is a new `RefreshState`, which closes the previous one.
     case reopen
     case finish(ignoredChangeCount: Int)

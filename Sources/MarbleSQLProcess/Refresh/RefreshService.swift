@@ -24,7 +24,7 @@ struct RefreshService: Sendable {
         do {
             try await workspace.addChanges(of: request, sent: &sent)
             let count = try await run.refresh(
-                in: workspace, isPartitioned: request.isPartitioned,
+                in: workspace, times: request.times, isPartitioned: request.isPartitioned,
                 expiryMicroseconds: request.expiryMicroseconds)
             view.vacate()
             // After an error, the connection is discarded with whatever state it has.

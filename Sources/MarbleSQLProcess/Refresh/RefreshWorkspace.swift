@@ -131,6 +131,20 @@ final class RefreshWorkspace: Workspace {
         return try ArrowRecordBatch(schema: schema.select(wanted), columns: reply.rows().columns)
     }
 
+    func rows(inRanges ranges: ScratchTable, of table: String, before: Int, after: Int) async throws
+        -> ScratchTable
+    {
+        let seek = RefreshStep.Seek(
+            table: table, ranges: spilled[ranges.name], before: before, after: after,
+            result: nextScratchName)
+        let reply = try await call.reply(to: .seek(seek), ranges.rows?.batch())
+        guard reply.dataHeader.readableBytes == 0 else {
+            return try await store(WeightedBatch(reply.rows()))
+        }
+        try await reopen()
+        return try scratchTable(onNode: seek.result)
+    }
+
     /// Whether DuckDB equates two values only if the table does.
     private static func comparesByBytes(_ field: ArrowField) -> Bool {
         switch field.type {
@@ -170,6 +184,8 @@ final class RefreshWorkspace: Workspace {
 
     // MARK: Intermediate results
 
+    private var nextScratchName: String { "marble:scratch \(spilled.count)" }
+
     func store(_ query: String) async throws -> ScratchTable {
         try await store { try await read(query, $0) }
     }
@@ -181,7 +197,7 @@ final class RefreshWorkspace: Workspace {
     private func store(_ produce: (([ArrowRecordBatch]) async throws -> Void) async throws -> Void)
         async throws -> ScratchTable
     {
-        let name = "marble:scratch \(spilled.count)"
+        let name = nextScratchName
         let reservedBefore = reservedByteCount
         var (held, isSpilled): ([ArrowRecordBatch], Bool) = ([], false)
         try await produce { batches in

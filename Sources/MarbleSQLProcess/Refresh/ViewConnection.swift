@@ -15,6 +15,8 @@ final class ViewConnection: @unchecked Sendable {
         let statement: SQLStatement
         /// What it scans, and what the optimizer assumed about that.
         let scans: [(slot: TableSlot, traits: SQLTableTraits)]
+        /// The refresh after which it is dropped, unless it runs again.
+        fileprivate var expiry: Int
 
         /// Whether the order of its joins still suits the tables. Any order gives the same result.
         fileprivate var isSuitable: Bool {
@@ -41,8 +43,10 @@ final class ViewConnection: @unchecked Sendable {
     private var scratch: [[ArrowField]: [(slot: TableSlot, sql: String)]] = [:]
     private var queries: [ExactText: Query] = [:]
     private let programByteCount: Int
+    private var refreshCount: Int = 0
 
-    /// Queries with literals differ each time.
+    /// Queries with literals differ each time, so a query that has run once is kept only for so many refreshes.
+    private static let trialCount: Int = 8
     private static let queryCountMax: Int = 256
 
     init(_ request: RefreshRequest, tables: [SQLState.Table], in database: SQLDatabase) throws {
@@ -88,11 +92,21 @@ final class ViewConnection: @unchecked Sendable {
     }
 
     /// Releases the rows of a refresh.
-    func vacate() { for (slot, _) in slots { slot.table = nil } }
+    func vacate() {
+        for (slot, _) in slots { slot.table = nil }
+        refreshCount += 1
+        for text in queries.values.filter({ $0.expiry < refreshCount }).map(\.text) {
+            queries[text.exact] = nil
+        }
+    }
 
     /// Takes the kept plan of a query.
     func take(_ text: String) -> Query? {
-        queries.removeValue(forKey: text.exact).flatMap { $0.isSuitable ? $0 : nil }
+        guard var query = queries.removeValue(forKey: text.exact), query.isSuitable else {
+            return nil
+        }
+        query.expiry = .max
+        return query
     }
 
     /// It blocks.
@@ -105,7 +119,8 @@ final class ViewConnection: @unchecked Sendable {
         }
         return Query(
             text: text, statement: statement,
-            scans: slots.filter { $0.slot.takeBinding() }.map { ($0.slot, $0.slot.traits) })
+            scans: slots.filter { $0.slot.takeBinding() }.map { ($0.slot, $0.slot.traits) },
+            expiry: refreshCount + Self.trialCount)
     }
 
     /// Keeps the plan of a query that has run to its end, if DuckDB can run that plan again.

@@ -48,6 +48,7 @@ final class RefreshExchange {
         (request.expiryMicroseconds, request.isLarge) = (
             refresh.expiryHorizon?.microseconds, isLarge
         )
+        request.times = [refresh.times.old.microseconds, refresh.times.new.microseconds]
         var sent: [FlightData] = []
         for (number, source) in view.sources.enumerated() {
             var changes: RefreshRequest.Changes?
@@ -114,6 +115,9 @@ final class RefreshExchange {
                         byteCountMax: Self.foundByteCountMax)
                     refresh.countScannedRows { [count = rows?.rowCount ?? 0] in count }
                     try await writer.write(FlightData(message: table, rows: rows))
+                case .seek(let seek):
+                    try await writer.write(
+                        FlightData(message: seek.table, rows: rows(for: seek, in: data)))
                 case .reopen: return true
                 case .finish(let count):
                     refresh.ignoredChangeCount = count
@@ -134,6 +138,21 @@ final class RefreshExchange {
             throw FlightError(.internal, "a refresh can't write these rows to \"\(table)\"")
         }
         try await refresh.apply(rows, to: table)
+    }
+
+    /// Nil if the rows have become a scratch table.
+    private func rows(for seek: RefreshStep.Seek, in data: FlightData) throws -> ArrowRecordBatch? {
+        var ranges = seek.ranges.flatMap { scratch[$0] }
+        if seek.ranges == nil { try append(data.rows(), to: &ranges) }
+        guard let ranges else {
+            throw FlightError(.internal, "the node lacks an intermediate result")
+        }
+        let rows = try SnapshotRows(refresh.state, of: database).rows(
+            inRanges: ranges, of: seek.table, before: seek.before, after: seek.after)
+        refresh.countScannedRows { [count = rows.rowCount] in count }
+        let batch = try rows.batch(byteCountMax: Self.foundByteCountMax)
+        if batch == nil { scratch[seek.result] = rows }
+        return batch
     }
 
     /// Nil if the rows are too large. Their size is unknown, so each lookup takes as many keys as the previous ones suggest.

@@ -86,7 +86,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
                 view.table, with: "SELECT * FROM \(view.name.sqlName)")
         }
         try await PlanRun(plan, view: try table(view.table), stageTables: view.stageTables).build(
-            in: workspace,
+            in: workspace, at: refresh.times.new.microseconds,
             keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) })
     }
 

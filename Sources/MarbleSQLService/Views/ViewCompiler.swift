@@ -74,9 +74,11 @@ struct ViewCompiler {
             if let freezeAfter {
                 try await freeze(&plan, of: &view, after: freezeAfter, by: planner)
             }
-            if sql.host.database.membersHave(.viewPlans), !statement.isPartitioned {
-                plan.storeLastStageInView()
+            if sql.host.database.membersHave(.viewPlans) {
+                plan = PlanIndexer.indexed(plan, sources: traits(of: sources))
+                if !statement.isPartitioned { plan.storeLastStageInView() }
             }
+            view.isVolatile = plan.readsClock
             view.stageTables = StageSQL.all(of: plan).map { _ in StagingTable.name(RandomID.make())
             }
             program.plan = plan
@@ -178,7 +180,7 @@ struct ViewCompiler {
             Strategy: \(program.strategy)
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
             Key: \(keyText ?? "none")
-            \(program.plan.map { PlanAccess($0).description } ?? "Result: runs the whole query, and replaces all rows")
+            \(program.plan.map { PlanDescription($0).text } ?? "Result: runs the whole query, and replaces all rows")
 
             """
     }
@@ -217,12 +219,27 @@ struct ViewCompiler {
 
     private func planner(_ process: SQLProcessClient) async throws -> ViewPlanner {
         let run: TextQuery = { try await process.texts(of: $0) }
-        if let known = sql.resources.functions.withLockedValue({ $0 }) {
-            return ViewPlanner(functions: known, run: run)
-        }
-        let functions: FunctionCatalog = try await FunctionCatalog(run)
+        let functions =
+            if let known = sql.resources.functions.withLockedValue({ $0 }) { known } else {
+                try await FunctionCatalog(run)
+            }
         sql.resources.functions.withLockedValue { $0 = functions }
-        return ViewPlanner(functions: functions, run: run)
+        return ViewPlanner(
+            functions: functions, timeZone: sql.session?.timeZone,
+            versionMax: sql.host.database.membersHave(.viewPlans) ? 2 : 1, run: run)
+    }
+
+    private func traits(of sources: [DatabaseState.TableOutline]) -> [String: PlanIndexer.Source] {
+        var traits: [String: PlanIndexer.Source] = [:]
+        for table in sources {
+            let view = catalog.views.owner(of: table.name)
+            traits[table.name] = PlanIndexer.Source(
+                key: table.primaryKey.isEmpty
+                    ? view.flatMap { ViewKeys.key(of: $0, in: catalog) } : table.primaryKey,
+                firstKeyColumn: table.primaryKey.first,
+                isLog: view == nil && table.primaryKey.isEmpty && table.options.retention == nil)
+        }
+        return traits
     }
 
     /// - Parameter views: the last one is the query.

@@ -14,12 +14,15 @@ struct ViewTables: Sendable {
     private var host: any SQLHost { sql.host }
 
     func create(_ compiled: ViewCompiler.Compiled, as statement: SQLMaterializedView) async throws {
-        func create(_ table: String, _ columns: ArrowSchema, key: [String], indexes: [[String]])
+        func create(
+            _ table: String, _ columns: ArrowSchema, key: [String], indexes: [[String]],
+            isOrdered: Bool = false
+        )
             async throws
         {
             var schema: ArrowSchema = try host.declaringTypes(
                 of: columns, table: compiled.view.name)
-            if statement.isPartitioned {
+            if statement.isPartitioned, !isOrdered {
                 schema = try (key.isEmpty ? SQLPartitionKey.keyless : .columns([key[0]])).applied(
                     to: schema, primaryKey: key)
             }
@@ -44,7 +47,9 @@ struct ViewTables: Sendable {
             try await create(
                 compiled.view.stageTables[number], sql.process.storedSchema(of: stage.definition),
                 key: stage.primaryKey,
-                indexes: program.lookups(in: .stage(number)) + [stage.primaryKey.dropLast()])
+                indexes: program.lookups(in: .stage(number))
+                    + (stage.isOrdered ? [] : [stage.primaryKey.dropLast()]),
+                isOrdered: stage.isOrdered)
         }
     }
 

@@ -5,22 +5,22 @@ package struct KeyDerivation {
     /// By operator.
     private var known: [Uniqueness] = []
 
-    /// DuckDB compares and converts these without rounding.
-    private static let integerTypes: Set<String> = [
-        "TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT", "UTINYINT", "USMALLINT", "UINTEGER",
-        "UBIGINT",
-    ]
+    init(_ plan: ViewPlan, sourceKeys: [String: [String]]) {
+        (self.plan, self.sourceKeys) = (plan, sourceKeys)
+        for own in plan.operators { known.append(uniqueness(of: own).restricted(to: own.columns)) }
+    }
+
+    /// Whether no two rows of an operator agree in some columns.
+    func isUnique(_ node: Node, by columns: [Column]) -> Bool {
+        !known[node].restricted(to: columns).keys.isEmpty
+    }
 
     /// The ascending positions of the key's columns: none if the view has at most one row, and nil if it has no key.
     ///
     /// - Parameter sourceKeys: by table, for the sources that have a key.
     package static func key(of plan: ViewPlan, sourceKeys: [String: [String]]) -> [Int]? {
         // Frozen buckets show earlier states of the source, so its key can recur.
-        var derivation = KeyDerivation(
-            plan: plan, sourceKeys: plan.freeze == nil ? sourceKeys : [:])
-        for own in plan.operators {
-            derivation.known.append(derivation.uniqueness(of: own).restricted(to: own.columns))
-        }
+        let derivation = KeyDerivation(plan, sourceKeys: plan.freeze == nil ? sourceKeys : [:])
         guard let key = derivation.known.last?.keys.first else { return nil }
         let columns = plan[plan.root].columns
         return columns.indices.filter {
@@ -36,11 +36,14 @@ package struct KeyDerivation {
                 own.columns.first { names[$0]?.utf8.elementsEqual(name.utf8) == true }
             }
             return Uniqueness(keys: columns.count == key.count ? [Set(columns)] : [])
+        case .clock: return Uniqueness(keys: [[]])
         case .constant(let sql): return Uniqueness(keys: sql == Operator.singleRow ? [[]] : [])
         case .project(let input, let definitions, let filter):
             return projecting(input, definitions, filter: filter)
         case .union(let inputs):
             return uniting(inputs.map { known[$0].restricted(to: own.columns) }, own.columns)
+        case .join(let join) where join.asOf != nil || join.threshold != nil:
+            return known[join.left]
         case .join(let join): return joining(join)
         case .aggregate(let input, let keys, _):
             var result = known[input].restricted(to: keys)
@@ -65,7 +68,7 @@ package struct KeyDerivation {
         if definitions.contains(where: \.expands) { result.keys = [] }
         for definition in definitions {
             guard let operand = definition.sql.castOperand else { continue }
-            if passed.contains(operand), isExact(operand, definition.column) {
+            if passed.contains(operand), plan.isExact(operand, definition.column) {
                 result.equate(operand, definition.column)
             } else {
                 result.constants[definition.column] = literal(operand, for: definition.column)
@@ -100,7 +103,7 @@ package struct KeyDerivation {
             }
         }
         let (left, right) = (known[join.left], known[join.right])
-        let pairs = join.keys.filter { isExact($0.left, $0.right) }
+        let pairs = join.keys.filter { plan.isExact($0.left, $0.right) }
         var result = Uniqueness(
             keys: keys(left, right, joined: pairs.map(\.right)),
             equalities: left.equalities + right.equalities, constants: left.constants)
@@ -125,16 +128,10 @@ package struct KeyDerivation {
         return result
     }
 
-    /// Whether a conversion between the types of two columns keeps distinct values distinct.
-    private func isExact(_ one: Column, _ other: Column) -> Bool {
-        let types = [one, other].map(plan.type(of:))
-        return types[0] == types[1] || types.allSatisfy(Self.integerTypes.contains)
-    }
-
     /// The only spelling of an integer or a string that a column holds without a conversion.
     private func literal(_ word: String, for column: Column) -> String? {
         let type = plan.type(of: column)
         if type == "VARCHAR" { return word.utf8.first == UInt8(ascii: "'") ? word : nil }
-        return Self.integerTypes.contains(type) ? Int(word).map { String($0) } : nil
+        return plan.isInteger(column) ? Int(word).map { String($0) } : nil
     }
 }

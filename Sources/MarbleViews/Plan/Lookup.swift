@@ -8,6 +8,21 @@ struct Lookup {
         var matchesNulls: Bool
     }
 
+    /// A condition with literals on one expression, by which a scan skips batches.
+    struct Limit {
+        /// Its `values` are the column that the condition names.
+        var key: Key
+        private let condition: String
+
+        init(_ column: Column, condition: String = "true") {
+            (key, self.condition) = (
+                Key(expression: column, values: column, matchesNulls: false), condition
+            )
+        }
+
+        var sql: String { condition.substituting([key.values: key.expression]) }
+    }
+
     enum Route {
         /// The keys can't be passed on. They filter the operator's rows.
         case filter
@@ -21,12 +36,17 @@ struct Lookup {
 
     let plan: ViewPlan
     let node: Node
-    let keys: [Key]
+    var keys: [Key]
+    /// For each sought row, the range of the rows that are needed. It becomes a limit, unless the operator `isOrdered`.
+    var bounds: Bounds?
+    var limits: [Limit] = []
+    /// Set if only the nearest rows are needed.
+    var asOf: AsOf?
 
     private static let expressionByteCountMax: Int = 4096
 
     var route: Route {
-        guard !keys.isEmpty, table == nil else { return .filter }
+        guard !isEmpty, table == nil else { return .filter }
         switch plan[node].kind {
         case .project(let input, let definitions, _):
             if keys.contains(where: {
@@ -35,8 +55,8 @@ struct Lookup {
             }) {
                 return .nothing
             }
-            let passed: [Key] = keys.compactMap { key in
-                var key: Key = key
+            let passed = passing(to: input) { key in
+                var key = key
                 guard let expression = Self.trace(key.expression, through: definitions) else {
                     return nil
                 }
@@ -44,42 +64,57 @@ struct Lookup {
                 // Another expression could fail for a row that a filter or a join removes.
                 return expression.isColumn || isBucket(key) ? key : nil
             }
-            return passed.isEmpty
-                ? .filter : .inputs([Lookup(plan: plan, node: input, keys: passed)])
-        case .union(let inputs):
-            return .inputs(inputs.map { Lookup(plan: plan, node: $0, keys: keys) })
+            return passed.isEmpty ? .filter : .inputs([passed])
+        case .union(let inputs): return .inputs(inputs.map { passing(to: $0, \.self) })
         case .join(var join):
-            let left: [Key] = keys.filter {
-                $0.expression.columns.allSatisfy(plan[join.left].columns.contains)
+            let left = passing(to: join.left) {
+                $0.expression.columns.allSatisfy(plan[join.left].columns.contains) ? $0 : nil
             }
-            let right: [Key] = keys.filter {
-                $0.expression.columns.allSatisfy(plan[join.right].columns.contains)
-                    && !(join.isOuter && ($0.matchesNulls || !$0.expression.isColumn))
+            let right = passing(to: join.right) {
+                join.asOf == nil
+                    && $0.expression.columns.allSatisfy(plan[join.right].columns.contains)
+                    && !(join.isOuter && ($0.matchesNulls || !$0.expression.isColumn)) ? $0 : nil
             }
-            if !left.isEmpty, left.contains(where: isBucket) || !right.contains(where: isBucket) {
-                return .join(
-                    join, first: Lookup(plan: plan, node: join.left, keys: left),
-                    second: Lookup(rightOf: join, in: plan))
+            if !left.isEmpty, left.hasRange || !right.hasRange {
+                return .join(join, first: left, second: Lookup(rightOf: join, in: plan))
             }
             guard !right.isEmpty else { return .filter }
             join.isOuter = false
-            return .join(
-                join, first: Lookup(plan: plan, node: join.right, keys: right),
-                second: Lookup(leftOf: join, in: plan))
+            return .join(join, first: right, second: Lookup(leftOf: join, in: plan))
         default: return .filter
         }
     }
 
+    var isEmpty: Bool { keys.isEmpty && limits.isEmpty }
+    private var hasRange: Bool { !limits.isEmpty || keys.contains(where: isBucket) }
+
+    /// Whether the operator is an arrangement by the keys and the column of the bounds, in which each range is found exactly.
+    var isOrdered: Bool {
+        guard case .window(let window) = plan[node].kind, window.isArrangement else { return false }
+        return asOf != nil
+            || bounds.map { [$0.column] } == window.order
+                && window.keys == keys.map(\.expression).distinct
+    }
+
+    /// The search of an input by the keys and limits that it has.
+    private func passing(to input: Node, _ pass: (Key) -> Key?) -> Lookup {
+        var result = Lookup(plan: plan, node: input, keys: keys.compactMap(pass))
+        for var limit in limits {
+            guard let key = pass(limit.key) else { continue }
+            limit.key = key
+            result.limits.append(limit)
+        }
+        return result
+    }
+
     /// The same search, if only some columns of the sought values have nulls. Other keys can pass an outer join.
     func withNulls(in columns: Set<Column>) -> Lookup {
-        Lookup(
-            plan: plan, node: node,
-            keys: keys.map {
-                Key(
-                    expression: $0.expression, values: $0.values,
-                    matchesNulls: $0.matchesNulls
-                        && (columns.contains($0.values) || plan.isNested($0.values)))
-            })
+        var result = self
+        for (position, key) in keys.enumerated()
+        where !columns.contains(key.values) && !plan.isNested(key.values) {
+            result.keys[position].matchesNulls = false
+        }
+        return result
     }
 
     /// The source or stage that the operator only filters and projects; nil if there is none.
@@ -106,8 +141,7 @@ struct Lookup {
 
     /// Whether a key is a time that is computed from another. A scan turns it into a range.
     func isBucket(_ key: Key) -> Bool {
-        !key.expression.isColumn && plan.isTime(key.values)
-            && key.expression.columns.allSatisfy(plan.isTime)
+        TimeBucket.isRange(key.expression, result: key.values, in: plan)
     }
 
     /// An expression of one column in terms of one column of a projection's input.
@@ -127,7 +161,7 @@ extension Lookup {
             plan: plan, node: join.left,
             keys: join.keys.map {
                 Key(expression: $0.left, values: $0.right, matchesNulls: $0.matchesNulls)
-            })
+            }, bounds: join.leftBounds)
     }
 
     /// The matches of some left rows.
@@ -136,7 +170,7 @@ extension Lookup {
             plan: plan, node: join.right,
             keys: join.keys.map {
                 Key(expression: $0.right, values: $0.left, matchesNulls: $0.matchesNulls)
-            })
+            }, bounds: join.rightBounds, asOf: join.asOf)
     }
 
     /// The input of some groups or partitions.

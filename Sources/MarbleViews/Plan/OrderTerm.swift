@@ -1,11 +1,12 @@
 /// A term of `ORDER BY`.
 struct OrderTerm {
     var sql: String
-    private(set) var isDescending: Bool = false
-    private var hasNullsFirst: Bool = false
+    let isDescending: Bool
+    private let hasNullsFirst: Bool
 
-    /// Ascending, with nulls last.
-    init(_ sql: String) { self.sql = sql }
+    init(_ sql: String, isDescending: Bool = false, hasNullsFirst: Bool = false) {
+        (self.sql, self.isDescending, self.hasNullsFirst) = (sql, isDescending, hasNullsFirst)
+    }
 
     /// Nil unless the text is a column, followed by a `Syntax.direction`.
     init?(parsing text: String) {

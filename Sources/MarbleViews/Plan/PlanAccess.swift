@@ -1,4 +1,4 @@
-/// How the refreshes of a plan read tables: the indexes that they need, and a description for `EXPLAIN`.
+/// How the refreshes of a plan read tables, and thus which indexes they need.
 package struct PlanAccess {
     package enum Table: Hashable, Sendable {
         case source(String)
@@ -10,8 +10,14 @@ package struct PlanAccess {
     package struct Read: Hashable, Sendable {
         package var table: Table
         package var columns: [String] = []
-        /// The time column whose range selects the rows, so that no index is needed.
-        package var range: String?
+        /// The column whose range selects the rows.
+        var range: String?
+        /// False if the range is a time bucket, or if the table is ordered by these columns.
+        package var needsIndex: Bool = true
+        /// Whether the rows are also sought by a computed key, which only filters those that are read.
+        var lacksKey: Bool = false
+
+        var isScan: Bool { columns.isEmpty && range == nil }
     }
 
     private let plan: ViewPlan
@@ -19,42 +25,6 @@ package struct PlanAccess {
     package init(_ plan: ViewPlan) { self.plan = plan }
 
     package var reads: [Read] { plan.operators.indices.flatMap(reads(of:)) }
-
-    /// The kinds of operators that store or look up rows.
-    package var strategy: String {
-        let names: [String] = plan.operators.compactMap { method(of: $0)?.name }.distinct
-        return names.isEmpty ? "projection" : names.list
-    }
-
-    /// A paragraph for each source, join and stage.
-    package var description: String {
-        var lines: [String] = plan.sources.sorted { $0.key < $1.key }.map {
-            "Source \($0.quotedName): reads the changes of "
-                + ($1.isEmpty ? "its row count" : $1.map(\.quotedName).list)
-        }
-        for node in plan.operators.indices {
-            guard let (name, text) = method(of: plan[node]) else { continue }
-            lines.append(
-                (plan.stages.firstIndex(of: node).map { "Stage \($0 + 1)" } ?? "Step")
-                    + ", \(name): \(text)")
-            lines +=
-                reads(of: node).map { read in
-                    let table: String =
-                        switch read.table {
-                        case .source(let name): name.quotedName
-                        case .stage(let number): "stage \(number + 1)"
-                        }
-                    if let range = read.range {
-                        return "  Reads \(table) by ranges of \(range.quotedName)"
-                    }
-                    guard !read.columns.isEmpty else { return "  Scans all of \(table)" }
-                    return "  Looks up \(table) by "
-                        + (read.columns[0].isColumn
-                            ? "an index" : read.columns.map(\.quotedName).list)
-                }.distinct
-        }
-        return (lines + ["Result: filters and projects the changed rows"]).joined(separator: "\n")
-    }
 
     /// The positions of the view's columns by which its rows are best found: keys of sources and groups, or else the first few.
     package func identifyingPositions(primaryKeys: [String: [String]]) -> [Int] {
@@ -66,7 +36,7 @@ package struct PlanAccess {
             switch plan[node].kind {
             case .source(let table, let names):
                 return primaryKeys[table]?.contains(names[column] ?? "") == true
-            case .constant: return false
+            case .constant, .clock: return false
             case .project(let input, let definitions, _):
                 let sql: String = definitions.byColumn[column] ?? column
                 return sql.isColumn ? isKey(sql, of: input) : false
@@ -85,75 +55,79 @@ package struct PlanAccess {
         return Array(kinds.indices.filter { kinds[$0] == kinds.contains(true) }.prefix(4))
     }
 
-    private func method(of own: Operator) -> (name: String, text: String)? {
-        switch own.kind {
-        case .join(let join):
-            return (
-                join.isOuter ? "outer join" : "join",
-                "joins the changes of each side with the matching rows of the other"
-            )
-        case .aggregate(_, _, let states):
-            if states.contains(where: { $0.merge == nil }) {
-                return ("group recomputation", "recomputes each group that changes")
-            }
-            let causes: [String] = states.filter { $0.merge != .exactSum }.map {
-                $0.merge == .floatSum ? "a term of a floating-point sum" : "its minimum or maximum"
-            }.distinct
-            return (
-                "aggregate",
-                "merges the changes into the stored groups"
-                    + (causes.isEmpty
-                        ? ""
-                        : ", and recomputes a group that loses " + causes.joined(separator: " or "))
-            )
-        case .window(let window):
-            return window.limit.map {
-                (
-                    "top-n",
-                    "ranks new rows with the stored top \($0), and recomputes a partition that loses one of those"
-                )
-            }
-                ?? ("window", "recomputes each partition that changes")
-        default: return nil
-        }
-    }
-
-    private func reads(of node: Node) -> [Read] {
+    /// What the refresh of an operator reads, apart from changes and its own stage.
+    func reads(of node: Node) -> [Read] {
         switch plan[node].kind {
         case .join(let join):
-            (scans(join.right).isEmpty ? [] : reads(by: Lookup(leftOf: join, in: plan)))
-                + (scans(join.left).isEmpty && !join.isOuter
-                    ? [] : reads(by: Lookup(rightOf: join, in: plan)))
-        case .aggregate(_, _, let states) where states.allSatisfy { $0.merge == .exactSum }: []
+            (changes(join.right) ? reads(by: Lookup(leftOf: join, in: plan)) : [])
+                + (changes(join.left) || join.isOuter && join.counts == nil
+                    ? reads(by: Lookup(rightOf: join, in: plan)) : [])
+        case .aggregate(_, _, let states) where !states.readInput: []
+        case .window(let window) where window.reach != nil: []
         case .aggregate, .window: reads(by: Lookup(inputOf: node, in: plan))
         default: []
         }
     }
 
-    private func reads(by lookup: Lookup) -> [Read] {
-        switch lookup.withNulls(in: []).route {
+    /// Whether an operator's rows can change.
+    func changes(_ node: Node) -> Bool {
+        switch plan[node].kind {
+        case .source, .clock, .aggregate, .window: true
+        default: plan[node].inputs.contains(where: changes)
+        }
+    }
+
+    /// - Parameter followsJoins: whether to include the lookups of the rows that those with the keys are joined with.
+    func reads(by given: Lookup, followsJoins: Bool = true) -> [Read] {
+        var lookup = given.withNulls(in: [])
+        if let column = lookup.bounds?.column ?? lookup.asOf?.right {
+            lookup.limits.append(.init(column))
+        }
+        switch lookup.route {
         case .nothing: return []
-        case .inputs(let inputs): return inputs.flatMap(reads(by:))
-        case .join(_, let first, let second): return reads(by: first) + reads(by: second)
+        case .inputs(let inputs):
+            return inputs.flatMap { reads(by: $0, followsJoins: followsJoins) }
+        case .join(let join, var first, let second):
+            if followsJoins, let bounds = join.passedBounds {
+                first.limits.append(.init(bounds.column))
+            }
+            return reads(by: first, followsJoins: followsJoins)
+                + (followsJoins ? reads(by: second) : [])
         case .filter:
             guard let node = lookup.table, var read = scans(node).first else {
                 return scans(lookup.node)
             }
             func name(_ key: Lookup.Key) -> String {
-                let column: Column = key.expression.columns[0]
+                let column = key.expression.columns[0]
                 guard case .source(_, let names) = plan[node].kind else { return column }
                 return names[column] ?? column
             }
-            let keys: [Lookup.Key] = lookup.keys.compactMap(lookup.stored)
+            func usable(_ keys: [Lookup.Key]) -> [Lookup.Key] {
+                keys.compactMap(lookup.stored).filter {
+                    $0.expression.isColumn || lookup.isBucket($0)
+                }
+            }
+            let keys = usable(lookup.keys)
+            let bucket = keys.first(where: lookup.isBucket)
             read.columns = keys.filter(\.expression.isColumn).map(name).distinct.sorted()
-            read.range = keys.first(where: lookup.isBucket).map(name)
+            read.range = (bucket ?? usable(lookup.limits.map(\.key)).first).map(name)
+            read.needsIndex = bucket == nil && !lookup.isOrdered
+            read.lacksKey = keys.count < lookup.keys.count
             return [read]
         }
     }
 
+    /// The reads of all rows of an operator. It omits the stages of a fixed size.
     private func scans(_ node: Node) -> [Read] {
-        if case .source(let table, _) = plan[node].kind { return [Read(table: .source(table))] }
-        return plan.stages.firstIndex(of: node).map { [Read(table: .stage($0))] }
-            ?? plan[node].inputs.flatMap(scans)
+        switch plan[node].kind {
+        case .source(let table, _): return [Read(table: .source(table))]
+        case .aggregate(_, [], _): return []
+        case .window(let window) where window.keys.isEmpty && window.limit != nil: return []
+        case .join(let join) where join.passedBounds != nil:
+            return reads(by: Lookup(leftOf: join, in: plan))
+        default:
+            return plan.stages.firstIndex(of: node).map { [Read(table: .stage($0))] }
+                ?? plan[node].inputs.flatMap(scans)
+        }
     }
 }

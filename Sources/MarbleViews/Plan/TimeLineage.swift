@@ -104,7 +104,7 @@ package struct TimeLineage {
         case .project(_, let definitions, _): definitions.byColumn[column]
         case .aggregate(_, _, let states): states.first { $0.column == column }?.call
         case .window(let window): window.definitions.byColumn[column]
-        case .source, .constant, .union, .join: nil
+        case .source, .constant, .clock, .union, .join: nil
         }
     }
 

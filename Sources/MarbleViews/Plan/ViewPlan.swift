@@ -15,6 +15,11 @@ package struct ViewPlan: Codable, Sendable {
     var types: [Column: String] = [:]
     package internal(set) var freeze: Freeze?
 
+    /// An index finds any number of values of these types at once.
+    private static let indexedTypes: Set<String> = [
+        "SMALLINT", "INTEGER", "BIGINT", "UINTEGER", "UBIGINT", "VARCHAR", "DATE", "TIMESTAMP",
+    ]
+
     init() {}
 
     package init(from decoder: any Decoder) throws {
@@ -52,11 +57,18 @@ package struct ViewPlan: Codable, Sendable {
     package mutating func storeLastStageInView() {
         let (node, columns) = result
         guard case .window(var window) = self[node].kind, window.limit != nil, freeze == nil,
-            !window.keys.isEmpty, window.keys.allSatisfy(isPlainlyOrdered), window.keys.count <= 4,
+            !window.keys.isEmpty,
+            window.keys.allSatisfy({ Self.indexedTypes.contains(type(of: $0)) }),
+            window.keys.count <= 4,
             self[node].columns.dropLast().allSatisfy(columns.contains)
         else { return }
         window.isStoredInView = true
         operators[node].kind = .window(window: window)
+    }
+
+    /// Whether its result can change with the time alone.
+    package var readsClock: Bool {
+        operators.contains { if case .clock = $0.kind { true } else { false } }
     }
 
     var root: Node { operators.count - 1 }
@@ -66,7 +78,9 @@ package struct ViewPlan: Codable, Sendable {
 
     subscript(node: Node) -> Operator { operators[node] }
 
-    func type(of column: Column) -> String { types[column] ?? "\"NULL\"" }
+    func type(of column: Column) -> String {
+        types[column] ?? Clock(rawValue: column)?.type ?? "\"NULL\""
+    }
 
     func null(like column: Column) -> String { "CAST(NULL AS \(type(of: column)))" }
 
@@ -83,11 +97,44 @@ package struct ViewPlan: Codable, Sendable {
 
     /// Whether comparisons, sorting and sort keys agree on its order. They don't for some other types, such as `BIT` and `INTERVAL`.
     func isPlainlyOrdered(_ column: Column) -> Bool {
+        isTime(column) || isExactNumber(column)
+            || ["BOOLEAN", "UUID", "VARCHAR", "FLOAT", "DOUBLE"].contains(type(of: column))
+    }
+
+    /// Whether it is an integer or a decimal.
+    func isExactNumber(_ column: Column) -> Bool {
+        isInteger(column) || type(of: column).hasPrefix("DECIMAL") && !isNested(column)
+    }
+
+    /// DuckDB compares and converts these types without rounding.
+    func isInteger(_ column: Column) -> Bool {
+        [
+            "TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT", "UTINYINT", "USMALLINT",
+            "UINTEGER", "UBIGINT",
+        ].contains(type(of: column))
+    }
+
+    /// Whether a conversion between the types of two columns keeps distinct values distinct.
+    func isExact(_ one: Column, _ other: Column) -> Bool {
+        type(of: one) == type(of: other) || isInteger(one) && isInteger(other)
+    }
+
+    /// Whether its equal values have equal keys in a stage.
+    func isGroupable(_ column: Column) -> Bool {
         let type = type(of: column)
-        return !isNested(column)
-            && (isTime(column) || ["BOOLEAN", "UUID", "VARCHAR", "FLOAT", "DOUBLE"].contains(type)
-                || type.hasPrefix("DECIMAL") || type.hasSuffix("INTEGER")
-                || type.hasSuffix("INT") && type != "UHUGEINT")
+        return type == "INTERVAL" || type.hasPrefix("ENUM")
+            || !type.contains("INTERVAL") && !type.contains("VARIANT")
+    }
+
+    /// Expressions that are equal only for identical rows. SQL also equates 0.0 with −0.0, and a day with 24 hours.
+    func identity(of columns: [Column]) -> [String] {
+        columns
+            + columns.compactMap { column in
+                let type: String = self.type(of: column)
+                if ["FLOAT", "DOUBLE"].contains(type) { return "signbit(\(column))" }
+                return ["FLOAT", "DOUBLE", "INTERVAL"].contains { type.contains($0) }
+                    ? "CAST(\(column) AS VARCHAR)" : nil
+            }
     }
 
     /// An error message of DuckDB, with the sources' names for generated ones.
@@ -109,8 +156,8 @@ package struct ViewPlan: Codable, Sendable {
         operators.allSatisfy { own in
             switch own.kind {
             case .source, .constant, .project, .union: true
-            case .aggregate(_, _, let states): states.allSatisfy { $0.merge == .exactSum }
-            case .join, .window: false
+            case .aggregate(_, _, let states): !states.readInput
+            case .join, .window, .clock: false
             }
         }
     }
@@ -124,230 +171,6 @@ package struct ViewPlan: Codable, Sendable {
                 (sources[table, default: []] + own.columns.compactMap { names[$0] }).distinct
         }
         return sources
-    }
-}
-
-/// The position of an operator in its plan.
-typealias Node = Int
-
-struct Operator: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case kind = "kind"
-        case columns = "columns"
-    }
-
-    enum Kind: Codable, Sendable {
-        enum CodingKeys: String, CodingKey {
-            case source = "source"
-            case constant = "constant"
-            case project = "project"
-            case union = "union"
-            case join = "join"
-            case aggregate = "aggregate"
-            case window = "window"
-        }
-
-        enum SourceCodingKeys: String, CodingKey {
-            case table = "table"
-            case names = "names"
-        }
-
-        enum ConstantCodingKeys: String, CodingKey {
-            case sql = "sql"
-        }
-
-        enum ProjectCodingKeys: String, CodingKey {
-            case input = "input"
-            case definitions = "definitions"
-            case filter = "filter"
-        }
-
-        enum UnionCodingKeys: String, CodingKey {
-            case inputs = "inputs"
-        }
-
-        enum JoinCodingKeys: String, CodingKey {
-            case join = "join"
-        }
-
-        enum AggregateCodingKeys: String, CodingKey {
-            case input = "input"
-            case keys = "keys"
-            case states = "states"
-        }
-
-        enum WindowCodingKeys: String, CodingKey {
-            case window = "window"
-        }
-
-        case source(table: String, names: [Column: String])
-        /// An item of `FROM` that reads no table.
-        case constant(sql: String)
-        /// The filter applies to the input.
-        case project(input: Node, definitions: [Definition], filter: String?)
-        /// All inputs have its columns.
-        case union(inputs: [Node])
-        case join(join: Join)
-        /// The first state counts the group's rows.
-        case aggregate(input: Node, keys: [Column], states: [AggregateState])
-        case window(window: Window)
-    }
-
-    /// The constant that a query without `FROM` reads.
-    static let singleRow: String = "(SELECT 0)"
-
-    var kind: Kind
-    var columns: [Column]
-
-    var inputs: [Node] {
-        switch kind {
-        case .source, .constant: []
-        case .project(let input, _, _), .aggregate(let input, _, _): [input]
-        case .union(let inputs): inputs
-        case .join(let join): [join.left, join.right]
-        case .window(let window): [window.input]
-        }
-    }
-
-    var hasStage: Bool {
-        if case .window(let window) = kind {
-            window.isStoredInView != true
-        } else {
-            stageKeys != nil
-        }
-    }
-
-    fileprivate var requiresVersion2: Bool { stageKeys != nil && !hasStage }
-
-    /// The columns that identify a group or a partition; nil unless the operator's rows are stored.
-    var stageKeys: [Column]? {
-        switch kind {
-        case .aggregate(_, let keys, _): keys
-        case .window(let window): window.keys
-        default: nil
-        }
-    }
-}
-
-struct Definition: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case column = "column"
-        case sql = "sql"
-        case expands = "expands"
-    }
-
-    var column: Column
-    var sql: String
-    /// Whether it calls `unnest`, and so determines the number of rows.
-    var expands: Bool = false
-}
-
-struct Join: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case left = "left"
-        case right = "right"
-        case isOuter = "isOuter"
-        case keys = "keys"
-        case conditions = "conditions"
-    }
-
-    struct Key: Codable, Sendable {
-        private enum CodingKeys: String, CodingKey {
-            case left = "left"
-            case right = "right"
-            case matchesNulls = "matchesNulls"
-        }
-
-        var left: Column
-        var right: Column
-        var matchesNulls: Bool
-    }
-
-    var left: Node
-    var right: Node
-    /// Whether left rows without a match are kept.
-    var isOuter: Bool
-    var keys: [Key]
-    /// Beyond the keys.
-    var conditions: [String] = []
-}
-
-struct AggregateState: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case column = "column"
-        case call = "call"
-        case merge = "merge"
-        case extreme = "extreme"
-    }
-
-    /// How a stored value follows new and removed rows.
-    enum Merge: String, Codable, Sendable {
-        case exactSum = "exactSum"
-        /// Subtracting would keep rounding errors and NaN, so a removal recomputes the group.
-        case floatSum = "floatSum"
-        /// Removing the extreme recomputes the group.
-        case min = "min", max = "max"
-        /// The value at the extreme in the state `extreme`.
-        case argMin = "arg_min", argMax = "arg_max"
-    }
-
-    var column: Column
-    var call: String
-    /// Nil if every change recomputes the group.
-    var merge: Merge?
-    var extreme: Column?
-}
-
-struct Window: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case input = "input"
-        case keys = "keys"
-        case order = "order"
-        case definitions = "definitions"
-        case isRanking = "isRanking"
-        case limit = "limit"
-        case isStoredInView = "isStoredInView"
-    }
-
-    var input: Node
-    var keys: [Column]
-    /// The terms of the first function's `ORDER BY`.
-    var order: [String]
-    var definitions: [Definition]
-    /// Whether its only function is a rank, which no later row affects.
-    var isRanking: Bool
-    /// Rows with a higher rank aren't stored.
-    var limit: Int?
-    /// Whether the view's table serves as its stage.
-    var isStoredInView: Bool?
-}
-
-/// The option `freeze_after`.
-package struct Freeze: Codable, Sendable {
-    private enum CodingKeys: String, CodingKey {
-        case timeColumn = "timeColumn"
-        case column = "column"
-        case bucket = "bucket"
-        case outputPosition = "outputPosition"
-        case microseconds = "microseconds"
-        case bucketSeconds = "bucketSeconds"
-    }
-
-    /// Its name in the source.
-    package var timeColumn: String
-    var column: Column
-    /// An expression of `column`.
-    var bucket: String
-    /// The view's column that has the bucket.
-    package var outputPosition: Int
-    var microseconds: Int64
-    /// The longest that a bucket can be.
-    package var bucketSeconds: Double
-
-    /// Whether the buckets that another view has frozen are frozen here too.
-    package func keepsFrozenBuckets(of other: Freeze) -> Bool {
-        bucket.substituting([column: other.column]) == other.bucket
-            && microseconds <= other.microseconds
     }
 }
 

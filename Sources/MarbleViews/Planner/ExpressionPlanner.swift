@@ -15,6 +15,7 @@ struct ExpressionPlanner {
     ]
 
     private var builder: PlanBuilder { query.builder }
+    var thresholds: ThresholdPlanner { ThresholdPlanner(expressions: self) }
 
     func define(_ expressions: [Syntax], on node: inout Node) async throws -> [Column] {
         let texts: [String] = try await builder.binder.text(of: lift(expressions, on: &node))
@@ -28,6 +29,12 @@ struct ExpressionPlanner {
     func filter(_ node: inout Node, by condition: Syntax) async throws {
         var conjuncts: [Syntax] = []
         for conjunct in condition.conjuncts {
+            if thresholds.isCandidate(conjunct) {
+                // Earlier conditions can protect its operand from bad rows.
+                let earlier = try await builder.conjuncts(exchange(&conjuncts, with: []))
+                try builder.filter(&node, by: earlier)
+                if try await thresholds.filter(&node, by: conjunct) { continue }
+            }
             conjuncts += try await lift(
                 [conjunct], on: &node, needsNull: conjunct.category != "SUBQUERY")
         }
@@ -35,12 +42,13 @@ struct ExpressionPlanner {
         try builder.filter(&node, by: conditions)
     }
 
-    /// Replaces subqueries with columns.
+    /// Replaces dynamic filters and subqueries with columns.
     ///
     /// - Parameter needsNull: whether an unknown result of `IN` differs from false.
     func lift(_ expressions: [Syntax], on node: inout Node, needsNull: Bool = true) async throws
         -> [Syntax]
     {
+        let expressions = try await thresholds.lift(expressions, on: &node)
         let subqueries: [Syntax] = expressions.parts { $0.category == "SUBQUERY" }
         var columns: [Column] = []
         for subquery in subqueries {

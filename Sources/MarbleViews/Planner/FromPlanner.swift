@@ -41,9 +41,10 @@ struct FromPlanner {
     mutating func filter(by condition: Syntax, in scope: Scope) async throws {
         let expressions: ExpressionPlanner = ExpressionPlanner(query: query, scope: scope)
         conditions += try await builder.conjuncts(
-            condition.conjuncts.filter { !$0.contains("SUBQUERY") })
+            condition.conjuncts.filter { !$0.contains("SUBQUERY") && !$0.readsClock })
         var others: [Syntax] = []
-        for conjunct in condition.conjuncts where conjunct.contains("SUBQUERY") {
+        for conjunct in condition.conjuncts
+        where conjunct.contains("SUBQUERY") || conjunct.readsClock {
             let subqueries: [Syntax] = conjunct.subqueries
             guard conjunct.type == "COMPARE_EQUAL", subqueries.count == 1,
                 conjunct.sides.contains(subqueries[0]),
@@ -62,10 +63,32 @@ struct FromPlanner {
                 + builder.conjuncts([conjunct.replacing(subqueries, with: value)])
         }
         for conjunct in others {
+            if try await filterPart(by: conjunct, expressions) { continue }
             var node: Node = try await close()
             try await expressions.filter(&node, by: conjunct)
             parts = [node]
         }
+    }
+
+    /// Applies a dynamic filter before the joins, if it concerns only one part.
+    private mutating func filterPart(by condition: Syntax, _ expressions: ExpressionPlanner)
+        async throws -> Bool
+    {
+        let own = condition.references.filter { Clock(rawValue: $0) == nil }
+        guard parts.count > 1, !condition.parts(where: expressions.thresholds.isCandidate).isEmpty,
+            try await query.columns(of: condition, in: expressions.scope) == own,
+            let position = parts.firstIndex(where: {
+                own.allSatisfy(builder.plan[$0].columns.contains)
+            })
+        else { return false }
+        var node = parts[position]
+        let columns = builder.plan[node].columns
+        try builder.filter(
+            &node, by: conditions.filter { $0.sql.columns.allSatisfy(columns.contains) })
+        conditions.removeAll { $0.sql.columns.allSatisfy(columns.contains) }
+        try await expressions.filter(&node, by: condition)
+        parts[position] = node
+        return true
     }
 
     mutating func add(_ table: Syntax) async throws {
@@ -181,14 +204,15 @@ struct FromPlanner {
     // MARK: Joins
 
     private mutating func add(join: Syntax) async throws {
-        guard ["REGULAR", "CROSS", "NATURAL"].contains(join.text("ref_type")),
+        let isAsOf = join.text("ref_type") == "ASOF" && query.functions.usesVersion2
+        guard isAsOf || ["REGULAR", "CROSS", "NATURAL"].contains(join.text("ref_type")),
             join.text("alias").isEmpty,
             let left = join.child("left"), let right = join.child("right")
         else {
             throw UnsupportedConstruct(
                 join.text("alias").isEmpty ? "\(join.text("ref_type")) JOIN" : "an alias of a join")
         }
-        guard join.text("join_type") == "INNER" else {
+        guard join.text("join_type") == "INNER", !isAsOf else {
             var outer: FromPlanner = FromPlanner(query)
             try await outer.add(left)
             try await outer.add(right, by: join)
@@ -209,7 +233,7 @@ struct FromPlanner {
         merge(pairs, into: pairs.map { entries[$0.left].column })
     }
 
-    /// An outer, semi or anti join of all parts with a table.
+    /// An outer, semi, anti or ASOF join of all parts with a table.
     private mutating func add(_ table: Syntax, by join: Syntax) async throws {
         let (kind, middle, joins): (String, Int, JoinPlanner) = (
             join.text("join_type"), entries.count, query.joins
@@ -239,9 +263,23 @@ struct FromPlanner {
             conditions += try await builder.conjuncts(lift(condition, &left, &right).conjuncts)
         }
         let pairs: [(left: Int, right: Int)] = sharedColumns(of: join, 0..<middle)
-        conditions += pairs.map { .equal(entries[$0.left].column, entries[$0.right].column) }
+        let isAsOf = join.text("ref_type") == "ASOF"
+        for (own, other) in pairs.map({ (entries[$0.left], entries[$0.right]) }) {
+            let isOrder = isAsOf && own.name.folded == join.texts("using_columns").last?.folded
+            conditions.append(
+                isOrder
+                    ? Conjunct(
+                        sql: "\(own.column) >= \(other.column)",
+                        inequality: (own.column, .atLeast, other.column))
+                    : .equal(own.column, other.column))
+        }
         var merged: [Column] = pairs.map { entries[kind == "RIGHT" ? $0.right : $0.left].column }
         switch kind {
+        case _ where isAsOf:
+            guard ["INNER", "LEFT"].contains(kind) else {
+                throw UnsupportedConstruct("ASOF \(kind) JOIN")
+            }
+            parts = [try await joins.asOf(left, right, on: conditions, isOuter: kind == "LEFT")]
         case "LEFT": parts = [try await joins.left(left, right, on: conditions)]
         case "RIGHT": parts = [try await joins.left(right, left, on: conditions)]
         case "FULL", "OUTER":
@@ -260,14 +298,17 @@ struct FromPlanner {
         merge(pairs, into: merged)
     }
 
-    /// Replaces each subquery of a join's resolved condition with a column of the side that it reads.
+    /// Replaces each subquery and each comparison with the clock in a join's resolved condition with a column of the side that it reads.
     private func lift(_ condition: Syntax, _ left: inout Node, _ right: inout Node) async throws
         -> Syntax
     {
         let expressions: ExpressionPlanner = ExpressionPlanner(
             query: query, scope: query.scope(entries))
         var values: [Syntax] = []
-        for subquery in condition.subqueries {
+        let lifted = [condition].parts {
+            $0.category == "SUBQUERY" || $0.readsClock && expressions.thresholds.isCandidate($0)
+        }
+        for subquery in lifted {
             let used: [Column] = try await query.columns(of: subquery, in: expressions.scope)
             if used.allSatisfy(builder.plan[right].columns.contains) {
                 values += try await expressions.lift([subquery], on: &right)
@@ -278,7 +319,8 @@ struct FromPlanner {
                     "a subquery that reads both sides of an outer, semi or anti join")
             }
         }
-        return condition.replacing(condition.subqueries, with: values.compactMap(\.name))
+        let named = zip(lifted, values).filter { $1.name != nil }
+        return condition.replacing(named.map(\.0), with: named.compactMap(\.1.name))
     }
 
     /// The entries that `USING` or `NATURAL` compares, in the order of the left side.

@@ -12,6 +12,8 @@ package struct FunctionCatalog: Sendable {
     ]
     /// Whether a result must not depend on the time or on the order of rows.
     var isIncremental: Bool = true
+    /// Whether the plan may have version 2.
+    var usesVersion2: Bool = false
 
     /// These have one value throughout a query.
     private static let clockFunctions: Set<String> = [
@@ -26,11 +28,8 @@ package struct FunctionCatalog: Sendable {
         "current_date", "current_time", "current_timestamp", "localtime", "localtimestamp",
     ]
     private static let lambdaSuffixes: [String] = ["transform", "apply", "filter", "reduce"]
-    /// Their results depend on the order of the rows, which a table doesn't have.
-    static let orderDependent: Set<String> = [
-        "array_agg", "first", "group_concat", "json_group_array", "json_group_object", "last",
-        "list", "listagg", "string_agg",
-    ]
+    /// They select a row by its order, which a table doesn't have.
+    static let orderDependent: Set<String> = ["first", "last"]
     static let rankings: Set<String> = ["row_number", "rank", "dense_rank"]
     /// They name their results after unnamed arguments.
     static let naming: Set<String> = [
@@ -71,6 +70,14 @@ package struct FunctionCatalog: Sendable {
     func isPermittedClock(_ node: Syntax) -> Bool {
         !isIncremental && isVolatile(node)
             && (node.name != nil || Self.clockFunctions.contains(node.function))
+    }
+
+    /// The column that stands for a call or a keyword which reads the clock; nil unless the plan can follow it.
+    func clock(for node: Syntax) -> Syntax? {
+        guard usesVersion2, isVolatile(node), node.arguments.isEmpty else { return nil }
+        return Clock(function: node.name?.lowercased() ?? node.function).map {
+            Syntax(column: $0.rawValue)
+        }
     }
 
     static func expands(_ call: Syntax) -> Bool { expanding.contains(call.function) }

@@ -87,14 +87,7 @@ struct JoinPlanner {
                 plan[node].columns.contains)
             let (domain, columns): (Node, [Column]) = try domain(outer, of: node)
             let names: [Column: String] = Dictionary(uniqueKeysWithValues: zip(outer, columns))
-            let renamed: [Conjunct] = joining.map { own in
-                Conjunct(
-                    sql: own.sql.substituting(names),
-                    equality: own.equality.map {
-                        ($0.left.substituting(names), $0.right.substituting(names), $0.matchesNulls)
-                    })
-            }
-            matches = try await inner([domain, matches], on: renamed)
+            matches = try await inner([domain, matches], on: joining.map { $0.renaming(names) })
             keys = zip(outer, columns).map { Join.Key(left: $0, right: $1, matchesNulls: true) }
         }
         let count: Column = try builder.group(&matches, by: keys.map(\.right))
@@ -109,12 +102,24 @@ struct JoinPlanner {
         return columns[keys.count]
     }
 
-    /// The distinct values of some columns, under new names. Subqueries of the same rows share the stage.
+    /// The distinct values of some columns, under new names.
     func domain(_ columns: [Column], of node: Node) throws -> (node: Node, columns: [Column]) {
-        var domain: Node = node
+        var domain = try distinct(columns, of: node)
+        let renamed = try builder.rename(columns, of: &domain)
+        return (domain, renamed)
+    }
+
+    /// The same under their own names. Subqueries of the same rows share the stage.
+    func distinct(_ columns: [Column], of node: Node) throws -> Node {
+        var domain = node
         while let input = preservedInput(of: domain),
             columns.allSatisfy(plan[input].columns.contains)
         { domain = input }
+        if case .aggregate(_, columns, let states) = plan[domain].kind, states.count == 1,
+            !columns.isEmpty
+        {
+            return domain
+        }
         if let known = plan.operators.firstIndex(where: {
             guard case .aggregate(domain, columns, let states) = $0.kind else { return false }
             return states.count == 1
@@ -123,8 +128,7 @@ struct JoinPlanner {
         } else {
             try builder.group(&domain, by: columns)
         }
-        let renamed: [Column] = try builder.rename(columns, of: &domain)
-        return (domain, renamed)
+        return domain
     }
 
     /// The input of which an operator keeps every row.
@@ -144,8 +148,67 @@ struct JoinPlanner {
             left: left, right: right, isOuter: isOuter, keys: [],
             conditions: conditions.filter { key($0, left, right) == nil }.map(\.sql))
         join.keys = try await keys(conditions, &join.left, &join.right)
+        (join.leftBounds, join.rightBounds) = (
+            bounds(conditions, of: left, by: right), bounds(conditions, of: right, by: left)
+        )
         return try builder.add(
             .join(join: join), columns: plan[join.left].columns + plan[join.right].columns)
+    }
+
+    /// The bounds that one operator's rows set for a column of another. Two limits are better than one, and times than numbers.
+    private func bounds(_ conditions: [Conjunct], of node: Node, by other: Node) -> Bounds? {
+        let all = conditions.flatMap(\.ranges).filter {
+            covers([node], $0.column) && $0.operands.allSatisfy(plan[other].columns.contains)
+        }
+        func score(_ bounds: Bounds) -> Int {
+            (bounds.low != nil && bounds.high != nil ? 2 : 0) + (plan.isTime(bounds.column) ? 1 : 0)
+        }
+        return all.map(\.column).map { column in
+            let own = all.filter { $0.column == column }
+            return Bounds(
+                column: column, low: own.compactMap(\.low).first, high: own.compactMap(\.high).first
+            )
+        }.filter { score($0) > 0 }.max { score($0) < score($1) }
+    }
+
+    func asOf(_ left: Node, _ right: Node, on conditions: [Conjunct], isOuter: Bool) async throws
+        -> Node
+    {
+        let others = conditions.filter { key($0, left, right) == nil }
+        guard others.count == 1, let (one, sign, other) = others[0].inequality,
+            let order = key(.equal(one, other), left, right)
+        else {
+            throw UnsupportedConstruct(
+                "an ASOF JOIN with conditions beyond equalities and one inequality")
+        }
+        var (left, right) = (left, right)
+        var pairs = try await keys(conditions + [.equal(one, other)], &left, &right)
+        // Sort keys depend on the type.
+        for (position, pair) in pairs.enumerated()
+        where plan.type(of: pair.left) != plan.type(of: pair.right) {
+            if position < pairs.count - 1, plan.isExact(pair.left, pair.right) { continue }
+            guard let type = try await builder.commonType(of: [pair.left, pair.right]) else {
+                throw UnsupportedConstruct(
+                    "an ASOF JOIN of \(plan.type(of: pair.left)) with \(plan.type(of: pair.right)) without a cast"
+                )
+            }
+            pairs[position].left = try await builder.cast([pair.left], to: type, on: &left)[0]
+            pairs[position].right = try await builder.cast([pair.right], to: type, on: &right)[0]
+        }
+        let last = pairs.removeLast()
+        guard plan.isPlainlyOrdered(last.right) else {
+            throw UnsupportedConstruct("an ASOF JOIN by the type \(plan.type(of: last.right))")
+        }
+        let asOf = AsOf(
+            left: last.left, sign: order.left == one ? sign : sign.reversed, right: last.right)
+        let window = Window.arrangement(
+            of: right, keys: pairs.map(\.right),
+            order: [asOf.right + (asOf.sign.isGreater ? "" : " DESC")])
+        right = try builder.add(.window(window: window), columns: plan[right].columns)
+        let join = Join(
+            left: left, right: right, isOuter: isOuter, keys: pairs,
+            leftBounds: Bounds(column: asOf.left), asOf: asOf)
+        return try builder.add(.join(join: join), columns: plan[left].columns + plan[right].columns)
     }
 
     /// The equalities between two operators. Computed operands become columns of those.

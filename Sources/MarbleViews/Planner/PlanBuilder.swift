@@ -1,22 +1,10 @@
 internal import MarbleJSON
 
-/// A condition, and what joins and rankings can make of it.
-struct Conjunct {
-    var sql: String
-    var equality: (left: String, right: String, matchesNulls: Bool)?
-    /// It is false if the column is larger. An exact bound is true for every rank up to that.
-    var bound: (column: Column, maximum: Int, isExact: Bool)?
-
-    static func equal(_ left: String, _ right: String, matchesNulls: Bool = false) -> Conjunct {
-        Conjunct(
-            sql: "(\(left)) \(matchesNulls ? "IS NOT DISTINCT FROM" : "=") (\(right))",
-            equality: (left, right, matchesNulls))
-    }
-}
-
 /// Adds operators to a plan. A method with an `inout` node replaces it with the new operator.
 final class PlanBuilder {
     let binder: Binder
+    /// Whether the view's time zone is UTC, in which every day has 24 hours.
+    let isUTC: Bool
     private(set) var plan: ViewPlan = ViewPlan()
     /// Columns that equal an expression, in the operators that have them.
     var synonyms: [String: Column] = [:]
@@ -24,7 +12,7 @@ final class PlanBuilder {
     /// Including those that are discarded.
     private static let operatorCountMax: Int = 2000
 
-    init(_ binder: Binder) { self.binder = binder }
+    init(_ binder: Binder, isUTC: Bool) { (self.binder, self.isUTC) = (binder, isUTC) }
 
     func add(_ kind: Operator.Kind, columns: [Column]) throws -> Node {
         guard plan.operators.count < Self.operatorCountMax else {
@@ -81,6 +69,34 @@ final class PlanBuilder {
         return expressions.map { own in
             computed.firstIndex { $0.utf8.elementsEqual(own.utf8) }.map { columns[$0] } ?? own
         }
+    }
+
+    /// Whether converting a value to the type of a column keeps its order relative to the column's values.
+    func isComparable(_ column: Column, with value: Column) -> Bool {
+        let types = [column, value].map(plan.type(of:))
+        guard types[0] != types[1] else { return plan.isPlainlyOrdered(column) }
+        guard plan.isTime(column), plan.isTime(value) else {
+            return plan.isExactNumber(column) && plan.isExactNumber(value)
+        }
+        // Local times repeat when daylight saving time ends.
+        return !types.contains { $0.contains("_NS") }
+            && (isUTC || types[0] == "DATE" || !types[1].contains("ZONE"))
+    }
+
+    /// The type in which DuckDB compares some columns; nil unless all are numbers, or all are times.
+    func commonType(of columns: [Column]) async throws -> String? {
+        guard
+            columns.allSatisfy(plan.isTime)
+                || columns.allSatisfy({
+                    plan.isExactNumber($0) || ["FLOAT", "DOUBLE"].contains(plan.type(of: $0))
+                })
+        else { return nil }
+        return try await binder.describe(probe(["coalesce(\(columns.list))"])).first?.type
+    }
+
+    func cast(_ columns: [Column], to type: String, on node: inout Node) async throws -> [Column] {
+        try await define(
+            columns.map { plan.type(of: $0) == type ? $0 : "CAST(\($0) AS \(type))" }, on: &node)
     }
 
     /// An operator with exactly some columns, whose values are cast to their types.
@@ -164,7 +180,7 @@ final class PlanBuilder {
                 .project(input: limited, definitions: definitions, filter: filter),
                 columns: plan[node].columns)
         case .window(var window) where window.isRanking && window.definitions[0].column == column:
-            window.limit = min(window.limit ?? .max, maximum)
+            window.keepTop(maximum)
             return try add(.window(window: window), columns: plan[node].columns)
         default: return nil
         }
@@ -181,6 +197,13 @@ final class PlanBuilder {
             {
                 let texts: [String] = try await binder.text(of: sides)
                 conjunct.equality = (texts[0], texts[1], condition.type != "COMPARE_EQUAL")
+            }
+            if case let all = Comparison.all(in: condition), Set(condition.references).count > 1,
+                all.contains(where: { $0.sign != .equal })
+            {
+                let texts = try await binder.text(of: sides)
+                if all.count == 1 { conjunct.inequality = (texts[0], all[0].sign, texts[1]) }
+                conjunct.ranges = try await BoundsPlanner(builder: self).bounds(of: condition)
             }
             if condition.type.hasPrefix("COMPARE_GREATER") { sides.reverse() }
             if ["COMPARE_EQUAL", "COMPARE_LESS", "COMPARE_GREATER", "COMPARE_BETWEEN"].contains(

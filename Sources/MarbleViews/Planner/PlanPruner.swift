@@ -4,7 +4,7 @@ struct PlanPruner {
     /// By operator; nil for one that isn't read.
     private var needed: [Set<Column>?]
 
-    private static let stageCountMax: Int = 64
+    static let stageCountMax: Int = 64
     /// Bounds the size and the depth of the SQL for one operator, which repeats shared inputs.
     private static let expandedCountMax: Int = 200
 
@@ -22,7 +22,7 @@ struct PlanPruner {
         case .source(let table, let names):
             plan.operators[node].kind = .source(
                 table: table, names: names.filter { kept.contains($0.key) })
-        case .constant, .union: break
+        case .constant, .clock, .union: break
         case .project(let input, let all, let filter):
             let definitions: [Definition] = all.filter { $0.expands || kept.contains($0.column) }
             kept.formUnion(definitions.map(\.column))
@@ -33,21 +33,30 @@ struct PlanPruner {
         case .join(let join):
             read.formUnion(
                 join.keys.flatMap { [$0.left, $0.right] } + join.conditions.flatMap(\.columns))
+            if let asOf = join.asOf { read.formUnion([asOf.left, asOf.right]) }
+            if let result = join.threshold?.result {
+                read = read.subtracting([result.column]).union(result.sql.columns)
+            }
         case .aggregate(let input, let keys, let all):
             kept.formUnion(
                 keys + [all[0].column]
-                    + all.filter { kept.contains($0.column) }.compactMap(\.extreme))
+                    + all.filter { kept.contains($0.column) }.flatMap(\.dependencies))
             let states: [AggregateState] = all.filter { kept.contains($0.column) }
             read = Set(keys + states.flatMap(\.call.columns))
             plan.operators[node].kind = .aggregate(input: input, keys: keys, states: states)
         case .window(let window):
             read = kept.subtracting(window.definitions.map(\.column)).union(
-                window.keys + window.definitions.flatMap(\.sql.columns))
+                window.keys + window.order.flatMap(\.columns)
+                    + window.definitions.flatMap(\.sql.columns))
             kept = read.union(window.definitions.map(\.column))
         }
         plan.operators[node].columns.removeAll { !kept.contains($0) }
         let inputs: [Node] = plan[node].inputs
         guard inputs.isEmpty || read.isSubset(of: inputs.flatMap { plan[$0].columns }) else {
+            if let clock = read.sorted().compactMap(Clock.init(rawValue:)).first {
+                throw UnsupportedConstruct(
+                    "\(clock.function) outside a comparison such as time > now() - INTERVAL 1 HOUR")
+            }
             throw UnsupportedConstruct(
                 "an outer column in an outer join or after grouping, or ORDER BY a column that DISTINCT omits"
             )
@@ -59,29 +68,16 @@ struct PlanPruner {
 
     private func compacted() -> ViewPlan {
         var (result, places): (ViewPlan, [Node]) = (ViewPlan(), [])
-        for (node, var own) in plan.operators.enumerated() {
+        for (node, own) in plan.operators.enumerated() {
             places.append(result.operators.count)
             guard needed[node] != nil else { continue }
-            switch own.kind {
-            case .source, .constant: break
-            case .project(let input, let definitions, let filter):
-                guard !definitions.isEmpty || filter != nil || own.columns != plan[input].columns
-                else {
-                    places[node] = places[input]
-                    continue
-                }
-                own.kind = .project(input: places[input], definitions: definitions, filter: filter)
-            case .union(let inputs): own.kind = .union(inputs: inputs.map { places[$0] })
-            case .aggregate(let input, let keys, let states):
-                own.kind = .aggregate(input: places[input], keys: keys, states: states)
-            case .join(var join):
-                (join.left, join.right) = (places[join.left], places[join.right])
-                own.kind = .join(join: join)
-            case .window(var window):
-                window.input = places[window.input]
-                own.kind = .window(window: window)
+            if case .project(let input, let definitions, nil) = own.kind, definitions.isEmpty,
+                own.columns == plan[input].columns
+            {
+                places[node] = places[input]
+                continue
             }
-            result.operators.append(own)
+            result.operators.append(own.reading { places[$0] })
             for column in own.columns { result.types[column] = plan.types[column] }
         }
         return result
@@ -97,15 +93,8 @@ struct PlanPruner {
             let size: Int = own.inputs.reduce(1) { $0 + sizes[$1] }
             guard size <= expandedCountMax else { throw UnsupportedConstruct.tooLarge }
             sizes.append(own.stageKeys == nil ? size : 1)
-            if case .window(let window) = own.kind, window.keys.isEmpty, window.limit == nil {
-                throw UnsupportedConstruct("a window function without PARTITION BY")
-            }
-            // Their equal values have different sort keys.
-            for type in (own.stageKeys ?? []).map(plan.type)
-            where type != "INTERVAL" && !type.hasPrefix("ENUM")
-                && (type.contains("INTERVAL") || type.contains("VARIANT"))
-            {
-                throw UnsupportedConstruct("a group or partition of the type \(type)")
+            if let key = own.stageKeys?.first(where: { !plan.isGroupable($0) }) {
+                throw UnsupportedConstruct("a group or partition of the type \(plan.type(of: key))")
             }
         }
     }

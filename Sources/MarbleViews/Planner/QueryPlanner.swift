@@ -92,9 +92,7 @@ struct QueryPlanner {
             open += subquery.child("child")?.subqueries ?? []
         }
         return correlation.used
-            + expression.parts { $0.category == "COLUMN_REF" }.compactMap {
-                $0.texts("column_names").first
-            }.filter(\.isColumn)
+            + expression.references.filter { $0.isColumn && Clock(rawValue: $0) == nil }
     }
 
     private func plan(setOperation query: Syntax) async throws -> Relation {

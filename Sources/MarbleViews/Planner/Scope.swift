@@ -39,6 +39,7 @@ struct Scope {
             if let (column, fields) = own(parts) { return Syntax(column: column, fields: fields) }
             if let item = node.name.flatMap({ aliases[$0.folded] }) { return item }
             guard let (column, fields) = correlation?.find(parts) else {
+                if let clock = functions.clock(for: node) { return clock }
                 if functions.isPermittedClock(node) { return node }
                 throw UnsupportedConstruct(
                     functions.isVolatile(node)
@@ -46,6 +47,7 @@ struct Scope {
             }
             return Syntax(column: column, fields: fields)
         case "FUNCTION":
+            if let clock = functions.clock(for: node) { return clock }
             try check(call: node)
             return try node.mappingOperands { operand in
                 guard operand.category == "LAMBDA",

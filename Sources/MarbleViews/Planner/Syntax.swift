@@ -111,6 +111,14 @@ extension Syntax {
     /// Only the outermost ones.
     var subqueries: [Syntax] { [self].parts { $0.category == "SUBQUERY" } }
 
+    /// The first parts of the names that it has outside its subqueries.
+    var references: [String] {
+        parts { $0.category == "COLUMN_REF" }.compactMap { $0.texts("column_names").first }
+    }
+
+    /// Whether a resolved expression has a column of `Clock` outside its subqueries.
+    var readsClock: Bool { references.contains { Clock(rawValue: $0) != nil } }
+
     func contains(_ categories: String...) -> Bool {
         !parts { categories.contains($0.category) }.isEmpty
     }

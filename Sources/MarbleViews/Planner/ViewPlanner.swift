@@ -7,16 +7,23 @@ package struct ViewPlanner {
 
     private let binder: Binder
     private var functions: FunctionCatalog
+    private let isUTC: Bool
 
-    /// - Parameter run: sees the query's tables.
-    package init(functions: FunctionCatalog, run: @escaping TextQuery) {
-        (binder, self.functions) = (Binder(run: run), functions)
+    /// - Parameters:
+    ///   - timeZone: that of the view; nil for UTC.
+    ///   - versionMax: the highest `ViewPlan.version` that all nodes can run.
+    ///   - run: sees the query's tables.
+    package init(
+        functions: FunctionCatalog, timeZone: String?, versionMax: Int, run: @escaping TextQuery
+    ) {
+        (binder, self.functions, isUTC) = (Binder(run: run), functions, timeZone ?? "UTC" == "UTC")
+        self.functions.usesVersion2 = versionMax >= 2
     }
 
     /// A planner whose plans are never run, and only yield keys. It accepts some queries that require a full refresh.
     package var forKeys: ViewPlanner {
         var planner = self
-        planner.functions.isIncremental = false
+        (planner.functions.isIncremental, planner.functions.usesVersion2) = (false, false)
         return planner
     }
 
@@ -34,7 +41,7 @@ package struct ViewPlanner {
         }).first {
             throw UnsupportedConstruct("the reserved name \(name)")
         }
-        let builder: PlanBuilder = PlanBuilder(binder)
+        let builder: PlanBuilder = PlanBuilder(binder, isUTC: isUTC)
         var planner: QueryPlanner = QueryPlanner(
             builder: builder, functions: functions, tableName: tableName)
         for view in views {
@@ -90,7 +97,7 @@ package struct ViewPlanner {
             case .union(let inputs):
                 let traced: Set<String?> = Set(inputs.map { trace(expression, of: $0) })
                 return traced.count == 1 ? traced.first ?? nil : nil
-            case .constant, .join: return nil
+            case .constant, .clock, .join: return nil
             }
         }
         guard case .source(_, let names) = plan[0].kind else { return nil }

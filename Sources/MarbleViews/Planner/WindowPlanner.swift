@@ -12,13 +12,14 @@ struct WindowPlanner {
     {
         let calls: [Syntax] = try await expressions.lift(resolved, on: &node)
         var columns: [Column?] = calls.map { _ in nil }
+        if query.functions.usesVersion2 {
+            try await planOrdered(calls, as: &columns, on: &node, expressions)
+        }
         while let first = columns.firstIndex(of: nil).map({ calls[$0] }) {
             let positions: [Int] = calls.indices.filter {
-                calls[$0]["partitions"] == first["partitions"]
+                columns[$0] == nil && calls[$0]["partitions"] == first["partitions"]
             }
-            let own: [Column] = try await expressions.define(
-                first.list("partitions").filter { $0.contains("COLUMN_REF") }, on: &node)
-            let keys: [Column] = (query.domain + own).distinct
+            let keys = try await keys(of: first, on: &node, expressions)
             let texts: [String] = try await builder.binder.text(
                 of: positions.map {
                     calls[$0].setting("partitions", .array(keys.map { Syntax(column: $0) }))
@@ -40,6 +41,51 @@ struct WindowPlanner {
         return columns.compactMap(\.self)
     }
 
+    private func keys(of call: Syntax, on node: inout Node, _ expressions: ExpressionPlanner)
+        async throws -> [Column]
+    {
+        try await
+            (query.domain
+            + expressions.define(
+                call.list("partitions").filter { $0.contains("COLUMN_REF") }, on: &node)).distinct
+    }
+
+    /// Plans the calls that read only neighboring rows, with one operator for each order.
+    private func planOrdered(
+        _ calls: [Syntax], as columns: inout [Column?], on node: inout Node,
+        _ expressions: ExpressionPlanner
+    ) async throws {
+        // A partition that one function recomputes anyway needs no second stage.
+        var open = calls.indices.filter { own in
+            !calls.contains {
+                $0["partitions"] == calls[own]["partitions"] && $0.list("orders").isEmpty
+            }
+        }
+        while let first = open.first.map({ calls[$0] }) {
+            let positions = open.filter { own in
+                ["partitions", "orders"].allSatisfy { calls[own][$0] == first[$0] }
+            }
+            open.removeAll(where: positions.contains)
+            var input = node
+            let keys = try await keys(of: first, on: &input, expressions)
+            let order = try await expressions.define(
+                first.list("orders").compactMap { $0["expression"] }, on: &input)
+            guard order.allSatisfy(builder.plan.isPlainlyOrdered) else { continue }
+            var planner = FramePlanner(
+                builder, input: input, keys: keys,
+                order: zip(first.list("orders"), order).map {
+                    $0.setting("expression", Syntax(column: $1))
+                })
+            guard let values = try await planner.add(positions.map { calls[$0] }) else { continue }
+            node = try builder.add(
+                .window(window: planner.window),
+                columns: builder.plan[input].columns + planner.window.definitions.map(\.column))
+            for (position, column) in zip(positions, try await builder.define(values, on: &node)) {
+                columns[position] = column
+            }
+        }
+    }
+
     /// Keeps some rows of each partition.
     func keep(
         _ count: Int, after offset: Int, of node: inout Node, by own: [Column], order: [String]
@@ -54,11 +100,5 @@ struct WindowPlanner {
         node = try builder.add(
             .window(window: window), columns: builder.plan[node].columns + [rank])
         if offset > 0 { try builder.filter(&node, by: [Conjunct(sql: "\(rank) > \(offset)")]) }
-    }
-}
-
-extension Window {
-    var rowNumber: String {
-        "row_number() OVER (\(keys.clause("PARTITION BY"))\(order.clause("ORDER BY")))"
     }
 }

@@ -34,7 +34,6 @@ struct DeltaRun {
     private(set) var ignoredCount: Int = 0
 
     private var plan: ViewPlan { sql.plan }
-    private var finder: RowFinder { RowFinder(sql: sql, workspace: workspace) }
     private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
     init(_ sql: OperatorSQL, in workspace: any Workspace, expiryMicroseconds: Int64?) {
@@ -79,6 +78,7 @@ struct DeltaRun {
         switch plan[node].kind {
         case .source(let table, let names): return try await change(of: node, table: table, names)
         case .constant: return nil
+        case .clock: return Change(sql: sql.times(of: node), hasRemovals: true)
         case _ where inputs.isEmpty: return nil
         case .project(let input, let definitions, nil) where definitions.allSatisfy(\.sql.isColumn):
             guard var part = inputs[0].selection else { fallthrough }
@@ -95,12 +95,17 @@ struct DeltaRun {
                 sql: sql.applying(node, to: inputs.map(\.sql)),
                 hasRemovals: inputs.contains(where: \.hasRemovals))
         case .join(let join): return try await change(of: node, join: join)
-        case .aggregate(_, _, let states) where states.allSatisfy { $0.merge != nil }:
+        case .aggregate(_, _, let states) where !states.areRecomputed:
             return try await write(
                 stage.merging(inputs[0].sql, states: states, hasRemovals: inputs[0].hasRemovals),
                 to: node)
         case .aggregate, .window:
             guard let input = try await stored(plan[node].inputs[0]) else { return nil }
+            if let ordered = OrderedSQL(node, in: plan) {
+                return try await write(
+                    OrderedRun(ordered: ordered, sql: sql, workspace: workspace).change(for: input),
+                    to: node)
+            }
             return try await write(stage.recomputing(for: input), to: node)
         }
     }
@@ -147,65 +152,23 @@ struct DeltaRun {
             .joined().compactMap { Int($0 ?? "") }.reduce(0, +)
     }
 
-    // MARK: Joins
-
-    /// The left change with the new right rows, and the old left rows with the right change.
     private mutating func change(of node: Node, join: Join) async throws -> Change? {
-        let right: ScratchTable? = try await stored(join.right)
-        let left: ScratchTable? = try await stored(join.left)
-        let (lefts, rights): (Lookup, Lookup) = (
-            Lookup(leftOf: join, in: plan), Lookup(rightOf: join, in: plan)
-        )
-        var terms: [String] = []
-        if let left {
-            terms.append(
-                sql.joining(left.sql, try await finder.rows(rights, keys: left), by: join, as: node)
-            )
-        }
-        if let right {
-            var old: String = try await finder.rows(lefts, keys: right, isExact: true)
-            if let left {
-                old = sql.undoing(
-                    OperatorSQL.matching(left.sql, lefts.keys, in: right.sql), in: old,
-                    of: join.left)
-            }
-            if !join.isOuter {
-                terms.append(sql.joining(old, right.sql, by: join, as: node))
-            } else if case let affected = try await workspace.store(old), affected.rowCount > 0 {
-                let new: ScratchTable = try await workspace.store(
-                    finder.rows(rights, keys: affected))
-                terms.append(sql.joining(affected.sql, new.sql, by: join, as: node))
-                terms.append(
-                    sql.joining(
-                        affected.sql, sql.undoing(right.sql, in: new.sql, of: join.right), by: join,
-                        as: node, isNegated: true))
-            }
-        }
+        let (right, left) = try await (stored(join.right), stored(join.left))
+        let counts: ScratchTable? =
+            if let stage = join.counts { try await stored(stage) } else { nil }
+        let (terms, hasRemovals) = try await JoinRun(
+            sql: sql, workspace: workspace, node: node, join: join, left: left
+        ).terms(right: right, counts: counts)
         guard !terms.isEmpty else { return nil }
-        let hasRemovals: Bool =
-            [left, right].contains { $0?.removedCount ?? 0 > 0 } || join.isOuter && terms.count > 1
-        let change: Change = Change(sql: terms.unionAll, hasRemovals: hasRemovals)
+        let change = Change(sql: terms.unionAll, hasRemovals: hasRemovals)
         // An old left row and a new right row may never have existed together.
-        return terms.count > 1 && hasRemovals ? try await net(change, of: node) : change
+        return (terms.count > 1 || join.threshold != nil) && hasRemovals
+            ? try await net(change, of: node) : change
     }
-
-    // MARK: Stages
 
     private func write(_ rows: ScratchTable, to node: Node) async throws -> Change? {
         guard rows.rowCount > 0 else { return nil }
         if plan[node].hasStage { try await workspace.apply(rows, to: sql.table(of: node)) }
         return Change(.init(table: rows), as: plan[node].columns)
-    }
-}
-
-extension Freeze {
-    /// The earliest bucket that isn't frozen at a time, in microseconds since 1970.
-    func firstOpenBucket(at time: String, in plan: ViewPlan) -> String {
-        let type: String = plan.type(of: column)
-        let function: String =
-            type.contains("ZONE") || type.contains("TZ") ? "make_timestamptz" : "make_timestamp"
-        return bucket.substituting([
-            column: "CAST(\(function)(\(time) - \(microseconds)) AS \(type))"
-        ])
     }
 }

@@ -5,6 +5,8 @@ struct OperatorSQL {
     let view: PlanRun.Table
     /// The items of `FROM` for the tables that queries don't read by name.
     let relations: [String: String]
+    /// The item of `FROM` with `marble_microseconds`: the time of the new position, and that of the old one as a removed row.
+    var clock: String = ""
 
     init(_ plan: ViewPlan, view: PlanRun.Table, stageTables: [String], relations: [String: String])
     {
@@ -24,9 +26,20 @@ struct OperatorSQL {
         "SELECT \((items + [weight == "marble_w" ? weight : "CAST(\(weight) AS TINYINT) AS marble_w"]).list) FROM \(source)"
     }
 
+    /// The change of a clock.
+    func times(of node: Node) -> String {
+        Self.select(
+            plan[node].columns.map {
+                "CAST(make_timestamptz(marble_microseconds) AS \(plan.type(of: $0))) AS \($0)"
+            }, from: clock)
+    }
+
     /// All current rows.
-    func rows(of node: Node) -> String {
+    ///
+    /// - Parameter limits: for some joins, a condition that their matching left rows meet.
+    func rows(of node: Node, limits: [Node: String] = [:]) -> String {
         switch plan[node].kind {
+        case .clock: times(of: node) + " WHERE marble_w > 0"
         case .source(let table, _):
             Self.select(storedColumns(of: node), weight: "1", from: relation(table))
         case .constant(let sql): Self.select(plan[node].columns, weight: "1", from: sql)
@@ -34,8 +47,13 @@ struct OperatorSQL {
             StageSQL(plan: plan, node: node).computing(from: rows(of: window.input))
         case .aggregate, .window:
             Self.select(plan[node].columns, weight: "1", from: relation(table(of: node)))
-        case .join(let join): joining(rows(of: join.left), rows(of: join.right), by: join, as: node)
-        case .project, .union: applying(node, to: plan[node].inputs.map(rows))
+        case .join(let join):
+            joining(
+                Self.filtering(
+                    rows(of: join.left, limits: limits), by: limits[node].map { [$0] } ?? []),
+                rows(of: join.right, limits: limits), by: join, as: node)
+        case .project, .union:
+            applying(node, to: plan[node].inputs.map { rows(of: $0, limits: limits) })
         }
     }
 
@@ -72,19 +90,44 @@ struct OperatorSQL {
             + (filter.map { " WHERE \($0)" } ?? "")
     }
 
+    static func filtering(_ rows: String, by conditions: [String]) -> String {
+        conditions.isEmpty ? rows : "SELECT * FROM (\(rows)) WHERE \(conditions.conjunction)"
+    }
+
+    /// - Parameter isUnmatched: whether the result has nulls for the right columns.
     func joining(
-        _ left: String, _ right: String, by join: Join, as node: Node, isNegated: Bool = false
+        _ left: String, _ right: String, by join: Join, as node: Node, isNegated: Bool = false,
+        isUnmatched: Bool = false
     ) -> String {
-        let conditions: [String] =
+        var conditions =
             join.keys.map {
                 "\($0.left) \($0.matchesNulls ? "IS NOT DISTINCT FROM" : "=") \($0.right)"
             } + join.conditions
+        var (right, kind) = (right, join.isOuter ? "LEFT JOIN" : "JOIN")
+        if let asOf = join.asOf {
+            // Of tied rows, the last of the arrangement matches, so that each refresh finds the same one.
+            let columns = plan[join.right].columns
+            let order = [
+                "hash(\(columns.list)) DESC",
+                plan.identity(of: columns).map { OrderTerm($0) }.sortKey,
+            ]
+            right =
+                "SELECT * FROM (\(right)) QUALIFY abs(row_number() OVER (PARTITION BY \((join.keys.map(\.right) + [asOf.right]).list) ORDER BY \(order.list))) = 1"
+            conditions.append("\(asOf.left) \(asOf.sign.rawValue) \(asOf.right)")
+            kind = "ASOF " + kind
+        }
+        let items = plan[node].columns.map { column in
+            if let result = join.threshold?.result, result.column == column {
+                return "\(result.sql) AS \(column)"
+            }
+            return isUnmatched && !plan[join.left].columns.contains(column)
+                ? "\(plan.null(like: column)) AS \(column)" : column
+        }
         return Self.select(
-            plan[node].columns,
+            items,
             weight: "\(isNegated ? "-" : "")marble_l.marble_w * coalesce(marble_r.marble_w, 1)",
             from:
-                "(\(left)) AS marble_l \(join.isOuter ? "LEFT " : "")JOIN (\(right)) AS marble_r ON \(conditions.conjunction)"
-        )
+                "(\(left)) AS marble_l \(kind) (\(right)) AS marble_r ON \(conditions.conjunction)")
     }
 
     /// The rows that have, or don't have, the keys of some others.
@@ -99,30 +142,12 @@ struct OperatorSQL {
             "SELECT * FROM (\(rows)) \(isAnti ? "ANTI" : "SEMI") JOIN (SELECT \(keys.isEmpty ? "0" : values.list) FROM (\(others))) ON \(conditions.conjunction)"
     }
 
-    /// Expressions that are equal only for identical rows. SQL also equates 0.0 with −0.0, and a day with 24 hours.
-    func identity(of columns: [Column]) -> [String] {
-        columns
-            + columns.compactMap { column in
-                let type: String = plan.type(of: column)
-                if ["FLOAT", "DOUBLE"].contains(type) { return "signbit(\(column))" }
-                return ["FLOAT", "DOUBLE", "INTERVAL"].contains { type.contains($0) }
-                    ? "CAST(\(column) AS VARCHAR)" : nil
-            }
-    }
-
     /// The same change without the rows that cancel each other.
     func net(_ rows: String, columns: [Column]) -> String {
         let sums: String =
-            "SELECT \((columns + ["CAST(sum(marble_w) AS BIGINT) AS marble_n"]).list) FROM (\(rows))\(identity(of: columns).clause("GROUP BY")) HAVING marble_n <> 0"
+            "SELECT \((columns + ["CAST(sum(marble_w) AS BIGINT) AS marble_n"]).list) FROM (\(rows))\(plan.identity(of: columns).clause("GROUP BY")) HAVING marble_n <> 0"
         return Self.select(
             columns, weight: "sign(marble_n)",
             from: "(SELECT *, unnest(range(abs(marble_n))) FROM (\(sums)))")
-    }
-
-    /// An operator's rows as they were before a change.
-    func undoing(_ change: String, in rows: String, of node: Node) -> String {
-        net(
-            [rows, Self.select(plan[node].columns, weight: "-marble_w", from: "(\(change))")]
-                .unionAll, columns: plan[node].columns)
     }
 }

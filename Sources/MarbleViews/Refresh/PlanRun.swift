@@ -1,3 +1,5 @@
+internal import MarbleArrow
+
 /// Builds or refreshes the tables of a view by its plan.
 package struct PlanRun {
     /// A table and the names of its columns.
@@ -16,12 +18,16 @@ package struct PlanRun {
         sql = OperatorSQL(plan, view: view, stageTables: stageTables, relations: relations)
     }
 
-    /// Computes all rows.
+    /// Computes all rows at a time.
     ///
     /// - Parameter history: the table whose buckets stay, as far as they were frozen at a time.
     package func build(
-        in workspace: any BuildWorkspace, keeping history: (table: Table, microseconds: Int64)?
+        in workspace: any BuildWorkspace, at microseconds: Int64,
+        keeping history: (table: Table, microseconds: Int64)?
     ) async throws {
+        var sql = sql
+        sql.clock =
+            "(SELECT CAST(\(microseconds) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
         for stage in StageSQL.all(of: plan) {
             // DuckDB can run out of memory if several operators of one query spill.
             let rows: String = try await workspace.store(
@@ -47,10 +53,21 @@ package struct PlanRun {
 
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
     ///
-    /// - Parameter expiryMicroseconds: the source passes on the expiry of the buckets that were frozen at this time.
+    /// - Parameters:
+    ///   - times: those of the old and the new position, in microseconds since 1970.
+    ///   - expiryMicroseconds: the source passes on the expiry of the buckets that were frozen at this time.
     package func refresh(
-        in workspace: any Workspace, isPartitioned: Bool, expiryMicroseconds: Int64?
+        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiryMicroseconds: Int64?
     ) async throws -> Int {
+        var sql = sql
+        if plan.readsClock {
+            var rows = try WeightedBatch(
+                ArrowRecordBatch(
+                    schema: ArrowSchema([ArrowField("marble_microseconds", .int64)]),
+                    columns: [ArrowArray(times)]), weight: 1)
+            rows.weights = [-1, 1]
+            sql.clock = try await workspace.store(rows).name
+        }
         var run: DeltaRun = DeltaRun(sql, in: workspace, expiryMicroseconds: expiryMicroseconds)
         try await run.run()
         if !isPartitioned, let rows = run.insertions {

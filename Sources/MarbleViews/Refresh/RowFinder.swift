@@ -4,14 +4,18 @@ struct RowFinder {
     let sql: OperatorSQL
     let workspace: any Workspace
 
-    /// More buckets are read as one range.
-    private static let rangeCountMax: Int = 32
+    private var ranges: RangeFinder { RangeFinder(sql: sql, workspace: workspace) }
 
     /// The current rows that have one of some keys.
     ///
-    /// - Parameter isExact: otherwise, further rows may be among them.
+    /// - Parameter isExact: otherwise, rows with other keys may be among them. Rows outside the bounds always may.
     func rows(_ lookup: Lookup, keys: ScratchTable, isExact: Bool = false) async throws -> String {
-        let lookup: Lookup = lookup.withNulls(in: keys.columnsWithNulls)
+        var lookup = lookup.withNulls(in: keys.columnsWithNulls)
+        guard !lookup.isOrdered else { return try await ranges.rows(lookup, keys: keys) }
+        if let bounds = lookup.bounds {
+            lookup.limits.append(
+                try await ranges.limit(bounds, of: keys.sql, isFew: keys.rowCount <= 8))
+        }
         let found: String
         switch lookup.route {
         case .nothing: return "SELECT * FROM (\(sql.rows(of: lookup.node))) WHERE false"
@@ -26,9 +30,10 @@ struct RowFinder {
             var inputs: [String] = []
             for input in lookups { inputs.append(try await rows(input, keys: keys)) }
             found = sql.applying(lookup.node, to: inputs)
-        case .join(let join, let first, let second):
-            var sides: [String] = [try await rows(first, keys: keys), sql.rows(of: second.node)]
-            if !join.keys.isEmpty {
+        case .join(let join, var first, let second):
+            if let limit = try await ranges.limit(ofThreshold: join) { first.limits.append(limit) }
+            var sides = [try await rows(first, keys: keys), sql.rows(of: second.node)]
+            if !join.keys.isEmpty || second.bounds != nil || second.asOf != nil {
                 let stored: ScratchTable = try await workspace.store(sides[0])
                 sides = [stored.sql, try await rows(second, keys: stored)]
             }
@@ -40,7 +45,7 @@ struct RowFinder {
 
     /// The rows by a table's primary key or index, which needs neither a join nor a scan; nil if the keys don't determine it.
     private func fetching(_ lookup: Lookup, keys: ScratchTable) async throws -> String? {
-        guard let node = lookup.table else { return nil }
+        guard let node = lookup.table, lookup.limits.isEmpty else { return nil }
         let (table, names) = sql.storage(of: node)
         let direct = lookup.keys.compactMap(lookup.stored).filter { names[$0.expression] != nil }
         guard !direct.isEmpty, !direct.contains(where: \.matchesNulls),
@@ -63,11 +68,13 @@ struct RowFinder {
     }
 
     private func filtering(_ lookup: Lookup, keys: ScratchTable) async throws -> String {
-        var rows: String = sql.rows(of: lookup.node)
+        var rows = try await OperatorSQL.filtering(
+            sql.rows(of: lookup.node, limits: ranges.limits(within: lookup.node)),
+            by: lookup.limits.map(\.sql))
         guard keys.rowCount > 0 else { return "SELECT * FROM (\(rows)) WHERE false" }
         guard !lookup.keys.isEmpty else { return rows }
         for key in lookup.keys where lookup.stored(key).map(lookup.isBucket) == true {
-            rows = "SELECT * FROM (\(rows)) WHERE \(try await ranges(of: key, in: keys))"
+            rows = "SELECT * FROM (\(rows)) WHERE \(try await ranges.buckets(of: key, in: keys))"
         }
         return matching(rows, lookup, keys: keys)
     }
@@ -91,23 +98,5 @@ struct RowFinder {
                 "SELECT * FROM (\(rows)) WHERE \(nullable.map { "(\($0.expression)) IS NULL" }.disjunction)",
                 lookup.keys, in: "\(values) WHERE \(hasNull)"),
         ].unionAll
-    }
-
-    /// A condition with literals, which a scan turns into ranges of its time column.
-    private func ranges(of key: Lookup.Key, in keys: ScratchTable) async throws -> String {
-        let query: String = """
-            SELECT CAST(min(v) AS VARCHAR), CAST(max(v) AS VARCHAR) FROM (SELECT v, ntile(\(Self.rangeCountMax)) OVER (ORDER BY v) AS part \
-            FROM (SELECT DISTINCT \(key.values) AS v FROM \(keys.name) WHERE v IS NOT NULL)) GROUP BY part
-            """
-        let ranges: [String] = try await workspace.texts(of: query).map { bounds in
-            "(\(key.expression)) BETWEEN "
-                + bounds.map {
-                    "CAST(\(($0 ?? "").quotedText) AS \(sql.plan.type(of: key.values)))"
-                }.joined(separator: " AND ")
-        }
-        return
-            (ranges
-            + (keys.columnsWithNulls.contains(key.values) ? ["(\(key.expression)) IS NULL"] : []))
-            .disjunction
     }
 }

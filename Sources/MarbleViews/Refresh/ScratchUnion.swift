@@ -40,6 +40,13 @@ struct ScratchUnion {
         return try await workspace.store(cancels ? sql.net(query, columns: columns) : query)
     }
 
+    /// The new rows that no removed row cancels.
+    func remainder(of parts: [Part], as columns: [Column]) async throws -> ScratchTable {
+        let rows = try await of(parts, as: columns, cancels: true)
+        guard rows.removedCount > 0 else { return rows }
+        return try await of([Part(table: rows, only: 1)], as: columns, cancels: false)
+    }
+
     /// The result of a query, without the rows that cancel each other.
     func net(_ query: String, columns: [Column]) async throws -> ScratchTable {
         let rows = try await workspace.store(query)

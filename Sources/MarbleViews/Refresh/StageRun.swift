@@ -141,9 +141,16 @@ struct StageRun {
             let keys = try groups.selecting(stage.keys, as: stage.keys.compactMap { names[$0] })?
                 .values(),
             keys.rowCount <= Self.keyCountMax, keys.columns.allSatisfy({ $0.nullCount == 0 }),
-            let found = try await workspace.rows(withKeys: keys, of: table, columns: stored),
-            var rows = WeightedBatch(found, weight: -1).selecting(stored, as: columns)
+            var found = try await workspace.rows(withKeys: keys, of: table, columns: stored)
         else { return nil }
+        if columns == stage.columns, let ranks = found.columns.last {
+            // Tied rows keep their ranks if they come in that order.
+            let numbers = (0..<found.rowCount).map { ranks.int64(at: $0) }
+            found = try found.take(rows: numbers.indices.sorted { numbers[$0] < numbers[$1] })
+        }
+        guard var rows = WeightedBatch(found, weight: -1).selecting(stored, as: columns) else {
+            return nil
+        }
         // Only the rank can be missing, and then no result depends on its value.
         try rows.add(
             ArrowArray([Int64](repeating: 1, count: found.rowCount)),

@@ -7,8 +7,14 @@ package struct StageSQL {
         plan.stages.map { StageSQL(plan: plan, node: $0) }
     }
 
+    /// Whether refreshes read ranges of its primary key, which only a table without partitions has in one place.
+    package var isOrdered: Bool {
+        if case .window(let window) = plan[node].kind { window.reach != nil } else { false }
+    }
+
     package var primaryKey: [String] {
         guard plan[node].hasStage else { return [] }
+        guard !isOrdered else { return ["marble_key", "marble_order", "marble_row"] }
         guard case .window(let window) = plan[node].kind,
             window.limit != 1 || !window.definitions[0].sql.hasPrefix("row_number")
         else { return ["marble_key"] }
@@ -17,7 +23,9 @@ package struct StageSQL {
 
     /// A query without rows that has the table's columns.
     package var definition: String {
-        let key: [String] = zip(["''", "CAST(0 AS BIGINT)"], primaryKey).map { "\($0) AS \($1)" }
+        let key: [String] = zip(
+            ["''"] + (isOrdered ? [OrderedSQL.start] : []) + ["CAST(0 AS BIGINT)"], primaryKey
+        ).map { "\($0) AS \($1)" }
         return
             "SELECT \((key + plan[node].columns.map { "\(plan.null(like: $0)) AS \($0)" }).list) WHERE false"
     }
@@ -35,6 +43,7 @@ package struct StageSQL {
 
     /// The table's rows for all rows of some groups or partitions.
     func computing(from input: String) -> String {
+        if let ordered = OrderedSQL(node, in: plan) { return ordered.computing(from: input) }
         var (items, clauses): ([String], String) = (primaryKey.isEmpty ? [] : [key], "")
         switch plan[node].kind {
         case .aggregate(_, _, let states):

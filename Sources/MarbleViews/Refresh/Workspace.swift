@@ -19,6 +19,12 @@ package protocol Workspace {
     func rows(withKeys keys: ArrowRecordBatch, of table: String, columns: [String]) async throws
         -> ArrowRecordBatch?
 
+    /// The rows of an ordered stage in some ranges, and some groups of peers before and after each, as removed rows.
+    ///
+    /// - Parameter ranges: a partition's key, and the lowest and the highest sort key.
+    func rows(inRanges ranges: ScratchTable, of table: String, before: Int, after: Int) async throws
+        -> ScratchTable
+
     /// See `TextQuery`.
     func texts(of query: String) async throws -> [[String?]]
 

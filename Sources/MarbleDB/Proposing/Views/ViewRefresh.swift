@@ -28,6 +28,8 @@ package final class ViewRefresh: Sendable {
     package let history: (table: String, time: CommitTime)?
     /// The source passes on the expiry of the buckets that were frozen at this time.
     package let expiryHorizon: CommitTime?
+    /// The values of `now()` at the view's position, and at the one that this refresh commits.
+    package let times: (old: CommitTime, new: CommitTime)
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
     private let transaction: Mutex<DatabaseTransaction>
@@ -39,8 +41,9 @@ package final class ViewRefresh: Sendable {
         _ view: MaterializedView, changes: [String: WeightedRows]?,
         appended: [String: AppendedRows],
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
-        transaction: DatabaseTransaction
+        times: (old: CommitTime, new: CommitTime), transaction: DatabaseTransaction
     ) {
+        self.times = times
         (self.view, self.changes, self.history) = (view, changes, history)
         (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction

@@ -1,0 +1,146 @@
+/// Adds the stages that keep the lookups of a pruned plan from reading a key's history or a whole table. No result depends on them.
+package struct PlanIndexer {
+    /// What decides how a source's rows are found.
+    package struct Source: Sendable {
+        /// Its primary key, or the derived key of a view.
+        let key: [String]?
+        /// The column by which it is stored; nil if its rows are in the order of their writes.
+        let firstKeyColumn: String?
+        /// Whether it is a table with neither a key nor a retention period, which rarely loses rows.
+        let isLog: Bool
+
+        package init(key: [String]?, firstKeyColumn: String?, isLog: Bool) {
+            (self.key, self.firstKeyColumn, self.isLog) = (key, firstKeyColumn, isLog)
+        }
+    }
+
+    private var plan: ViewPlan
+    private let sources: [String: Source]
+    /// How many stages can still be added.
+    private var room: Int
+
+    private var access: PlanAccess { PlanAccess(plan) }
+    private var keys: KeyDerivation {
+        KeyDerivation(plan, sourceKeys: sources.compactMapValues(\.key))
+    }
+
+    package static func indexed(_ given: ViewPlan, sources: [String: Source]) -> ViewPlan {
+        // A rollup finds its rows by their bucket, and a stage would keep the expired ones.
+        guard given.freeze == nil else { return given }
+        var indexer = PlanIndexer(
+            plan: given, sources: sources, room: PlanPruner.stageCountMax - given.stages.count)
+        indexer.plan.operators = []
+        var places: [Node] = []
+        for own in given.operators {
+            let indexed = indexer.indexed(
+                own.reading { places[$0] },
+                isLog: !given.readsClock && sources.values.allSatisfy(\.isLog))
+            indexer.plan.operators.append(indexed)
+            places.append(indexer.plan.root)
+        }
+        return indexer.plan
+    }
+
+    private mutating func indexed(_ own: Operator, isLog: Bool) -> Operator {
+        switch own.kind {
+        case .join(let join):
+            return Operator(kind: .join(join: indexed(join)), columns: own.columns)
+        case .aggregate(_, _, let states) where states.areRecomputed || states.readInput && !isLog:
+            break
+        case .window(let window) where window.reach == nil && (window.limit == nil || !isLog): break
+        default: return own
+        }
+        let keys = (own.stageKeys ?? []).map {
+            Lookup.Key(expression: $0, values: $0, matchesNulls: true)
+        }
+        let input = arranged(
+            for: Lookup(plan: plan, node: own.inputs[0], keys: keys), isNarrow: false)
+        return own.reading { _ in input }
+    }
+
+    private mutating func indexed(_ given: Join) -> Join {
+        var join = given
+        let (lefts, rights) = (join.keys.map(\.left), join.keys.map(\.right))
+        let isRightUnique = keys.isUnique(join.right, by: rights)
+        if keys.isUnique(join.left, by: lefts) { join.leftBounds = nil }
+        if isRightUnique { join.rightBounds = nil }
+        func isNarrow(_ bounds: Bounds?) -> Bool { bounds?.low != nil && bounds?.high != nil }
+        if access.changes(join.right) {
+            join.left = arranged(
+                for: Lookup(leftOf: join, in: plan),
+                isNarrow: isNarrow(join.leftBounds) || join.asOf != nil || join.threshold != nil)
+        }
+        guard join.asOf == nil, join.threshold == nil else { return join }
+        if access.changes(join.left) {
+            join.right = arranged(
+                for: Lookup(rightOf: join, in: plan), isNarrow: isNarrow(join.rightBounds))
+        }
+        if join.isOuter, !isRightUnique, !rights.isEmpty, room > 0, access.changes(join.right),
+            join.keys.allSatisfy({ plan.isExact($0.left, $0.right) && plan.isGroupable($0.right) }),
+            join.conditions.flatMap(\.columns).allSatisfy(plan[join.left].columns.contains)
+        {
+            let count =
+                (0...).lazy.map { "\(String.columnPrefix)\($0)" }.first { plan.types[$0] == nil }
+                ?? ""
+            plan.types[count] = "BIGINT"
+            join.counts = add(
+                .aggregate(
+                    input: join.right, keys: rights.distinct,
+                    states: [AggregateState(column: count, call: "count(*)", merge: .exactSum)]),
+                columns: rights.distinct + [count])
+        }
+        return join
+    }
+
+    /// The operator of a lookup, or an arrangement of it if its tables can't find the rows.
+    ///
+    /// - Parameter isNarrow: whether the bounds select few of a key's rows.
+    private mutating func arranged(for lookup: Lookup, isNarrow: Bool) -> Node {
+        let (columns, reads) = (
+            lookup.keys.map(\.expression), access.reads(by: lookup, followsJoins: false)
+        )
+        guard room > 0, columns.allSatisfy(plan.isGroupable) else { return lookup.node }
+        var order: [String] = []
+        if isNarrow, let bounds = lookup.bounds,
+            lookup.keys.allSatisfy({ plan.isExact($0.expression, $0.values) })
+        {
+            guard reads.contains(where: { !isClustered($0, isTime: plan.isTime(bounds.column)) })
+            else { return lookup.node }
+            order = [bounds.column]
+        } else if columns.allSatisfy(plan.isNested) || !reads.contains(where: needsKeys) {
+            return lookup.node
+        }
+        return add(
+            .window(window: .arrangement(of: lookup.node, keys: columns, order: order)),
+            columns: plan[lookup.node].columns)
+    }
+
+    /// Whether a read's range is stored in few batches. Times are assumed to grow with the writes.
+    private func isClustered(_ read: PlanAccess.Read, isTime: Bool) -> Bool {
+        guard let range = read.range else { return false }
+        switch read.table {
+        case .source(let name): return sources[name]?.firstKeyColumn.map { $0 == range } ?? isTime
+        case .stage(let number):
+            let stage = plan[plan.stages[number]]
+            if case .window(let window) = stage.kind, window.reach != nil, window.keys.isEmpty {
+                return window.order.first == range
+            }
+            return stage.stageKeys?.first(where: plan.isTime) == range
+        }
+    }
+
+    private func needsKeys(_ read: PlanAccess.Read) -> Bool {
+        if case .source(let name) = read.table,
+            sources[name]?.key?.allSatisfy(read.columns.contains) == true
+        {
+            return false
+        }
+        return read.needsIndex && (read.columns.isEmpty || read.lacksKey)
+    }
+
+    private mutating func add(_ kind: Operator.Kind, columns: [Column]) -> Node {
+        plan.operators.append(Operator(kind: kind, columns: columns))
+        room -= 1
+        return plan.root
+    }
+}
