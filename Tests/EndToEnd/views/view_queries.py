@@ -2,6 +2,7 @@
 
 COLUMNS = "k int, v int, s varchar, f double, d decimal(9, 2), t timestamp"
 TABLES = ("a", "b", "c")
+SIGNS = ("<", "<=", ">=", ">")
 
 
 def definitions(is_partitioned=False, options=""):
@@ -67,6 +68,7 @@ def generated(random, depth, views=()):
     x, y = f"({generated(random, depth - 1, views)})", f"({generated(random, random.randrange(depth), views)})"
     on = pick(["x.k = y.k", "x.k = y.v", "x.k = y.k and x.v < y.v", "x.k + 1 = y.k", "x.k is not distinct from y.k"])
     call = pick(["count(*)", "count(y.v)", "sum(y.v)", "min(y.v)", "max(y.v)", "count(distinct y.v)", "bit_xor(y.v)"])
+    sign, keyed = pick(SIGNS), pick(["x.k = y.k and", "x.k = y.k and", "x.k % 2 = y.k and", ""])
     return pick([
         f"select v as k, (k + v) % 7 as v from {x} where k is distinct from 2",
         f"select distinct k, v % 3 as v from {x}",
@@ -82,7 +84,43 @@ def generated(random, depth, views=()):
         f"from {x} qualify {pick(['row_number', 'rank', 'dense_rank'])}() over (partition by k order by v desc) <= 2",
         f"from {x} order by v, k limit 4 offset {random.randrange(2)}",
         f"with w as {x} select y.k, x.v from w x join w y on {on}",
+        f"from {x} x where v {sign} (select {call} from {y} y {pick(['', f'where {on}'])}) {pick(['', 'or k = 1'])}",
+        f"from {x} where date '2000-01-01' + to_years(v % 5 * 200) {sign} {pick(['now()', 'current_date'])}",
+        *(f"select k, ({window(random, 'v', ['1', '3'])} % 11)::int as v from {x}" for _ in range(3)),
+        f"select x.k, x.v - y.v as v from {x} x asof {pick(['', 'left'])} join {y} y on {keyed} x.v {sign} y.v",
+        f"select x.k, y.v from {x} x {pick(['', 'left', 'full'])} join {y} y on {keyed} y.v between x.v - 1 and x.v + 1",
+        f"select k, len(list(v))::int + approx_count_distinct(v)::int as v from {x} group by k",
     ])  # fmt: skip
+
+
+def window(random, column, distances):
+    """An integer window function of `k` and `v`, in the order of a column. Its tied rows are equal in all three, or are peers."""
+    pick = random.choice
+    partition = pick(["partition by k", "partition by k", "partition by k % 2", ""])
+    peers = f"{partition} order by {column} {pick(['', '', 'desc'])} {pick(['', '', 'nulls first'])}"
+    rows = f"{peers}, v {pick(['', 'desc'])}, k"
+    call = pick(["count(*)", "count(v)", "sum(v)", "min(v)", "max(v)", "sum(v) filter (v > 0)"])
+    value = f"{pick(['first_value', 'last_value'])}(v {pick(['', 'ignore nulls'])})"
+
+    def frame(near, far):
+        ends = [f"{far} preceding", f"{near} preceding", "current row", f"{near} following", f"{far} following"]
+        return "between " + " and ".join(ends[each] for each in sorted(random.sample(range(5), 2)))
+
+    return pick([
+        f"{pick(['lag', 'lead'])}(v{pick(['', ', 3', ', 2, k', ', -1'])}) over ({rows})",
+        f"{pick([call, call, 'rank()', 'dense_rank()'])} over ({peers})",
+        f"{pick([call, value, 'row_number()'])} over ({rows} rows unbounded preceding)",
+        f"{pick([call, value])} over ({rows} rows {frame(1, 4)})",
+        f"{call} over ({peers} range {frame(*distances)} {pick(['', '', 'exclude current row', 'exclude ties'])})",
+        f"{call} over ({peers} groups {frame(1, 2)} {pick(['', '', 'exclude group'])})",
+    ])  # fmt: skip
+
+
+def sessions(source, gap, frame=""):
+    """The usual spelling of session windows."""
+    starts = f"select *, case when t - lag(t) over (partition by k order by t) <= {gap} then 0 else 1 end as is_new from {source}"
+    numbered = f"select *, sum(is_new) over (partition by k order by t {frame}) as number from ({starts})"
+    return f"select k, min(t) as t, max(t) as ended, sum(v)::int as v, count(*) as n from ({numbered}) group by k, number"
 
 
 def network(random, count):
@@ -195,5 +233,116 @@ LISTED = {
         "select a.id, b.s from a left join b on b.id = (select max(id) from b x where x.k = a.k) and b.v in (select v from c)",
         "select id, array(select v from b where b.k = a.k order by v) as l from a",
         "from (select v as w from a) where exists (select k as w from b where exists (from c where c.v = w))",
+    ],
+    "thresholds": [
+        "select id, t from c where t > (select max(t) from c) - interval 2 minute",
+        "select id from a where (select min(v) + 3 from b) >= v and s <> 'y'",
+        "select id from a where id < (select count(*) from c) and f >= (select min(d) from b)",
+        "select id from c where s < (select s from b where id = 3)",
+        "select id from a where v + k between (select min(k) from b) and (select avg(id) from c)",
+        "select id from a where d between 0.3 and (select avg(d) from c)",
+        "select id from c where v not between (select min(k) from a) and (select max(k) from b)",
+        "select id from c where v > (select avg(v) from c x where x.k = c.k)",
+        "select id from a where t >= (select max(t) from b where b.s is not distinct from a.s and b.k <> a.k)",
+        "select k, sum(v) from c group by k having sum(v) > (select sum(v) / 5 from c)",
+        "select id from c where k = 1 or v < (select avg(v) from a) or v * 2 > (select max(v) from b)",
+        "select id, case when v > (select avg(v) from b) then 'high' end as l, k < (from b select k where id = 2) as m from a",
+        "select k, count(*) filter (t >= (select max(t) from a) - interval 1 minute) as recent, count(*) from c group by k",
+        "select b.s, max(c.v), median(c.id) from c join b on c.k = b.k where c.t < (select max(t) from a) group by all",
+        "select id from a where t::date + k > (select min(t) + to_hours(sum(k)::int) from b)",
+        # No row is near the current time.
+        "select id from c where t < now() - interval 1 hour and v > 0",
+        "select k, min(t), count(*) from c where t + to_years(v * 100) > current_timestamp group by k",
+        "select id from a where t::date + v * 40000 between current_date - 7 and today() + 100000",
+        "select id from a where now() - t > interval 1 hour and t - localtimestamp < interval 5 minute",
+        "select id, epoch(t) * k < epoch(now()) as is_past, t::date = current_date as is_today from c",
+        "select k, count(*) filter (t + to_years(v * 100) > now()) as n from c group by k having max(t) < now()",
+        "select a.id, b.v from a left join b on a.k = b.k and b.t + to_years(b.v * 100) < now()",
+        "select id from a where not exists (from c where c.k = a.k and c.t < date_trunc('day', now()))",
+        "select id from a where t < least(localtimestamp, (select max(t) from b))",
+    ],
+    # Where rows can tie, their order doesn't affect the result.
+    "frames": [
+        "select id, lag(v) over w, lead(s, 2, 'none') over w, lag(f, -1) over w from a window w as (partition by k order by t, id)",
+        "select k, t, t - lag(t) over (partition by k order by t) as gap from c",
+        "select v, lead(v, 3) over (order by v desc nulls first), lag(v, 0) over (order by v) from c",
+        "select id, sum(v) over w, count(*) over w, avg(d) over w, sum(f) over w from c window w as (partition by k order by t)",
+        "select id, min(s) over w, max(f) over w, bool_or(v > 5) over w, count_if(v > 0) over w from c window w as (order by t desc)",
+        "select v, sum(v) over w, row_number() over w, lag(v) over w from c window w as (order by v rows unbounded preceding)",
+        "select id, rank() over w, dense_rank() over w, sum(v) filter (k > 1) over w from c window w as (order by f, s desc)",
+        "select id, first(v) over w, first(s ignore nulls) over w, last(v ignore nulls) over w from a window w as (order by t, id)",
+        "select id, stddev(v) over w, var_pop(f) over w, avg(v) filter (k > 1) over w from c window w as (order by t)",
+        "select id, avg(v) over w, list(s) over w, nth_value(v, 2) over w from a window w as (order by t, id rows 2 preceding)",
+        "select v, sum(v) over (partition by k % 2 order by v rows between 1 following and 3 following) from c",
+        "select id, max(v) over (order by id desc rows between 2 preceding and 1 following exclude current row) from a",
+        "select id, count(distinct v) over (partition by k % 2 order by t range interval 1 minute preceding) from c",
+        "select id, sum(v) over (order by t desc range between interval 59 second preceding and interval 2 minute following) from c",
+        "select id, median(v) over (order by d nulls first range between 0.74 preceding and 0.37 preceding) from c",
+        "select id, count(*) over (order by t::date + 27 + v * 8 range interval 1 month preceding) from c",
+        "select id, sum(k) over (order by v groups between 2 preceding and 1 following exclude ties) from c",
+        "select id, sum(k) over w, sum(k) over (w range between 2 preceding and 2 following) from c window w as (order by v)",
+        "select t, sum(sum(v)) over (order by t), count(*) - lag(count(*)) over (order by t) as more from c group by t",
+        "select id, (select max(n) from (select sum(v) over (order by t) n from c where c.k = a.k)) as peak from a",
+        sessions("(from c where t is not null)", "interval 1 minute"),
+        # These recompute their partitions.
+        "select id, v - avg(v) over (), percent_rank() over (order by v) from c",
+        "select id, lag(v ignore nulls) over (order by id), lead(v, k) over (order by t, id) from a",
+        "select id, sum(v) over (order by t range between current row and unbounded following) from c",
+        "select id, sum(v) over (order by f range 1 preceding), count(*) over (order by to_days(k)) from c",
+    ],
+    # Right rows that tie are equal in the selected columns.
+    "asof": [
+        *(f"select a.id, c.t from a asof join c on a.k = c.k and a.t {sign} c.t" for sign in SIGNS),
+        *(f"select c.id, b.id as other, b.s from c asof left join b on b.id {sign} c.v" for sign in SIGNS),
+        "select c.id, k, t, b.t as matched from c asof left join b using (k, t)",
+        "select id, b.v from a asof join b using (id)",
+        "select x.id, y.t from c x asof left join c y on x.k is not distinct from y.k and x.t > y.t",
+        "select a.id, b.t from a asof join b on lower(a.s) = lower(b.s) and a.t - interval 1 minute >= b.t",
+        "select a.id, b.d from a asof left join b on a.k::bigint = b.k and a.f <= b.d",
+        "select a.id, c.s from a asof join c on a.k % 2 = c.k % 2 and a.v % 2 = c.v % 2 and a.s >= c.s",
+        "select b.s, count(*), max(c.v), median(b.v) from c asof left join b on c.id > b.id group by all",
+        "select a.id, b.s, c.t from a asof join b on a.v >= b.id join c on c.k = b.k where b.v > 0",
+        "select a.id, b.t, c.t as next from a asof left join b on a.t > b.t asof left join c on a.k = c.k and b.t < c.t",
+        "select a.id, n from a asof join (select t, count(*) n from c group by t) r on a.t >= r.t",
+        "select id, l from a asof join (values (0, 'low'), (4, 'high')) r(v, l) using (v)",
+    ],
+    "ranges": [
+        "select a.id, c.v from a join c on a.k = c.k and c.t between a.t - interval 2 minute and a.t",
+        "select a.id, b.v from a, b where b.t > a.t and b.t - interval 59 second <= interval 1 second + a.t",
+        "select x.id, y.v from c x join c y on x.k = y.k and x.t >= y.t and x.t - y.t < interval 2 minute",
+        "select a.id, c.v from a join c on a.k = c.k and a.t < c.t",
+        "select a.id, b.id as other from a join b on b.d between a.v - 0.5 and a.v + 1",
+        "select a.id, b.v from a join b on a.k = b.id and b.t between a.t - interval 1 month and a.t",
+        "with x as (select id, t::date + v as day from c) select x.id, y.day from x, x y where y.day between x.day and x.day + 2",
+        "select a.id, count(c.id), max(c.v) from a left join c on c.t between a.t and a.t + interval 1 minute group by all",
+        "select a.id, b.v from a full join b on a.k = b.k and b.v between a.v - 3 and a.v + 3",
+        "select id from a where not exists (from c where c.k = a.k and c.t > a.t and c.t <= a.t + interval 3 minute)",
+        "select a.id, c.v from a left join c on a.k = c.k",
+        "select x.id, y.v from c x left join c y on x.k is not distinct from y.v and x.f > 0 and y.id > 2",
+        "select a.id from a left join c on a.k = c.k and a.v = c.k where c.id is null",
+        "select b.id, count(c.id), sum(c.v) from c right join b on c.k::bigint = b.id group by all",
+    ],
+    "computed": [
+        "select a.id, c.v from a join c on lower(a.s) = lower(c.s)",
+        "select a.id, b.v from a left join b on a.k = b.k and (a.v + a.id) % 2 = b.v % 2",
+        "select x.id, b.s from (select id, to_json({'k': k}) as j from c) x join b on (j ->> 'k')::int = b.id",
+        "select upper(s) as u, median(v), max(f) from a group by u",
+        "select id from a qualify row_number() over (partition by k + v order by id) = 1",
+        "select a.id, c.v from a join c on date_trunc('minute', a.t) = date_trunc('minute', c.t) + interval 1 minute",
+        *(
+            f"select {bucket} as bucket, median(v), max(id) from a group by all"
+            for bucket in (
+                "time_bucket(interval 2 minute, t, interval 30 second)",
+                "time_bucket(interval 1 month, t, timestamp '2000-02-01')",
+                "time_bucket(interval 2 minute, t::timestamptz, 'Asia/Kathmandu')",
+                "(t at time zone 'America/New_York' - interval 3 minute)::date",
+                "make_timestamp(epoch_us(t) // 120000000 * 120000000)",
+            )
+        ),
+        "select k, list_sort(list(v)) as l, list_sort(string_split(string_agg(s, ','), ',')) as w from c group by k",
+        "select list_sort(array_agg(distinct k)) as l, length(json_group_array(v)) as n from a",
+        "select k, stddev(v), stddev_pop(f), var_samp(d), var_pop(v) filter (f > 0) from c group by k",
+        "select corr(v, f), covar_pop(v, k), covar_samp(d, f), regr_slope(v, id), regr_intercept(v, id), regr_count(v, k) from a",
+        "select k, approx_count_distinct(v), approx_count_distinct(s) filter (v > 0) from c group by k",
     ],
 }
