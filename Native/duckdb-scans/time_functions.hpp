@@ -1,4 +1,5 @@
 // Recognizes the date and time functions whose result determines their argument within a margin.
+// `TimeBucket` in MarbleViews recognizes those that return a time in the text of a view's plan.
 #pragma once
 
 #include "duckdb/common/enums/date_part_specifier.hpp"
@@ -20,12 +21,22 @@ inline const Value *ValueOf(const Expression &expr) {
   return &expr.Cast<BoundConstantExpression>().GetValue();
 }
 
-// With 30 days per month, as DuckDB compares intervals. Nothing if the parts have different signs.
-inline optional<hugeint_t> Length(const Value *value) {
+inline optional<interval_t> IntervalOf(const Value *value) {
   if (!value || value->IsNull() || value->type().id() != LogicalTypeId::INTERVAL) return {};
-  const interval_t span = IntervalValue::Get(*value);
-  if ((span.months < 0 || span.days < 0 || span.micros < 0) && (span.months > 0 || span.days > 0 || span.micros > 0)) return {};
+  return IntervalValue::Get(*value);
+}
+
+// With 30 days per month, as DuckDB compares intervals.
+inline hugeint_t Nanos(interval_t span) {
   return hugeint_t(int64_t(span.months) * 30 + span.days) * kNanosPerDay + hugeint_t(span.micros) * 1000;
+}
+
+// Nothing if the parts have different signs.
+inline optional<hugeint_t> Length(const Value *value) {
+  if (!IntervalOf(value)) return {};
+  const interval_t span = *IntervalOf(value);
+  if ((span.months < 0 || span.days < 0 || span.micros < 0) && (span.months > 0 || span.days > 0 || span.micros > 0)) return {};
+  return Nanos(span);
 }
 
 class TimeFunctions {
@@ -49,22 +60,22 @@ public:
       if (unit == 0 || unit > 7 * kNanosPerDay) return {};
       return Widened(Difference(*arguments[2], *arguments[1], unit), 2 * unit);
     }
+    const int64_t precision = MomentUnit(call.GetReturnType());
+    if (name == "time_bucket" && (arguments.size() == 2 || arguments.size() == 3)) {
+      return Widened(Bucket(*arguments[0], *arguments[1], arguments.size() == 3 ? arguments[2].get() : nullptr), precision);
+    }
     if (arguments.size() != 2) return {};
     const Expression &first = *arguments[0], &second = *arguments[1];
-    const int64_t precision = MomentUnit(call.GetReturnType());
     if (name == "-" && call.GetReturnType().id() == LogicalTypeId::INTERVAL) return Widened(Difference(first, second, 1), 1000);
     if (precision == 0) return {};
     if (name == "+") return Widened(ValueOf(first) ? Shifted(second, first, 1) : Shifted(first, second, 1), precision);
     if (name == "-") return Widened(Shifted(first, second, -1), precision);
     if (name == "timezone" && first.GetReturnType().id() == LogicalTypeId::VARCHAR) return Widened(FindMoment(second), kZoneMargin);
     if (name == "date_trunc" || name == "datetrunc") {
-      const int64_t length = LengthOfPart(first);
+      const hugeint_t length = LengthOfTruncation(first);
       return length == 0 ? optional<Operand>() : Widened(FindLocal(second), length + precision);
     }
-    if (name != "time_bucket") return {};
-    auto width = Length(ValueOf(first));
-    if (!width || *width < 0) return {};
-    return Widened(FindLocal(second), *width + MonthMargin(*ValueOf(first)) + precision);
+    return {};
   }
 
 private:
@@ -77,18 +88,24 @@ private:
   }
 
   // A month has 28 to 31 days, and adding months can move a date to the end of a shorter one.
-  static hugeint_t MonthMargin(const Value &interval) {
-    const int64_t months = std::abs(int64_t(IntervalValue::Get(interval).months));
+  static hugeint_t MonthMargin(interval_t span) {
+    const int64_t months = std::abs(int64_t(span.months));
     return hugeint_t(months == 0 ? 0 : 2 * months + 3) * kNanosPerDay;
+  }
+
+  // Only days and months depend on a time zone.
+  static bool IsCalendrical(interval_t span) { return span.months != 0 || span.days != 0; }
+
+  static DatePartSpecifier PartOf(const Expression &expr) {
+    const Value *name = ValueOf(expr);
+    DatePartSpecifier part;
+    if (!name || name->IsNull() || name->type().id() != LogicalTypeId::VARCHAR) return DatePartSpecifier::INVALID;
+    return TryGetDatePartSpecifier(StringValue::Get(*name), part) ? part : DatePartSpecifier::INVALID;
   }
 
   // The longest that a part of a date can be; 0 if it is unknown.
   static int64_t LengthOfPart(const Expression &expr) {
-    const Value *name = ValueOf(expr);
-    DatePartSpecifier part;
-    if (!name || name->IsNull() || name->type().id() != LogicalTypeId::VARCHAR) return 0;
-    if (!TryGetDatePartSpecifier(StringValue::Get(*name), part)) return 0;
-    switch (part) {
+    switch (PartOf(expr)) {
     case DatePartSpecifier::MILLISECONDS: return kNanosPerSecond / 1000;
     case DatePartSpecifier::SECOND: return kNanosPerSecond;
     case DatePartSpecifier::MINUTE: return 60 * kNanosPerSecond;
@@ -99,6 +116,25 @@ private:
     case DatePartSpecifier::QUARTER: return 92 * kNanosPerDay;
     case DatePartSpecifier::YEAR: return 366 * kNanosPerDay;
     default: return 0;
+    }
+  }
+
+  // The same for all parts that `date_trunc` accepts, apart from the era.
+  static hugeint_t LengthOfTruncation(const Expression &expr) {
+    const hugeint_t year = 366 * kNanosPerDay;
+    switch (PartOf(expr)) {
+    case DatePartSpecifier::MICROSECONDS: return 1000;
+    case DatePartSpecifier::EPOCH: return kNanosPerSecond;
+    case DatePartSpecifier::DOW:
+    case DatePartSpecifier::ISODOW:
+    case DatePartSpecifier::DOY:
+    case DatePartSpecifier::JULIAN_DAY: return kNanosPerDay;
+    case DatePartSpecifier::YEARWEEK: return 7 * kNanosPerDay;
+    case DatePartSpecifier::ISOYEAR: return 371 * kNanosPerDay;
+    case DatePartSpecifier::DECADE: return year * 10;
+    case DatePartSpecifier::CENTURY: return year * 100;
+    case DatePartSpecifier::MILLENNIUM: return year * 1000;
+    default: return LengthOfPart(expr);
     }
   }
 
@@ -124,13 +160,35 @@ private:
     return Widened(operand, unit);
   }
 
-  optional<Operand> Shifted(const Expression &moment, const Expression &interval, int sign) const {
-    auto length = Length(ValueOf(interval));
-    if (!length) return {};
-    const interval_t span = IntervalValue::Get(*ValueOf(interval));
-    auto operand = span.months == 0 && span.days == 0 ? FindMoment(moment) : FindLocal(moment);
-    if (operand) operand->shift += *length * sign;
-    return Widened(operand, MonthMargin(*ValueOf(interval)));
+  // A bucket contains its time under any `alignment`, which is an origin, an offset or a time zone.
+  optional<Operand> Bucket(const Expression &width, const Expression &moment, const Expression *alignment) const {
+    auto length = Length(ValueOf(width));
+    if (!length || *length < 0 || (alignment && !ValueOf(*alignment))) return {};
+    const interval_t span = *IntervalOf(ValueOf(width));
+    const bool names_zone = alignment && alignment->GetReturnType().id() == LogicalTypeId::VARCHAR;
+    const int64_t zone = names_zone ? kZoneMargin : HasZone(moment.GetReturnType()) ? zone_margin : 0;
+    auto error = [&](interval_t own) { return MonthMargin(own) + (IsCalendrical(own) ? zone : 0); };
+    // An offset is first subtracted, and then added.
+    auto offset = IntervalOf(alignment ? ValueOf(*alignment) : nullptr);
+    // Buckets have the precision of microseconds.
+    return Widened(FindMoment(moment), *length + error(span) + (offset ? error(*offset) * 2 : hugeint_t(0)) + 1000);
+  }
+
+  // The constant is an interval or, for a date, a number of days or a time of day.
+  optional<Operand> Shifted(const Expression &moment, const Expression &constant, int sign) const {
+    const Value *value = ValueOf(constant);
+    if (!value || value->IsNull()) return {};
+    auto span = IntervalOf(value);
+    switch (value->type().id()) {
+    case LogicalTypeId::INTERVAL: break;
+    case LogicalTypeId::INTEGER: span = interval_t{0, IntegerValue::Get(*value), 0}; break;
+    case LogicalTypeId::TIME: return Widened(FindMoment(moment), kNanosPerDay);
+    case LogicalTypeId::TIME_TZ: return Widened(FindMoment(moment), kZoneMargin);
+    default: return {};
+    }
+    auto operand = IsCalendrical(*span) ? FindLocal(moment) : FindMoment(moment);
+    if (operand) operand->shift += Nanos(*span) * sign;
+    return Widened(operand, MonthMargin(*span));
   }
 
   // One of the two must be a constant.

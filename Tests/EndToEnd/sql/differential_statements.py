@@ -181,6 +181,8 @@ class Generator:
                 f"date_trunc('{unit}', {{}})",
                 f"date_trunc('{unit}', {{}})",
                 f"time_bucket(interval '{width}', {{}})",
+                f"time_bucket(interval '{width}', {{}}, {span})",
+                f"time_bucket(interval '{width}', ({{}})::timestamptz, 'Pacific/Apia')",
                 "year({})",
                 "({})::date",
                 "({})::timestamp",
