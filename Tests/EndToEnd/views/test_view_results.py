@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-from collections import Counter
 from random import Random
 
 import duckdb
@@ -11,7 +10,7 @@ from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
 from view_queries import LISTED, TABLES, definitions, generated, insertion, network, rounds, timed, two_rounds, write
-from view_session import RARELY, in_new_schema, session
+from view_session import RARELY, bag, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
 SEED = int(os.environ.get("MARBLE_VIEW_SEED", "0"))
@@ -25,11 +24,6 @@ def db(cluster, table):
 
 def slow(*values):
     return pytest.param(*values, marks=pytest.mark.slow)
-
-
-def bag(rows):
-    """An average may differ in its last digits, and either zero may represent a group."""
-    return Counter(repr([round(each, 9) + 0.0 if isinstance(each, float) else each for each in row]) for row in rows)
 
 
 def fill(db, random, is_partitioned=False, options=""):

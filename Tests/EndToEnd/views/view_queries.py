@@ -123,6 +123,41 @@ def sessions(source, gap, frame=""):
     return f"select k, min(t) as t, max(t) as ended, sum(v)::int as v, count(*) as n from ({numbered}) group by k, number"
 
 
+def over_series(random):
+    """A query of each construct over the tables `p` and `q`, and two that combine constructs. All keep `k`, `v` and `t`."""
+    pick = random.choice
+
+    def constructs(x, y):
+        span, sign = f"interval {pick(['40 minute', '3 hour', '24 hour', '1 day'])}", pick(SIGNS)
+        keyed, own = pick(["x.k = y.k and", "x.k is not distinct from y.k and", ""]), pick(["", "where y.k = x.k"])
+        threshold = f"x.t {sign} (select {pick(['max(t) -', 'min(t) +'])} {span} from {y} y {own})"
+        near = pick([
+            f"y.t between x.t - {span} and x.t - {span} + interval 20 minute",
+            f"y.t + {span} >= x.t and y.t + {span} < x.t + interval 40 minute",
+            "y.t >= x.t and y.t - x.t < interval 40 minute",
+        ])  # fmt: skip
+        bucket = pick([
+            f"time_bucket({span}, x.t, {pick(['interval 50 minute', repr('Europe/London')])})",
+            f"date_trunc('{pick(['hour', 'day'])}', x.t) + {span}",
+            "x.t::date::timestamptz",
+            "to_timestamp(floor(epoch(x.t) / 7200) * 7200)",
+        ])  # fmt: skip
+        return [
+            f"select k, v, t from {x} x where {threshold} {pick(['', '', 'or v = 1'])}",
+            f"select k, v, t from {x} x where v {sign} (select sum(v) % 7 from {y} y {own})",
+            *(f"select k, ({window(random, 't', ['interval 20 minute', span])})::int as v, t from {x}" for _ in range(4)),
+            sessions(f"(from {x} where t is not null)", "interval 1 hour"),
+            f"select x.k, x.v, y.t from {x} x asof {pick(['', 'left'])} join {y} y on {keyed} x.t {sign} y.t",
+            f"select x.k, y.v, x.t from {x} x asof join (select k, t, sum(v)::int as v from {y} group by all) y using (k, t)",
+            f"select x.k, y.v, x.t from {x} x {pick(['', 'left', 'full'])} join {y} y on {keyed} {near}",
+            f"select x.k, y.v, x.t from {x} x left join {y} y on {keyed} x.t = y.t",
+            f"select k, {pick(['max', 'median'])}(v)::int as v, {bucket} as t from {x} x group by 1, 3",
+        ]
+
+    simple = constructs(pick("pq"), pick("pq"))
+    return simple + [pick(constructs(f"({pick(simple)})", pick(["p", f"({pick(simple)})"]))) for _ in range(2)]
+
+
 def network(random, count):
     """The names, queries and clauses of views that form chains and diamonds. Distinct rows keep joins of joins small."""
     names = [f"v{number}" for number in range(count)]

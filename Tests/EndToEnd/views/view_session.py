@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from collections import Counter
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import Any
@@ -120,6 +121,11 @@ class Session:
         ((count,),), name = self.sql(f"select count(*) from {table}"), self.stored(table)
         act(self.node, "compact", {"table": name})
         wait_until(lambda: sum(each["live_rows"] for each in files(self.node, name)) == count, 60, "rows are in files")
+
+
+def bag(rows: list[Row]) -> Counter[str]:
+    """An average may differ in its last digits, and either zero may represent a group."""
+    return Counter(repr([round(each, 9) + 0.0 if isinstance(each, float) else each for each in row]) for row in rows)
 
 
 def files(node: Node, pattern: str) -> list[dict[str, Any]]:
