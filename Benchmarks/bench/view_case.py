@@ -99,12 +99,17 @@ class Case:
     def refresh(self, view: str) -> None:
         self.execute(f"refresh materialized view {view}")
 
-    def refresh_seconds(self, view: str) -> float:
-        """The CPU time of one refresh, including the cleanup after its response."""
-        count, began = self.status(view)["refreshes"], self.cpu_seconds()
-        self.refresh(view)
+    def statement_seconds(self, text: str) -> float:
+        """The CPU time of one statement, including the cleanup after its response."""
+        began = self.cpu_seconds()
+        self.execute(text)
         time.sleep(0.02)
-        used = self.cpu_seconds() - began
+        return self.cpu_seconds() - began
+
+    def refresh_seconds(self, view: str) -> float:
+        """The same for a refresh that has changes to apply."""
+        count = self.status(view)["refreshes"]
+        used = self.statement_seconds(f"refresh materialized view {view}")
         if self.status(view)["refreshes"] != count + 1:
             raise Failure(f"{view} was refreshed outside the measurement")
         return used

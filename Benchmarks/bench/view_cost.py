@@ -57,9 +57,13 @@ def rest(case: Case) -> float:
 
 def single_refreshes(case: Case, orders: Orders, meter: Meter, rounds: int) -> Iterator[dict[str, Any]]:
     orders.create(case)
-    for _ in orders.change(case, rounds):
+    case.execute("create table unviewed (id bigint primary key, customer bigint, amount bigint)")
+    for number in orders.change(case, rounds):
         rest(case)
-        yield {view: meter.cost(partial(case.refresh_seconds, view)) for view in ORDER_VIEWS}
+        costs = {view: meter.cost(partial(case.refresh_seconds, view)) for view in ORDER_VIEWS}
+        floors = {"insert": f"insert into unviewed values ({number}, 1, 1)", "unchanged": "refresh materialized view sums"}
+        rest(case)
+        yield costs | {name: meter.cost(partial(case.statement_seconds, text)) for name, text in floors.items()}
     orders.check(case)
 
 

@@ -14,6 +14,7 @@ COST_GOALS = {
     "top_three": ("Top 3", Goal("≤", 25)),
     "rollups": ("50 rollups of one table, with the write", Goal("≤", 250)),
 }
+COST_FLOORS = {"insert": "Floor: an `INSERT` of one row, without a view", "unchanged": "Floor: a `REFRESH` without changes"}
 SCALING_GOAL = Goal("≤", 1.2, "×")
 P50_GOAL_MS, P99_GOAL_MS = Goal("≤", 100), Goal("≤", 500)
 BASELINE_GOAL = Goal("≤", 0.5, "×")
@@ -27,23 +28,38 @@ IDLE_GOAL_PERCENT = Goal("<", 1, "%")
 
 def cost(part: Part) -> Iterator[str]:
     rows = []
-    for view, (title, goal) in COST_GOALS.items():
+    floors = {name: (title, None) for name, title in COST_FLOORS.items() if name in part["runs"][0]}
+    for view, (title, goal) in (COST_GOALS | floors).items():
         used, unit = (column(part["runs"], view, key) for key in ("cpu_ms", "unit_ms"))
         units = ratios(used, unit)
-        rows.append([title, spread(used), spread(unit), spread(units), goal.cell(units)])
+        rows.append([title, spread(used), spread(unit), spread(units), goal.cell(units) if goal else ""])
     yield markdown(["Refresh of 1,000 changes", "CPU, ms", "Unit, ms", "Units", "Goal"], rows)
 
 
-def scaling(part: Part) -> Iterator[str]:
+def growth_rows(part: Part) -> list[list[str]]:
+    """The cost of each view on a small and on a large table."""
     rows = []
     for view in part["runs"][0]:
-        sides = [[each[view][size] for each in part["runs"]] for size in ("small", "large")]
+        sides = [column(part["runs"], view, size) for size in ("small", "large")]
         small, large = (column(side, "cpu_ms") for side in sides)
         growth = ratios(large, small)
         counts = " and ".join(f"{statistics.median(column(side, 'rows')):,.0f}" for side in sides)
         rows.append([f"`{view}`", spread(small), spread(large), counts, factor(growth), SCALING_GOAL.cell(growth)])
+    return rows
+
+
+def scaling(part: Part) -> Iterator[str]:
     times = (f"CPU with {size:,} rows, ms" for size in part["sizes"])
-    yield markdown(["View", *times, "Rows examined", "Ratio", "Goal"], rows)
+    yield markdown(["View", *times, "Rows examined", "Ratio", "Goal"], growth_rows(part))
+
+
+def sliding(part: Part) -> Iterator[str]:
+    times = (f"CPU with {history}, ms/s" for history in ("two hours", "one day"))
+    yield markdown(["View of the last hour", *times, "Rows examined per refresh", "Ratio", "Goal"], growth_rows(part))
+    sizes = " and ".join(f"{each:,}" for each in part["sizes"])
+    yield f"Each second, {part['rate']:,} rows enter the view and as many leave it. The tables start with {sizes} rows."
+    if part["thinning"] > 1:
+        yield f"The history is thinned to one row in {part['thinning']:,}, except around the rows that leave during the run."
 
 
 def latency(part: Part) -> Iterator[str]:
@@ -151,7 +167,7 @@ def idle(part: Part) -> Iterator[str]:
     yield markdown(["Idle cluster", "No views", f"{part['views']:,} views", "Goal"], rows)
 
 
-TABLES = {each.__name__: each for each in (cost, scaling, latency, ingestion, clickhouse, nexmark, memory, idle)}
+TABLES = {each.__name__: each for each in (cost, scaling, sliding, latency, ingestion, clickhouse, nexmark, memory, idle)}
 
 
 def table(parts: Parts) -> str:

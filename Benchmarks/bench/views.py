@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 from rig.client import act
 from rig.processes import ROOT
 
-from . import memory_limits, nexmark, provenance, tables, view_clickhouse, view_cost
+from . import memory_limits, nexmark, provenance, tables, view_clickhouse, view_cost, view_sliding
 from .nexmark_events import letters
 from .view_case import Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
 from .view_loads import CREATE_READINGS, DELETES, INSERTS, ORDER_VIEWS, READINGS, ROLLUP, UPDATES, WARM_UPS, Orders, readings
@@ -60,6 +60,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--memory-factor", type=float, default=MEMORY_FACTOR_GOAL, help="memory: the data, in budgets")
     group.add_argument("--row-bytes", type=int, default=1000, help="memory: the size of a row")
     group.add_argument("--idle-views", type=int, default=100)
+    view_sliding.add_options(parser)
     nexmark.add_options(parser)
     parser.set_defaults(rounds=3)
 
@@ -268,6 +269,7 @@ def measure_idle(options: argparse.Namespace) -> dict[str, Any]:
 SCENARIOS = {
     "cost": ("Units per refresh", view_cost.run),
     "scaling": (f"A refresh of {INSERTS + UPDATES + DELETES:,} changes", measure_scaling),
+    "sliding": ("A view of the last hour", view_sliding.run),
     "latency": ("From the acknowledgment to the view", measure_latency),
     "ingestion": ("Ingestion with a rollup", measure_ingestion),
     "clickhouse": ("A rollup beside ClickHouse", view_clickhouse.run),
