@@ -2,20 +2,25 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// Has a second voter confirm the leader's time before anything expires, so that one fast clock deletes nothing early.
+/// Has a second voter confirm this node's time before anything expires, so that one fast clock deletes nothing early.
 struct ClockCheck: Sendable {
     private enum Warning { case unanswered, ahead }
 
     private let node: NodeContext
-    private var warnedAt: [Warning: Instant] = [:]
+    /// What depends on the time, for warnings.
+    private let subject: String
+    private let warnedAt: NIOLockedValueBox<[Warning: Instant]> = NIOLockedValueBox([:])
 
     private static let tolerance: Duration = .seconds(1)
     private static let timeout: Duration = .seconds(10)
     private static let warningInterval: Duration = .seconds(600)
 
-    init(_ node: NodeContext) { self.node = node }
+    init(_ node: NodeContext, subject: String = "expiry") {
+        (self.node, self.subject) = (node, subject)
+    }
 
     /// Answers `PeerRequest.clock`.
     static func answer(_ node: NodeContext) -> ByteBuffer {
@@ -26,7 +31,7 @@ struct ClockCheck: Sendable {
     /// latest time that a voter has reported.
     ///
     /// - Throws: `unavailable` if no voter answers.
-    mutating func confirm(_ time: CommitTime) async throws(EngineError) -> CommitTime {
+    func confirm(_ time: CommitTime) async throws(EngineError) -> CommitTime {
         let members = node.raft.shards?.members?.members ?? []
         let voters = members.filter { $0.kind == .voter && $0.nodeID != node.id }.map(\.nodeID)
         if voters.isEmpty { return time }
@@ -34,7 +39,7 @@ struct ClockCheck: Sendable {
         guard let latest = await latestTime(of: voters, sufficient: sufficient) else {
             if !Task.isCancelled, admit(.unanswered) {
                 node.logger.warning(
-                    "expiry is paused, because no other voter has reported its time; check the connections to the voters"
+                    "\(subject) is paused, because no other voter has reported its time; check the connections to the voters"
                 )
             }
             throw EngineError(.unavailable, "no other voter has reported its time")
@@ -43,18 +48,20 @@ struct ClockCheck: Sendable {
         if admit(.ahead) {
             let seconds = time.microseconds / 1_000_000 - latest.microseconds / 1_000_000
             node.logger.warning(
-                "this node's clock is ahead of the other voters, so expiry follows theirs; synchronize the clocks",
+                "this node's clock is ahead of the other voters, so \(subject) follows theirs; synchronize the clocks",
                 metadata: ["ahead_seconds": "\(seconds)"])
         }
         return latest
     }
 
     /// Returns true at most once per interval for each warning.
-    private mutating func admit(_ warning: Warning) -> Bool {
+    private func admit(_ warning: Warning) -> Bool {
         let now = node.runtime.now
-        if let last = warnedAt[warning], now - last < Self.warningInterval { return false }
-        warnedAt[warning] = now
-        return true
+        return warnedAt.withLockedValue { warnedAt in
+            if let last = warnedAt[warning], now - last < Self.warningInterval { return false }
+            warnedAt[warning] = now
+            return true
+        }
     }
 
     /// Stops at the first sufficient time, so that a voter that is down delays nothing.

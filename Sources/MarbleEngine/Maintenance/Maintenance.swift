@@ -18,7 +18,7 @@ struct Maintenance: Sendable {
         let upkeep = (planner: UpkeepPlanner(node.database), clock: ClockCheck(node))
         jobs.start("upkeep of tables", every: Self.interval, with: upkeep) {
             try await commitDue(
-                &$0.planner, &$0.clock, uptime: node.runtime.now - began, on: worker)
+                &$0.planner, $0.clock, uptime: node.runtime.now - began, on: worker)
         }
         jobs.start(
             "dropping staging tables", every: IdleObjects.reviewInterval, with: IdleObjects()
@@ -33,7 +33,7 @@ struct Maintenance: Sendable {
     }
 
     private func commitDue(
-        _ planner: inout UpkeepPlanner, _ clock: inout ClockCheck, uptime: Duration,
+        _ planner: inout UpkeepPlanner, _ clock: ClockCheck, uptime: Duration,
         on worker: any BlockingWorker
     ) async throws {
         let earlier = planner

@@ -13,7 +13,9 @@ package enum RefreshForecast {
                 let backlog = catalog.progress(of: own).flatMap {
                     catalog.backlogTime(of: own, at: $0.position)
                 }
-                if backlog != nil || own.sources.contains(where: { tables.contains($0.table) }) {
+                if backlog != nil || own.readsClock
+                    || own.sources.contains(where: { tables.contains($0.table) })
+                {
                     tables.insert(own.table)
                 }
             }

@@ -5,6 +5,10 @@ internal import MarbleEnvironment
 enum RefreshOutcome: Sendable {
     /// The view has committed, or had nothing to do.
     case done
+    /// Only time has passed, and the result stands, so nothing was committed.
+    case unchanged
+    /// A probe could not confirm the result.
+    case outdated
     /// A concurrent change has made the refresh useless. It can be repeated at once.
     case lost
     case failed(EngineError)
@@ -16,7 +20,7 @@ enum RefreshOutcome: Sendable {
     /// It omits the message of an upstream view, which can quote rows that the client may not read.
     func error(isUpstream: Bool) -> EngineError? {
         switch self {
-        case .done, .lost: return nil
+        case .done, .unchanged, .outdated, .lost: return nil
         case .failed(let error) where !isUpstream: return error
         case .failed(let error), .blocked(let error):
             guard !error.passesByItself else { return error }

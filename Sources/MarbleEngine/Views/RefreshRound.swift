@@ -5,7 +5,8 @@ internal import NIOConcurrencyHelpers
 
 /// Refreshes related views from one snapshot (`docs/internals/view-groups.md`). Any number of nodes may do so at the same time.
 ///
-/// The views share one commit, except that slow views and their readers commit later.
+/// The views share one commit, except that slow views and their readers commit later. A commit is omitted if only time has
+/// passed, and has changed none of its views.
 struct RefreshRound {
     /// A view that has left the round, with the duration of its evaluation, if it had one.
     typealias Exit = (id: String, outcome: RefreshOutcome, duration: Duration?)
@@ -24,6 +25,8 @@ struct RefreshRound {
         let sources: [Int]
         var hasReaders: Bool = false
         var hasBacklog: Bool = false
+        /// Whether the round has nothing for it but a later time, as far as is known.
+        var isIdle: Bool = false
         var phase: Phase = .waiting
         /// The base index of its rows, if they lack writes of the snapshot.
         var staleIndex: RaftIndex?
@@ -45,6 +48,7 @@ struct RefreshRound {
     private let node: NodeContext
     private let evaluator: any ViewEvaluator
     private let transactions: TransactionCommitter
+    private let clock: ViewClock
     private let reporter: RefreshReporter
     private let budget: SharedCommitBudget
     private let release: @Sendable ([Exit]) -> Void
@@ -58,24 +62,28 @@ struct RefreshRound {
     private var running: [Int] = []
     private var evaluated: [Int] = []
     private var exits: [Exit] = []
-    /// Those of `members`, until they leave.
+    /// The value of `now()`; nil unless a member follows the clock.
+    private var time: CommitTime?
+    /// Those of `members` that aren't idle, until they leave.
     private let reported: NIOLockedValueBox<[ViewRefresher?]> = NIOLockedValueBox([])
 
     /// A view is slow if it takes this much longer than twice the time of the views that wait for it.
     static let patience: Duration = .seconds(1)
     private static let ticksPerReport: Int = 4
     private static let runningCountMax: Int = 4
+    /// From so many examined rows on, a change of stages alone commits, because each further check would repeat the work.
+    private static let discardedRowCountMax: UInt64 = 100_000
 
     private var catalog: SharedCatalog { node.database.catalog }
 
     /// - Parameter release: gets each view of the plan exactly once.
     init(
         _ plan: RoundPlan, on node: NodeContext, evaluator: any ViewEvaluator,
-        transactions: TransactionCommitter,
+        transactions: TransactionCommitter, clock: ViewClock,
         release: @escaping @Sendable ([Exit]) -> Void
     ) {
         (self.plan, self.node, self.evaluator) = (plan, node, evaluator)
-        (self.transactions, self.release) = (transactions, release)
+        (self.transactions, self.clock, self.release) = (transactions, clock, release)
         reporter = RefreshReporter(node: node, router: transactions.router)
         budget = SharedCommitBudget(viewCount: plan.members.count)
     }
@@ -86,7 +94,7 @@ struct RefreshRound {
                 return release(plan.members.map { ($0.view.id, outcome, nil) })
             }
         } catch {
-            guard !members.isEmpty else {
+            guard !members.isEmpty, !plan.isProbe else {
                 return release(
                     plan.members.map { ($0.view.id, .failed(EngineError(answering: error)), nil) })
             }
@@ -120,7 +128,12 @@ struct RefreshRound {
     /// Takes the snapshot, or returns the outcome of all views.
     private mutating func begin() async throws -> RefreshOutcome? {
         if plan.claims { await reporter.claim(plan.members.map(\.view)) }
-        if plan.claims || !plan.isRequested { try await node.barrier.linearize() }
+        var reading: CommitTime?
+        if plan.definitionChanges.isEmpty, plan.members.contains(where: \.followsClock) {
+            reading = try await clock.read()
+        } else if plan.claims || !plan.isRequested {
+            try await node.barrier.linearize()
+        }
         var numbers: [String: Int] = [:]
         for own in plan.members {
             let currentAt = own.currentAt.map {
@@ -139,6 +152,7 @@ struct RefreshRound {
             try await node.barrier.linearize()
             return .done
         }
+        if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
         let snapshot = try await ReadView(node).state(
             of: Set(members.flatMap(\.refresher.tables)).sorted(), allowsCaseVariants: true
         ).byOwnNames
@@ -152,7 +166,7 @@ struct RefreshRound {
                 && !catalog.hasAllWrites(source, since: snapshot.index)
             {
                 // If a write has arrived since the plan was made, the next plan includes this source.
-                guard refresher.view.sources.count == 1,
+                guard members[number].plan.acceptsStaleSource,
                     let progress = catalog.progress(of: source),
                     progress.positionEntry <= snapshot.index
                 else { return .lost }
@@ -162,23 +176,27 @@ struct RefreshRound {
             members[number].hasBacklog =
                 refresher.progress.claimant != nil || refresher.progress.report != nil
                 || catalog.backlogTime(of: refresher.view, at: refresher.progress.position) != nil
+                || members[number].plan.followsClock && !refresher.view.isPublished
+            members[number].isIdle =
+                time != nil && !members[number].hasBacklog
+                && members[number].sources.allSatisfy { members[$0].isIdle }
             try refresher.prepare(from: snapshot, passes: &passes)
         }
         waiting = members.indices.map { (members[$0].plan.usualDuration, $0) }.sorted(by: <).map(
             \.1)
-        reported.withLockedValue { $0 = members.map(\.refresher) }
+        reported.withLockedValue { $0 = members.map { $0.isIdle ? nil : $0.refresher } }
         return nil
     }
 
     private func startTicker() -> Task<Void, Never> {
-        node.runtime.spawn { [node, reporter, reported, signal = events.continuation] in
+        node.runtime.spawn { [node, plan, reporter, reported, signal = events.continuation] in
             var count = 0
             while (try? await node.runtime.sleep(
                 for: RefreshReporter.interval / Self.ticksPerReport)) != nil
             {
                 count += 1
                 signal.yield(.tick)
-                guard count.isMultiple(of: Self.ticksPerReport) else { continue }
+                guard !plan.isProbe, count.isMultiple(of: Self.ticksPerReport) else { continue }
                 await reporter.report(reported.withLockedValue { $0.compactMap(\.self) })
             }
         }
@@ -224,22 +242,28 @@ struct RefreshRound {
         for source in members[number].sources.map({ members[$0] }) {
             outputs[source.plan.view.table] = source.output
             guard let index = source.staleIndex else { continue }
-            guard refresher.view.sources.count == 1 else {
+            guard members[number].plan.acceptsStaleSource else {
                 return end(number, source.failure.map { .blocked($0) } ?? .lost)
             }
             (members[number].staleIndex, members[number].failure) = (index, source.failure)
         }
-        guard members[number].hasBacklog || outputs.values.contains(where: \.hasChanges) else {
-            return end(number, .done)
-        }
+        let hasChanges = members[number].hasBacklog || outputs.values.contains(where: \.hasChanges)
+        guard hasChanges || refresher.view.readsClock else { return end(number, .done) }
+        guard !hasChanges || !plan.isProbe else { return end(number, .outdated) }
+        members[number].isIdle = !hasChanges
+        reported.withLockedValue { $0[number] = hasChanges ? refresher : nil }
+        let time = members[number].plan.followsClock ? time : nil
         let task = node.runtime.spawn {
-            [evaluator, reporter, budget, outputs, signal = events.continuation] in
+            [evaluator, plan, reporter, budget, outputs, signal = events.continuation] in
             do {
                 try await evaluator.blocking {
                     let result = try await refresher.evaluate(
-                        by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget)
+                        by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
+                        at: time)
                     signal.yield(.evaluated(number, result))
                 }
+            } catch  where plan.isProbe {
+                signal.yield(.ended(number, .outdated))
             } catch {
                 signal.yield(.ended(number, await reporter.outcome(of: refresher, after: error)))
             }
@@ -268,6 +292,7 @@ struct RefreshRound {
             guard case .running(_, let since) = members[number].phase else { return }
             members[number].duration = node.runtime.now - since
             end(number, outcome)
+            if plan.isProbe { return }
             // One passing fault doesn't divide a group.
             if case .failed(let error) = outcome,
                 !error.passesByItself || members[number].plan.hasFailed
@@ -300,6 +325,9 @@ struct RefreshRound {
         exits.append((member.plan.view.id, outcome, member.duration))
         switch outcome {
         case .done: break
+        // Its readers find the same rows in the snapshot.
+        case .unchanged: members[number].output = nil
+        case .outdated: endReaders(of: number, .outdated)
         case .lost: endReaders(of: number, .lost)
         case .failed(let error), .blocked(let error):
             members[number].failure = error
@@ -326,7 +354,27 @@ struct RefreshRound {
         runsOnlySlowViews(comparedTo: evaluated.compactMap { members[$0].duration }.max() ?? .zero)
     }
 
+    /// Whether an evaluated view needs no commit.
+    private func isUnchanged(_ number: Int) -> Bool {
+        let member = members[number]
+        guard member.isIdle, case .evaluated(let commit, let position) = member.phase,
+            position.buildCount == member.refresher.progress.position.buildCount,
+            member.output?.hasChanges != true
+        else { return false }
+        let written = commit.emptiedTables + commit.writes.map(\.table) + commit.drafts.map(\.name)
+        return written.isEmpty
+            || !written.contains(member.plan.view.table)
+                && position.examinedRowCount < Self.discardedRowCountMax
+    }
+
     private mutating func commit(_ numbers: [Int]) async {
+        if plan.isProbe || numbers.allSatisfy(isUnchanged) {
+            for number in numbers {
+                let outcome: RefreshOutcome = isUnchanged(number) ? .unchanged : .outdated
+                end(number, members[number].refresher.isSuperseded ? .lost : outcome)
+            }
+            return
+        }
         guard plan.isRequested || plan.claims || !numbers.contains(where: isNewlyClaimed) else {
             for number in numbers { end(number, .lost) }
             return

@@ -9,6 +9,11 @@ struct RoundPlan: Sendable {
         var usualDuration: Duration
         /// Whether an earlier attempt from the same position has failed.
         var hasFailed: Bool
+        /// See `ViewGroups.followsClock`.
+        var followsClock: Bool
+
+        /// Whether it can be refreshed from a source that lacks writes.
+        var acceptsStaleSource: Bool { view.sources.count == 1 && !followsClock }
     }
 
     var id: Int
@@ -20,6 +25,8 @@ struct RoundPlan: Sendable {
     var isRequested: Bool
     /// Whether this node goes on to refresh the views.
     var takesOver: Bool = false
+    /// Whether the round logs nothing, and only finds out whether a refresh is due (see `ClockWatch`).
+    var isProbe: Bool
     /// Whether it first asks other nodes to pause, because their commits keep superseding it.
     var claims: Bool
     /// They start the journals for the only member, or publish it, instead of refreshing it.

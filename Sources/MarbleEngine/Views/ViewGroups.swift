@@ -12,12 +12,17 @@ struct ViewGroups: Sendable {
     private var slots: [String: UInt16] = [:]
     /// A view has a higher rank than its sources.
     private var ranks: [String: Int] = [:]
+    private var clockFollowers: Set<String> = []
 
     init(_ views: MaterializedViews, isEnabled: Bool) {
         (self.views, self.isEnabled) = (views, isEnabled)
         guard isEnabled else { return }
         let all = views.withUpstream(views.all)
         for (rank, view) in all.enumerated() { ranks[view.id] = rank }
+        for view in all
+        where view.readsClock || views.sourceViews(of: view).contains(where: followsClock) {
+            clockFollowers.insert(view.id)
+        }
         func links(_ view: MaterializedView) -> [String] {
             (view.sources.map(\.table) + [view.table]).map { "\(view.intervalMilliseconds) \($0)" }
         }
@@ -36,9 +41,15 @@ struct ViewGroups: Sendable {
     /// Views that can be in one round have the same slot, so that one node refreshes them.
     func slot(of view: MaterializedView) -> UInt16 { slots[view.id] ?? view.slot }
 
+    /// The same for all members of a group.
+    func groupID(of view: MaterializedView) -> String { groups[view.id]?.first?.id ?? view.id }
+
+    /// Whether a view or an upstream one reads the clock. Its rounds include all such upstream views, so that they have one time.
+    func followsClock(_ view: MaterializedView) -> Bool { clockFollowers.contains(view.id) }
+
     /// Whether a view may be refreshed only at an index whose writes all its upstream views have.
     func needsCurrentSources(_ view: MaterializedView) -> Bool {
-        isEnabled && view.sources.count > 1
+        isEnabled && view.sources.count > 1 || followsClock(view)
     }
 
     /// The members of a round, each after its sources: some views, their groups, and the upstream views that any of those need.
@@ -52,7 +63,7 @@ struct ViewGroups: Sendable {
         func needs(_ view: MaterializedView) -> [MaterializedView] {
             guard needsCurrentSources(view) else { return [] }
             return views.withUpstream(views.sourceViews(of: view)).filter { upstream in
-                !hasAllWrites(upstream)
+                followsClock(upstream) || !hasAllWrites(upstream)
                     || views.withUpstream([upstream]).contains {
                         $0.isVolatile && members[$0.id] != nil
                     }

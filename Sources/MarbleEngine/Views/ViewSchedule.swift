@@ -23,6 +23,8 @@ struct ViewSchedule: Sendable {
     private var durations: (Duration, Duration)?
     /// Whether the current round, or else the last one, changes the view's definition without an error.
     private(set) var hasChangedDefinition: Bool = false
+    /// Nil unless the view is published, and reads the clock.
+    private(set) var clock: ClockWatch?
 
     private static let takeoverDelay: Duration = RefreshReporter.interval * 3
     private static let claimDuration: Duration = RefreshRound.patience * 2
@@ -30,11 +32,14 @@ struct ViewSchedule: Sendable {
 
     /// - Parameter previous: the time of the last look at the log.
     mutating func observe(
-        _ progress: ViewProgress?, isBehind: Bool, at now: Instant, previous: Instant?
+        _ progress: ViewProgress?, isBehind: Bool, readsClock: Bool = false, at now: Instant,
+        previous: Instant?
     ) {
         if self.progress != nil, waitingSince == nil { currentAt = previous }
+        if readsClock, clock == nil { clock = ClockWatch(at: now) }
         if progress?.positionEntry != self.progress?.positionEntry {
             (retryAt, failureCount, lossCount) = (nil, 0, 0)
+            clock?.noteCommit(at: now)
         }
         if progress?.claimant != self.progress?.claimant
             || progress?.lastEntry != self.progress?.lastEntry
@@ -54,7 +59,16 @@ struct ViewSchedule: Sendable {
 
     /// - Parameter rank: the node's place in the view's order.
     func isDue(_ view: MaterializedView, on node: RaftNodeID, rank: Int, at now: Instant) -> Bool {
-        guard let waitingSince, let progress, now >= retryAt ?? now else { return false }
+        guard let progress, now >= retryAt ?? now else { return false }
+        guard let waitingSince else {
+            guard let clock else { return false }
+            if owner == node || rank == 0 {
+                return lossCount > 0 || now >= intervalEnd(of: view) ?? now
+            }
+            // The owner's pause may be longer than this node has measured.
+            let delay = view.interval + clock.pause * 2 + Self.takeoverDelay * rank
+            return clock.outdatedSince.map { now - $0 >= delay } ?? false
+        }
         let waited = now - waitingSince
         guard view.isPublished else {
             // The statement that creates a view builds it. The refreshes of its group must not postpone its publication.
@@ -70,13 +84,37 @@ struct ViewSchedule: Sendable {
         return waited >= view.interval + delay * max(rank, 1)
     }
 
+    /// Whether this node should find out if the owner has missed a change that time has caused.
+    func isProbeDue(_ view: MaterializedView, at now: Instant) -> Bool {
+        guard let clock, waitingSince == nil, clock.outdatedSince == nil, now >= retryAt ?? now
+        else { return false }
+        return now - clock.confirmedAt >= probeInterval(of: view)
+    }
+
+    /// How long the view may have lacked changes that time has caused; nil while it is checked on schedule.
+    func clockLag(of view: MaterializedView, at now: Instant) -> Duration? {
+        guard let clock else { return nil }
+        let age = now - clock.confirmedAt
+        if progress?.report?.error != nil { return age }
+        if let since = clock.outdatedSince { return now - since }
+        let limit = probeInterval(of: view) + usualDuration + Self.takeoverDelay
+        return waitingSince == nil && age > limit ? age : nil
+    }
+
+    private func probeInterval(of view: MaterializedView) -> Duration {
+        view.interval + (clock?.pause ?? .zero) + Self.takeoverDelay
+    }
+
     /// The node that refreshes the view.
     var owner: RaftNodeID? { progress?.report?.node ?? progress?.position.node }
 
     /// How long an evaluation takes, apart from a single long one.
     var usualDuration: Duration { durations.map { min($0, $1) } ?? .zero }
 
-    func intervalEnd(of view: MaterializedView) -> Instant? { startedAt.map { $0 + view.interval } }
+    func intervalEnd(of view: MaterializedView) -> Instant? {
+        let pause = waitingSince == nil ? clock?.pause : nil
+        return startedAt.map { $0 + max(view.interval, pause ?? .zero) }
+    }
 
     /// A claim expires, because its node may have failed.
     func claimant(at now: Instant) -> RaftNodeID? {
@@ -91,7 +129,9 @@ struct ViewSchedule: Sendable {
         progress?.report.map { $0.node != node && $0.error == nil } ?? false
     }
 
-    mutating func noteStart(at now: Instant) {
+    mutating func noteStart(at now: Instant, isProbe: Bool = false) {
+        clock?.noteStart(at: now)
+        guard !isProbe else { return startEntry = nil }
         (startedAt, startEntry, hasChangedDefinition) = (now, progress?.positionEntry, false)
     }
 
@@ -104,8 +144,11 @@ struct ViewSchedule: Sendable {
 
     mutating func noteEnd(_ outcome: RefreshOutcome, at now: Instant) {
         let isUnmoved = startEntry == progress?.positionEntry
+        let cost = usualDuration
+        clock?.noteEnd(outcome, cost: cost, at: now)
         switch outcome {
-        case .done: lossCount = 0
+        case .done, .outdated: lossCount = 0
+        case .unchanged: (retryAt, failureCount, lossCount) = (nil, 0, 0)
         case .lost:
             hasChangedDefinition = false
             if isUnmoved { lossCount += 1 }

@@ -4,6 +4,7 @@ internal import MarbleRaft
 /// Decides which rounds of refreshes one node starts. A view is in at most one of them at a time.
 struct ViewScheduler: Sendable {
     private struct Round {
+        let groupID: String
         var memberCount: Int
         /// From then on, other views no longer wait for its remaining members.
         var slowAt: Instant
@@ -21,7 +22,7 @@ struct ViewScheduler: Sendable {
     private var lastRoundID: Int = 0
     /// The views that a waiting round needs. No round that is planned later in the same look takes them.
     private var reserved: Set<String> = []
-    /// The positions in `views` of those that are behind: unpublished ones first, and then the longest waiting.
+    /// The positions in `views` of those that are behind or read the clock: unpublished ones first, and then the longest waiting.
     private var behind: [Int] = []
     private var catalogVersion: Int?
     private var index: RaftIndex?
@@ -40,6 +41,14 @@ struct ViewScheduler: Sendable {
 
     /// When this node last knew that a view had all changes of its sources.
     func lastCurrent(_ id: String) -> Instant? { schedules[id]?.lastCurrent(lookedAt: lookedAt) }
+
+    /// The start of the last round that this node has completed for a view that reads the clock.
+    func lastCheck(_ id: String) -> Instant? { schedules[id]?.clock?.checkedAt }
+
+    /// See `ViewSchedule.clockLag`.
+    func clockLag(of view: MaterializedView, at now: Instant) -> Duration? {
+        schedules[view.id]?.clockLag(of: view, at: now)
+    }
 
     func isRunning(round id: Int) -> Bool { rounds[id] != nil }
 
@@ -74,10 +83,13 @@ struct ViewScheduler: Sendable {
             let isBehind =
                 !view.isPublished || progress?.report != nil
                 || progress.flatMap { catalog.backlogTime(of: view, at: $0.position) } != nil
-            schedule.observe(progress, isBehind: isBehind, at: now, previous: previous)
-            if let since = schedule.waitingSince {
+            schedule.observe(
+                progress, isBehind: isBehind, readsClock: view.readsClock && view.isPublished,
+                at: now, previous: previous)
+            if let since = schedule.waitingSince ?? schedule.clock?.confirmedAt {
                 waiting.append((view.isPublished ? 1 : 0, since, position))
-            } else {
+            }
+            if !isBehind {
                 sources.formUnion(view.sources.map(\.table))
             }
             schedules[view.id] = schedule
@@ -96,7 +108,7 @@ struct ViewScheduler: Sendable {
         guard !behind.isEmpty, case let nodes = dataNodes(), let own = nodes.firstIndex(of: node)
         else { return ([], nil) }
         var (plans, next): ([RoundPlan], Instant?) = ([], nil)
-        for position in behind where rounds.count < Self.roundCountMax {
+        for position in behind where hasRoom(for: views[position]) {
             let view = views[position]
             guard roundIDs[view.id] == nil, !reserved.contains(view.id),
                 let schedule = schedules[view.id]
@@ -105,6 +117,11 @@ struct ViewScheduler: Sendable {
             guard schedule.isDue(view, on: node, rank: rank, at: now) else {
                 if schedule.owner == node, let end = schedule.intervalEnd(of: view), end > now {
                     next = min(next ?? end, end)
+                }
+                if rank > 0, schedule.owner != node, schedule.isProbeDue(view, at: now),
+                    let plan = start([view.id], isRequested: false, isProbe: true, at: now)
+                {
+                    plans.append(plan)
                 }
                 continue
             }
@@ -116,13 +133,23 @@ struct ViewScheduler: Sendable {
         return (plans, next)
     }
 
+    /// The slow views of one group can fill all rounds, so each group counts only once for a group that has none.
+    private func hasRoom(for view: MaterializedView) -> Bool {
+        guard rounds.count >= Self.roundCountMax else { return true }
+        let running = Set(rounds.values.lazy.map(\.groupID))
+        return running.count < Self.roundCountMax && !running.contains(groups.groupID(of: view))
+    }
+
     /// Starts a round that includes some views; nil if it has to wait.
-    mutating func start(_ ids: [String], isRequested: Bool, at now: Instant) -> RoundPlan? {
+    mutating func start(_ ids: [String], isRequested: Bool, isProbe: Bool = false, at now: Instant)
+        -> RoundPlan?
+    {
         let wanted = ids.compactMap { groups.views[id: $0] }
         guard let first = wanted.first else { return nil }
-        let changes = definitionChanges(for: first)
+        let changes = isProbe ? [] : definitionChanges(for: first)
         let members =
-            changes.isEmpty ? members(for: wanted, isRequested: isRequested, at: now) : [first]
+            changes.isEmpty
+            ? members(for: wanted, isRequested: isRequested, isProbe: isProbe, at: now) : [first]
         guard members.contains(where: { $0.id == first.id }) else {
             // Two slow upstream views might otherwise never be free at the same time.
             let upstream = groups.views.withUpstream([first]).dropLast().map(\.id)
@@ -146,11 +173,13 @@ struct ViewScheduler: Sendable {
         let isForeign = members.contains { $0.isPublished && schedules[$0.id]?.owner != node }
         let isContested = ids.contains { schedules[$0]?.lossCount ?? 0 > (isForeign ? 0 : 2) }
         lastRoundID += 1
-        rounds[lastRoundID] = Round(memberCount: members.count, slowAt: now + RefreshRound.patience)
+        rounds[lastRoundID] = Round(
+            groupID: groups.groupID(of: first), memberCount: members.count,
+            slowAt: now + RefreshRound.patience)
         for view in members {
             roundIDs[view.id] = lastRoundID
             if changes.isEmpty {
-                schedules[view.id, default: ViewSchedule()].noteStart(at: now)
+                schedules[view.id, default: ViewSchedule()].noteStart(at: now, isProbe: isProbe)
             } else {
                 schedules[view.id, default: ViewSchedule()].noteDefinitionChange()
             }
@@ -161,9 +190,10 @@ struct ViewScheduler: Sendable {
                 RoundPlan.Member(
                     view: $0, currentAt: lastCurrent($0.id),
                     usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
-                    hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0)
+                    hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0,
+                    followsClock: groups.followsClock($0))
             }, isGrouped: groups.isEnabled, isRequested: isRequested,
-            claims: members.count > 1 && isContested,
+            isProbe: isProbe, claims: members.count > 1 && isContested && !isProbe,
             definitionChanges: changes)
     }
 
@@ -176,12 +206,17 @@ struct ViewScheduler: Sendable {
                 schedules[id]?.noteEvaluation(of: view, taking: duration)
             }
             schedules[id]?.noteEnd(outcome, at: now)
+            // No entry follows, but the view must move to the end of `behind`.
+            if case .unchanged = outcome { index = nil }
         }
-        let count = (rounds[round]?.memberCount ?? 0) - exits.count
-        rounds[round] = count == 0 ? nil : Round(memberCount: count, slowAt: now)
+        rounds[round]?.memberCount -= exits.count
+        rounds[round]?.slowAt = now
+        if rounds[round]?.memberCount == 0 { rounds[round] = nil }
     }
 
-    private func members(for wanted: [MaterializedView], isRequested: Bool, at now: Instant)
+    private func members(
+        for wanted: [MaterializedView], isRequested: Bool, isProbe: Bool, at now: Instant
+    )
         -> [MaterializedView]
     {
         // A client gets the error of a new attempt, because a bad row may have been corrected.
@@ -189,6 +224,11 @@ struct ViewScheduler: Sendable {
         let competes = required.contains { schedules[$0]?.isRunning(elsewhereThan: node) == true }
         func isAvailable(_ view: MaterializedView) -> Bool {
             if let round = roundIDs[view.id].flatMap({ rounds[$0] }), now >= round.slowAt {
+                return false
+            }
+            // The log shows whether the owner attends to a view that is behind.
+            if isProbe, schedules[view.id]?.waitingSince != nil { return false }
+            if !(isRequested && required.contains(view.id)), awaitsReplacement(view) {
                 return false
             }
             guard !required.contains(view.id) else { return true }
@@ -204,9 +244,35 @@ struct ViewScheduler: Sendable {
         return groups.round(for: wanted, isAvailable: isAvailable) { catalog.hasAllWrites($0) }
     }
 
+    /// The progress of a view that follows the clock and of its built replacement, unless something prevents the replacement.
+    private func handover(of view: MaterializedView) -> (old: ViewProgress, new: ViewProgress)? {
+        guard groups.followsClock(view), case let pair = groups.views.named(view.name),
+            pair.count == 2, pair.allSatisfy(groups.followsClock),
+            groups.views.readers(of: view.name).isEmpty,
+            groups.views.withUpstream([pair[1]]).allSatisfy({
+                catalog.progress(of: $0)?.report?.error == nil
+            }),
+            let old = catalog.progress(of: pair[0]), let new = catalog.progress(of: pair[1]),
+            new.position.index > 0
+        else { return nil }
+        return (old, new)
+    }
+
+    /// Whether a view pauses, so that its replacement can reach its time.
+    private func awaitsReplacement(_ view: MaterializedView) -> Bool {
+        view.isPublished && handover(of: view) != nil
+    }
+
     /// The steps of its creation that a view needs instead of a refresh.
     private func definitionChanges(for view: MaterializedView) -> [ObjectChange] {
         if !view.isPublished, catalog.progress(of: view)?.position.index ?? 0 > 0 {
+            // Only a refresh after the build is later than all rounds that the predecessor has started.
+            if let (old, new) = handover(of: view),
+                new.position.refreshCount < 2
+                    || new.position.clockMicroseconds ?? 0 < old.position.clockMicroseconds ?? 0
+            {
+                return []
+            }
             var published = view
             published.isPublished = true
             return [published.continuation]

@@ -31,6 +31,7 @@ package final class ViewService: Sendable {
 
     private let node: NodeContext
     private let transactions: TransactionCommitter
+    private let clock: ViewClock
     private let state: Mutex<State>
     /// Signals that a view may have become due before the next periodic look.
     private let alarm: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
@@ -40,6 +41,7 @@ package final class ViewService: Sendable {
 
     init(_ node: NodeContext, transactions: TransactionCommitter) {
         (self.node, self.transactions) = (node, transactions)
+        clock = ViewClock(node)
         state = Mutex(
             State(scheduler: ViewScheduler(node: node.id, catalog: node.database.catalog)))
     }
@@ -69,8 +71,10 @@ package final class ViewService: Sendable {
 
     /// Returns once a view is published, and includes all writes to its base tables that were acknowledged before the call.
     ///
+    /// A published view that reads the clock also reaches the time of the call.
     /// A view that is being created on a single upstream view gets only the rows that this view has.
     package func refresh(_ view: MaterializedView) async throws {
+        let call = (instant: node.runtime.now, time: node.runtime.wallTime)
         try await node.barrier.linearize()
         let target = node.database.lastApplied
         let chain = view.isPublished ? catalog.views.withUpstream([view]) : [view]
@@ -79,8 +83,10 @@ package final class ViewService: Sendable {
         while true {
             guard catalog.views[id: view.id] != nil else { throw view.droppedError }
             for own in chain where entries[own.name] == nil {
-                entries[own.name] = try entry(
+                let hasTime = !own.isPublished || !own.readsClock || hasReached(call, own)
+                let entry = try entry(
                     of: own, reaching: target, after: view.isPublished ? entries : nil)
+                if hasTime { entries[own.name] = entry }
             }
             let ids = chain.filter { entries[$0.name] == nil }.map(\.id)
             guard !ids.isEmpty else { return }
@@ -91,6 +97,15 @@ package final class ViewService: Sendable {
             try await node.runtime.sleep(for: .milliseconds(50))
             try await node.barrier.linearize()
         }
+    }
+
+    /// Whether a view that reads the clock has been committed or checked since a call.
+    private func hasReached(_ call: (instant: Instant, time: CommitTime), _ view: MaterializedView)
+        -> Bool
+    {
+        if let time = catalog.progress(of: view)?.position.clock, time >= call.time { return true }
+        return state.withLock { $0.scheduler.lastCheck(view.id) }.map { $0 >= call.instant }
+            ?? false
     }
 
     /// An entry since which a view has had the writes up to an index; nil if it may lack some.
@@ -142,13 +157,16 @@ package final class ViewService: Sendable {
         for view in views.withUpstream(all) {
             known[view.id] = status(
                 of: view, currentAt: scheduler.lastCurrent(view.id),
+                clockLag: scheduler.clockLag(of: view, at: node.runtime.now),
                 sources: views.sourceViews(of: view).compactMap { known[$0.id] })
         }
         return all.compactMap { known[$0.id] }
     }
 
     /// - Parameter sources: the statuses of the sources that are views.
-    private func status(of view: MaterializedView, currentAt: Instant?, sources: [ViewStatus])
+    private func status(
+        of view: MaterializedView, currentAt: Instant?, clockLag: Duration?, sources: [ViewStatus]
+    )
         -> ViewStatus?
     {
         guard let progress = catalog.progress(of: view) else { return nil }
@@ -163,12 +181,16 @@ package final class ViewService: Sendable {
         if let origin = catalog.unconsumedOrigin(of: view, at: position) {
             own = max(own ?? .zero, age(of: origin))
         }
+        if let clockLag { own = max(own ?? .zero, clockLag) }
         var status: ViewStatus = ViewStatus(
             view: view, progress: progress, ownLag: own, sources: sources,
-            lacksWrites: !view.isVolatile || catalog.hasSourceChanges(for: view, at: position),
+            lacksWrites: !view.isVolatile || view.readsClock
+                || catalog.hasSourceChanges(for: view, at: position),
             damage: catalog.failure(of: view)?.message)
+        // Expiry waits only for writes, not for an upstream view's clock.
+        let holdsExpiry = view.freeze != nil && catalog.watermark(of: view) != nil
         let effects: (overdueTime: Duration, isConflicting: Bool) = catalog.retentionEffects(
-            of: view, lag: status.lag ?? .zero)
+            of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero)
         status.expiryOverdueTime = effects.overdueTime
         status.conflictsWithRetention = effects.isConflicting
         return status
@@ -176,7 +198,11 @@ package final class ViewService: Sendable {
 
     private func startDue(_ state: inout State) {
         guard let evaluator = state.evaluator else { return }
-        let (now, isGrouped) = (node.runtime.now, node.database.membersHave(.viewGroups))
+        let now = node.runtime.now
+        // A view that reads the clock needs groups, and proves the feature while that of a member is unknown.
+        let isGrouped =
+            node.database.membersHave(.viewGroups)
+            || catalog.views.all.contains(where: \.readsClock)
         if let sources = state.scheduler.observe(
             through: node.database.lastApplied, isGrouped: isGrouped, at: now)
         {
@@ -205,7 +231,8 @@ package final class ViewService: Sendable {
         for plan in plans + due.plans {
             state.tasks[plan.id] = node.runtime.spawn {
                 var round = RefreshRound(
-                    plan, on: self.node, evaluator: evaluator, transactions: self.transactions
+                    plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
+                    clock: self.clock
                 ) { exits in
                     self.state.withLock { self.release(exits, from: plan.id, &$0) }
                 }

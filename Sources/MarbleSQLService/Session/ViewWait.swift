@@ -125,7 +125,7 @@ struct ViewWait: Sendable {
     private func lacksWrites(_ view: MaterializedView, upTo index: UInt64) -> Bool {
         guard let position = catalog.progress(of: view)?.position else { return true }
         if position.index >= index, catalog.views.sourceViews(of: view).isEmpty { return false }
-        return view.isVolatile
+        return view.isVolatile && !view.readsClock
             ? catalog.hasSourceChanges(for: view, at: position)
             : catalog.backlogTime(of: view, at: position) != nil
     }

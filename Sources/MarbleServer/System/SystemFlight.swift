@@ -137,6 +137,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("sources", .utf8, nullable: false),
                 ArrowField("query", .utf8, nullable: false),
                 ArrowField("key", .utf8),
+                ArrowField("clock_time", .timestamp(.microsecond, timezone: "UTC")),
             ])
         case .members:
             ArrowSchema([

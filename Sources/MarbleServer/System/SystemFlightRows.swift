@@ -191,7 +191,7 @@ struct SystemFlightRows {
                 .uint(status.examinedRowCount), .uint(position.refreshCount),
                 .uint(position.buildCount), .uint(position.ignoredChangeCount),
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
-                .text(view.query), key,
+                .text(view.query), key, position.clockMicroseconds.map(ArrowValue.int),
             ]
         }
     }

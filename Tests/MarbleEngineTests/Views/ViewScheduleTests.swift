@@ -21,7 +21,8 @@ import Testing
 
     private mutating func observe(at now: Int, isBehind: Bool = true) {
         schedule.observe(
-            ViewProgress(of: view, in: positions), isBehind: isBehind, at: time(now), previous: nil)
+            ViewProgress(of: view, in: positions), isBehind: isBehind, readsClock: view.readsClock,
+            at: time(now), previous: nil)
     }
 
     private mutating func apply(at now: Int, _ change: (ViewProgress) -> PositionChange) throws {
@@ -120,6 +121,89 @@ import Testing
             #expect(plan.definitionChanges.count == changeCount)
             scheduler.release([(view.id, outcome, nil)], from: plan.id, at: start)
         }
+    }
+
+    private mutating func makeIdleClockView(owner: UInt64) throws {
+        view.isVolatile = true
+        try commit(by: owner, at: 0)
+        observe(at: 0, isBehind: false)
+    }
+
+    private mutating func check(_ outcome: RefreshOutcome, at now: Int, isProbe: Bool = false) {
+        schedule.noteStart(at: time(now), isProbe: isProbe)
+        schedule.noteEnd(outcome, at: time(now))
+    }
+
+    private var probeTime: Int? {
+        stride(from: 0, to: 60_000, by: 50).first { schedule.isProbeDue(view, at: time($0)) }
+    }
+
+    @Test mutating func `idle checks take a fifth of the time, and don't delay writes`() throws {
+        try makeIdleClockView(owner: 1)
+        check(.unchanged, at: 100)
+        #expect(dueTimes == [1100, 1100, 1100])
+        for _ in 0..<2 { schedule.noteEvaluation(of: view, taking: .seconds(1)) }
+        check(.unchanged, at: 2000)
+        #expect(dueTimes[0] == 7000)
+        observe(at: 2500)
+        #expect(dueTimes[0] == 3000)
+    }
+
+    @Test mutating func `a node takes over an idle view only after the owner misses a change`()
+        throws
+    {
+        try makeIdleClockView(owner: 2)
+        #expect(probeTime == 4000)
+        check(.unchanged, at: 4000, isProbe: true)
+        #expect(probeTime == 8000)
+        #expect(dueTimes == [0, nil, nil])
+        check(.outdated, at: 8000, isProbe: true)
+        #expect(probeTime == nil)
+        #expect(dueTimes == [0, 12_000, 15_000])
+        #expect(schedule.clockLag(of: view, at: time(9000)) == .seconds(1))
+        try commit(by: 2, at: 9000)
+        observe(at: 9000, isBehind: false)
+        #expect(dueTimes == [0, nil, nil])
+    }
+
+    @Test mutating func `an idle view lags only if its checks fail or stop`() throws {
+        try makeIdleClockView(owner: 1)
+        check(.unchanged, at: 50_000)
+        #expect(schedule.clockLag(of: view, at: time(52_000)) == nil)
+        #expect(schedule.clockLag(of: view, at: time(60_000)) == .seconds(10))
+        try report("overflow", at: 51_000)
+        #expect(schedule.clockLag(of: view, at: time(52_000)) == .seconds(2))
+    }
+
+    @Test func `a request for a build keeps the time`() throws {
+        let progress = try #require(ViewProgress(of: view, in: positions))
+        var positions = positions
+        positions.apply(
+            [progress.advancing(to: ViewProgress.Position(clockMicroseconds: 7))], at: 2)
+        #expect(ViewProgress(of: view, in: positions)?.position.clockMicroseconds == 7)
+    }
+
+    @Test func `the slow views of one group leave a round to another group`() throws {
+        let catalog = SharedCatalog()
+        for name in ["a1", "a2", "a3", "a4", "a5", "b1"] {
+            var own = MaterializedView(id: name, name: name, stagingTable: "s\(name)")
+            (own.isPublished, own.isIncremental) = (true, false)
+            own.sources = [MaterializedView.Source(table: String(name.prefix(1)), columns: [])]
+            catalog.withLock { [own] in
+                $0.objects.add(own.object)
+                $0.positions.apply(ViewTransition.positions(of: own, value: ""), at: 1)
+            }
+        }
+        var scheduler = ViewScheduler(node: 1, catalog: catalog)
+        _ = scheduler.observe(through: 1, isGrouped: true, at: start)
+        for id in ["a1", "a2", "a3", "a4"] {
+            let started = scheduler.start([id], isRequested: false, at: start)
+            let plan = try #require(started)
+            let dismissed = plan.members.map(\.view.id).filter { $0 != id }
+            scheduler.release(dismissed.map { ($0, .lost, nil) }, from: plan.id, at: start)
+        }
+        let due = scheduler.startDue(among: [1], at: start)
+        #expect(due.plans.flatMap(\.members).map(\.view.id) == ["b1"])
     }
 
     @Test mutating func `failures back off until a refresh commits`() throws {

@@ -20,6 +20,7 @@ package struct ViewProgress: Sendable {
             case frozenMicroseconds = "frozenMicroseconds"
             case sourceIndexes = "sourceIndexes"
             case upstreamIndex = "upstreamIndex"
+            case clockMicroseconds = "clockMicroseconds"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -45,6 +46,11 @@ package struct ViewProgress: Sendable {
         package var sourceIndexes: [String: RaftIndex]?
         /// If the only source is a view that lacked writes at `index`: the `baseIndex` that results.
         package var upstreamIndex: RaftIndex?
+        /// The value of `now()`, if the view or an upstream one has `readsClock`. A request for a build keeps it.
+        package var clockMicroseconds: Int64?
+
+        /// The view equals its query at this time, which never decreases.
+        package var clock: CommitTime? { clockMicroseconds.map(CommitTime.init(microseconds:)) }
 
         /// The view equals its query over the base tables at this index.
         package var baseIndex: RaftIndex { upstreamIndex ?? index }
@@ -142,13 +148,19 @@ package struct ViewProgress: Sendable {
     }
 }
 
+extension MaterializedView {
+    /// Whether it takes `now()` from its position. Unlike with a volatile full refresh, the passing of time is then no backlog.
+    package var readsClock: Bool { isVolatile && isIncremental }
+}
+
 extension Catalog {
     var views: MaterializedViews { objects.materializedViews }
 
     /// A time before the oldest change of its own sources that a view lacks; nil if it lacks none.
     func backlogTime(of view: MaterializedView, at position: ViewProgress.Position) -> CommitTime? {
         let refreshed: CommitTime = CommitTime(microseconds: position.microseconds)
-        return view.isVolatile ? refreshed : firstChangeTime(for: view, at: position)
+        return view.isVolatile && !view.readsClock
+            ? refreshed : firstChangeTime(for: view, at: position)
     }
 
     /// Like `backlogTime`, but the passing of time alone is no change.
