@@ -104,7 +104,7 @@ final class ViewRefresher: Sendable {
     /// - Parameter outputs: by name, those of the sources that the round has refreshed.
     func evaluate(
         by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
-        budget: SharedCommitBudget
+        budget: SharedCommitBudget, at time: CommitTime?
     ) async throws -> Evaluation {
         defer {
             releaseInputs()
@@ -127,6 +127,7 @@ final class ViewRefresher: Sendable {
         var snapshot = try takeSnapshot(after: outputs, builds: builds)
         while true {
             var next = progress.position
+            next.clockMicroseconds = time?.microseconds
             let (refresh, origin) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, next: &next)
             if hasReaders { try refresh.recordChanges() }
@@ -204,7 +205,7 @@ final class ViewRefresher: Sendable {
             view, changes: changes, appended: snapshot.appended, history: history,
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
-            times: (CommitTime(microseconds: progress.position.microseconds), started),
+            times: (progress.position.clock ?? started, next.clock ?? started),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)

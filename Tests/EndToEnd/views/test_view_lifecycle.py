@@ -82,6 +82,7 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
         "sources": db.stored("t"),
         "query": TOTALS,
         "key": "k",
+        "clock_time": None,
     }
     assert db.sql("show tables") == [("t",), ("v",)]
     assert sorted(each["name"] for each in act(db.node, "tables")["tables"]) == [db.stored("t"), db.stored("v")]

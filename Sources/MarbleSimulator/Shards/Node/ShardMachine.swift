@@ -13,7 +13,8 @@ final class ShardMachine: @unchecked Sendable {
     /// The members that the node was configured with, or was told when it joined.
     let initialMembers: RaftMembers
     let clock: NodeClock
-    let wallSkewMicroseconds: Int64
+    /// A workload can step the calendar clock.
+    var wallSkewMicroseconds: Int64
     let disk = VirtualFileSystem()
     private(set) var process: ShardProcess?
     /// It was removed or lost, and never starts again.

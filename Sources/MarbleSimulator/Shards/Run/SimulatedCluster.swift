@@ -77,7 +77,7 @@ struct SimulatedCluster: Sendable {
     /// The running data nodes, in the order of their IDs. There may be none.
     var nodes: [Node] { world.gateways.map(Node.init) }
     var now: VirtualNanoseconds { world.now }
-    /// The true calendar time. Each node's differs by a constant of at most `ShardMachine.wallSkewMax`.
+    /// The true calendar time. Each node's differs by at most `ShardMachine.wallSkewMax`, unless a workload steps it.
     var wallTime: CommitTime { world.wallTime }
     /// Whether no further faults begin. Shards may still move, and a drained node may still be removed.
     var isHealed: Bool { world.isHealed }

@@ -28,9 +28,12 @@ struct ModelEvaluator: ViewEvaluator {
             context()?.history.note("node \(process.id): \(source) \(view.id) at \(snapshot.index)")
             // A view of one view can be at an earlier index, which only its position has.
             let views = snapshot.objects.materializedViews
-            if view.sources.count > 1 || views.sourceViews(of: view).isEmpty {
+            if view.sources.count > 1 || views.sourceViews(of: view).isEmpty
+                || views.withUpstream([view]).contains(where: \.readsClock)
+            {
                 context()?.history.observe(
-                    rows, of: view, among: views, at: snapshot.index...snapshot.index, by: source,
+                    rows, of: view, among: views, at: snapshot.index...snapshot.index,
+                    time: refresh.times.new, by: source,
                     on: process.id)
             }
         } catch  where error is ViewRefresh.Divergence || error is MissingRow {
@@ -45,8 +48,8 @@ struct ModelEvaluator: ViewEvaluator {
     }
 
     private func build(_ refresh: ViewRefresh) async throws -> [ModelRow] {
-        var input: [ModelRow] = []
-        for source in refresh.view.sources { input += try await read(source.table, refresh) }
+        let input = ModelQuery.visible(
+            try await readSources(refresh), to: refresh.view, at: refresh.times.new)
         let rows: [ModelRow] = ModelQuery(refresh.view).result(of: input)
         for table in refresh.view.ownTables {
             try refresh.empty(table)
@@ -61,6 +64,12 @@ struct ModelEvaluator: ViewEvaluator {
         for changes in view.sources.compactMap({ refresh.changes?[$0.table] }) {
             try await changes.forEach(isRemoved: false) { inserted += $0.modelRows }
             try await changes.forEach(isRemoved: true) { removed += $0.modelRows }
+        }
+        if view.readsClock {
+            let current = try await readSources(refresh)
+            let earlier = Self.narrowed(current + removed).subtracting(Self.narrowed(inserted))
+            inserted = ModelQuery.visible(current, to: view, at: refresh.times.new)
+            removed = ModelQuery.visible(earlier, to: view, at: refresh.times.old)
         }
         let old: [ModelRow] = try await read(view.table, refresh)
         let query: ModelQuery = ModelQuery(view)
@@ -86,6 +95,16 @@ struct ModelEvaluator: ViewEvaluator {
         try await write(removed, .delete, to: view.table, refresh)
         try await write(inserted, .upsert, to: view.table, refresh)
         return old.subtracting(removed) + inserted
+    }
+
+    private static func narrowed(_ rows: [ModelRow]) -> [ModelRow] {
+        rows.map { $0.filter { ModelQuery.roles.contains($0.key) } }
+    }
+
+    private func readSources(_ refresh: ViewRefresh) async throws -> [ModelRow] {
+        var rows: [ModelRow] = []
+        for source in refresh.view.sources { rows += try await read(source.table, refresh) }
+        return rows
     }
 
     private func read(_ table: String, _ refresh: ViewRefresh) async throws -> [ModelRow] {

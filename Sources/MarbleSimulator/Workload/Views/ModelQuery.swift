@@ -22,6 +22,17 @@ enum ModelQuery: String, CaseIterable {
         }
     }
 
+    /// The rows of its sources that a view sees at a time.
+    ///
+    /// If it reads the clock, its `query` is the time of its creation. Rows enter and leave every 1.5 seconds for the next 12.
+    static func visible(_ rows: [ModelRow], to view: MaterializedView, at time: CommitTime?)
+        -> [ModelRow]
+    {
+        guard view.readsClock, let time, let created = Int64(view.query) else { return rows }
+        let phase = min((time.microseconds - created) / 1_500_000, 8)
+        return rows.filter { !($0["k", default: 0] &+ phase).isMultiple(of: 3) }
+    }
+
     /// Merges changes of the sources into groups.
     static func totals(_ groups: [ModelRow], inserted: [ModelRow], removed: [ModelRow])
         -> [ModelRow]
@@ -44,18 +55,19 @@ extension WorkloadHistory {
     /// Records rows that must equal a view's query over the base tables at one of the indexes.
     mutating func observe(
         _ rows: [ModelRow], of view: MaterializedView, among views: MaterializedViews,
-        at indexes: ClosedRange<RaftIndex>,
+        at indexes: ClosedRange<RaftIndex>, time: CommitTime?,
         by source: String, on node: RaftNodeID
     ) {
         count("compared \(source)")
+        if view.readsClock { count("compared \(source) with a clock") }
         if !views.sourceViews(of: view).isEmpty { count("compared \(source) on views") }
         observe("the \(source) \(view.id) on node \(node)", at: indexes) { catalog in
             func result(of view: MaterializedView) -> [ModelRow] {
-                ModelQuery(view).result(
-                    of: view.sources.flatMap {
-                        views.owner(of: $0.table).map(result) ?? catalog.tables[$0.table]?.rows
-                            ?? []
-                    })
+                let input = view.sources.flatMap {
+                    views.owner(of: $0.table).map(result) ?? catalog.tables[$0.table]?.rows
+                        ?? []
+                }
+                return ModelQuery(view).result(of: ModelQuery.visible(input, to: view, at: time))
             }
             return rows.mismatch(with: result(of: view))
         }

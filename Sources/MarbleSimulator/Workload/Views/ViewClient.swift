@@ -19,6 +19,11 @@ struct ViewClient {
             if kind != .drop { await create(on: table, &draws) }
             return
         }
+        if view.readsClock, draws.oneIn(2) {
+            node.process.machine.wallSkewMicroseconds =
+                draws.pick([-3000, -500, 0, 500, 3000]) * 1000
+            context.history.count("clock steps")
+        }
         switch kind {
         case .create, .read: await read(view)
         case .drop: await send(view.removal, reasons: [.objectNotFound, .objectInUse])
@@ -77,6 +82,9 @@ struct ViewClient {
         view.intervalMilliseconds = draws.pick([100, 400, 400, 400, 1000])
         view.slot = UInt16(draws.number(below: 8))
         let isPartitioned: Bool = draws.uses(.partitions)
+        if view.isIncremental, !draws.features.contains(.smallEntries), draws.oneIn(3) {
+            (view.isVolatile, view.query) = (true, "\(context.cluster.wallTime.microseconds)")
+        }
         for name in view.ownTables {
             let key: [String] = name == view.table ? [] : ["k"]
             let definition: ModelDefinition = ModelDefinition(
@@ -125,7 +133,7 @@ struct ViewClient {
     private func read(_ view: MaterializedView, currentSince start: WorkloadHistory.Start? = nil)
         async -> Bool
     {
-        let found: ([ModelRow], RaftIndex, MaterializedViews)?? = await context.read(
+        let found: ([ModelRow], ViewProgress.Position, MaterializedViews)?? = await context.read(
             "a view's scan", on: node
         ) {
             engine in
@@ -136,18 +144,22 @@ struct ViewClient {
                 progress.positionEntry <= state.index
             else { return nil }
             return (
-                try await state.modelRows(of: view.name, on: engine), progress.position.baseIndex,
+                try await state.modelRows(of: view.name, on: engine), progress.position,
                 state.objects.materializedViews
             )
         }
-        guard case (let rows, let index, let views)?? = found else { return false }
+        guard case (let rows, let position, let views)?? = found else { return false }
+        let (index, time) = (position.baseIndex, position.clock)
         if index > 0 {
             context.history.observe(
-                rows, of: view, among: views, at: index...index, by: "view", on: node.id)
+                rows, of: view, among: views, at: index...index, time: time, by: "view", on: node.id
+            )
         }
-        if let start {
+        // An upstream view can consume later writes at a later time, without any change for this one.
+        if let start, !views.withUpstream([view]).dropLast().contains(where: \.readsClock) {
             context.history.observe(
-                rows, of: view, among: views, at: context.indexes(since: start), by: "current view",
+                rows, of: view, among: views, at: context.indexes(since: start), time: time,
+                by: "current view",
                 on: node.id)
         }
         return true

@@ -28,6 +28,9 @@ struct ViewPositions {
                 return
                     "entry \(progress.positionEntry) moves view \(view.id) back to base index \(new.baseIndex)"
             }
+            if new.clockMicroseconds ?? .min < old.clockMicroseconds ?? .min {
+                return "entry \(progress.positionEntry) moves view \(view.id) back in time"
+            }
             if new.index > 0 { noteSiblings(of: view, at: progress, in: catalog, count: count) }
         }
         return nil
