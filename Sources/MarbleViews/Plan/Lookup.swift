@@ -62,7 +62,8 @@ struct Lookup {
                 }
                 key.expression = expression
                 // Another expression could fail for a row that a filter or a join removes.
-                return expression.isColumn || isBucket(key) ? key : nil
+                return expression.isColumn
+                    || TimeBucket.isDerived(expression, result: key.values, in: plan) ? key : nil
             }
             return passed.isEmpty ? .filter : .inputs([passed])
         case .union(let inputs): return .inputs(inputs.map { passing(to: $0, \.self) })

@@ -114,7 +114,7 @@ class Series:
             change(table)
 
 
-@pytest.mark.parametrize("seed", [0, 1, *map(slow, range(2, 18))])
+@pytest.mark.parametrize("seed", [slow(0), 1, *map(slow, range(2, 18))])
 def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, seed):
     random, first_index = Random(SEED + seed), last_index(db.node)
     db.run(f"set timezone = '{'UTC' if seed % 3 == 0 else 'Europe/Berlin'}'")
@@ -232,15 +232,14 @@ def test_rows_examined_stay_flat_at_ten_times_the_history(cluster, table, size, 
 @pytest.mark.slow
 def test_ranges_of_a_table_without_a_key_read_only_their_batches(db):
     count = 2_000_000
-    create_readings(db, count, ["clock", "latest", "latest_of_key", "filtered", "ranged"], key="")
+    create_readings(db, count, ["clock", "latest", "latest_of_key", "filtered", "outer_ranged"], key="")
     db.create("daily", "select time_bucket(interval 1 day, t, 'Asia/Tokyo') as b, median(v) from p group by b", RARELY)
     counts = examined(db, *(readings(each, count, count + 5) for each in "pq"))
     assert {name: rows for name, rows in counts.items() if rows > count / 5} == {}
 
 
-@pytest.mark.parametrize(
-    "name", ["running", *map(slow, ["neighbors", "moving_range", "preceding_match", "outer_ranged", "average"])]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["running", "neighbors", "moving_range", "preceding_match", "outer_ranged", "average"])
 def test_a_refresh_over_time_can_exceed_its_memory(make_cluster, name):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
         create_readings(db, 10, [name])

@@ -125,7 +125,8 @@ class Session:
 
 def bag(rows: list[Row]) -> Counter[str]:
     """An average may differ in its last digits, and either zero may represent a group."""
-    return Counter(repr([round(each, 9) + 0.0 if isinstance(each, float) else each for each in row]) for row in rows)
+    # The addend keeps fractions such as 727/1024 from being ties.
+    return Counter(repr([round(each + 3.14e-11, 9) + 0.0 if isinstance(each, float) else each for each in row]) for row in rows)
 
 
 def files(node: Node, pattern: str) -> list[dict[str, Any]]:
