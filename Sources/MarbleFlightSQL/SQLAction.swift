@@ -7,7 +7,7 @@ internal import MarbleSQLService
 package import NIOCore
 
 /// The action `sql`: `{"sql", "params", "transaction", "limit"}` → `{"columns": [{"name", "type"}], "rows": [{column: value}]}`,
-/// with a limit also `"is_complete"`.
+/// with a limit also `"is_complete"`, and `"notices"` if the statement has any.
 package struct SQLAction: Sendable {
     private let tickets: TicketService
 
@@ -67,6 +67,10 @@ package struct SQLAction: Sendable {
                 writer.key("rows")
                 writer.array(rows) { $0.json($1) }
                 if rowCountMax != nil { writer.member("is_complete", !isCut) }
+                if let notices = portal.outcome?.notices, !notices.isEmpty {
+                    writer.key("notices")
+                    writer.array(notices) { $0.value($1) }
+                }
             })
     }
 }

@@ -79,7 +79,9 @@ package struct TicketService: SQLTransactionControl {
             return try ArrowRecordBatch(.text(name), in: Self.beginSchema)
         }
         guard outcome.rows == nil else { return nil }
-        return try ArrowRecordBatch(.int(outcome.rowCount), in: Self.changeSchema)
+        return try ArrowRecordBatch(
+            .int(outcome.rowCount), in: ResultNotices.adding(outcome.notices, to: Self.changeSchema)
+        )
     }
 
     package func begin(_ mode: SQLTransactionMode, in transaction: String?) throws -> String {

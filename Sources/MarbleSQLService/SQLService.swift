@@ -17,6 +17,8 @@ package struct SQLService: Sendable {
     private(set) var names = StatementNames()
     /// Nil unless the statement's scans are reported.
     var scanLog: ScanLog?
+    /// Set while a statement changes a catalog object.
+    var notices: StatementNotices?
     /// Set while a statement defines a temporary object.
     var temporaryDefinition: TemporaryDefinition?
 

@@ -33,4 +33,6 @@ package struct SQLOutcome: Sendable {
     package var rows: ArrowRecordBatch?
     /// The transaction that `BEGIN` has opened.
     package var transaction: String?
+    /// Warnings for the client, although the statement has succeeded.
+    package var notices: [String] = []
 }

@@ -50,8 +50,12 @@ package struct SQLSession: Sendable {
                 return SQLOutcome(
                     rowCount: try await control.end(ticket.transaction, commits: commits))
             default:
+                var sql = sql
+                if case .object = parsed.change { sql.notices = StatementNotices() }
                 let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
-                return SQLOutcome(rowCount: result.rowCount ?? 0, rows: result.rows)
+                return SQLOutcome(
+                    rowCount: result.rowCount ?? 0, rows: result.rows,
+                    notices: sql.notices?.all ?? [])
             }
         }
     }

@@ -50,6 +50,7 @@ final class SQLSession {
             guard case .text(let name)? = next?.columns.first?.value(at: 0) else { return }
             return transaction = name
         }
+        for notice in ResultNotices.all(in: schema) { StandardOutput.error("notice: \(notice)") }
         var output = SQLOutput(schema: schema, format: format)
         while let batch = next {
             try output.write(batch)

@@ -3,12 +3,13 @@
 import enum
 import json
 import re
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import pyarrow as pa
 
-from . import _flight_sql
+from . import _flight_sql, errors
 from ._cluster import Cluster, Failover, Node
 from ._parameters import Parameters
 from ._status import may_have_taken_effect
@@ -94,7 +95,11 @@ class Statement:
             rows = node.get(json.dumps(ticket | ({"transaction": transaction} if transaction else {})).encode())
         else:
             rows = _flight_sql.query(node, self.text, self.parameters, transaction)
-        return Result(None, rows[0][0].as_py()) if rows.schema == _ROW_COUNT else Result(rows, rows.num_rows)
+        if rows.schema != _ROW_COUNT:
+            return Result(rows, rows.num_rows)
+        for notice in json.loads((rows.schema.metadata or {}).get(b"marble.notices", b"[]")):
+            warnings.warn(notice, errors.Warning, stacklevel=1)
+        return Result(None, rows[0][0].as_py())
 
     def run(self, cluster: Cluster) -> Result:
         """Runs the statement outside a transaction."""
