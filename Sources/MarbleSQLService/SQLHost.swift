@@ -60,6 +60,9 @@ package protocol SQLHost: Sendable {
     /// Returns once a materialized view is published, and includes all writes that were acknowledged before the call.
     func refresh(_ view: MaterializedView) async throws
 
+    /// Returns once a rollup has committed the recomputed buckets. The request is audited.
+    func perform(_ recomputation: BucketRecomputation, of view: MaterializedView) async throws
+
     /// The views that `refresh` would evaluate now, including upstream views and the other members of their groups.
     func views(refreshedWith view: MaterializedView) -> [MaterializedView]
 

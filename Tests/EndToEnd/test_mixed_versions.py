@@ -531,6 +531,42 @@ def test_both_versions_journal_large_changes_and_expire_rows(make_cluster, earli
 
 
 @release_0_4
+def test_the_retention_of_a_rollup_waits_for_the_upgrade(make_cluster, earlier):
+    cluster = old_cluster(make_cluster, earlier)
+    new, *others = cluster.nodes
+    rollup = "materialized view daily with (freeze_after = '1 day') as select day, count(*) from readings group by all"
+    retain = "alter table daily set (retention = '30 days', retention_column = 'day')"
+    recompute = "refresh materialized view daily from '2001-01-01' to '2002-01-01'"
+    sql(new, "create table readings as select date '2001-01-01' as day")
+    sql(new, f"create {rollup}")
+    restart_with(new, None)
+    for statement, pattern in {
+        retain: "upgrade|can't have retention",
+        recompute: "upgrade",
+        "create materialized view recent as from readings where day > current_date": "finish the upgrade",
+    }.items():
+        with pytest.raises(pa.ArrowException, match=pattern):
+            sql(new, statement)
+    for node in others:
+        restart_with(node, None)
+    sql(new, "insert into readings values ('2001-01-01')")
+
+    def is_recomputed():
+        try:
+            return all(sql(node, recompute) for node in cluster.nodes)
+        except pa.ArrowException:
+            return False
+
+    wait_until(is_recomputed, 60, "all nodes know of the upgrade")
+    assert sql(new, "select #2 from daily") == [(2,)]
+    with pytest.raises(pa.ArrowException, match="CREATE OR REPLACE"):
+        sql(new, retain)
+    sql(new, f"create or replace {rollup}")
+    sql(new, retain)
+    wait_until(lambda: not any(sql(node, "from daily") for node in cluster.nodes), 60, "the bucket expires")
+
+
+@release_0_4
 def test_a_cluster_that_used_the_additions_of_0_5_is_taken_back(make_cluster, tmp_path, earlier):
     cluster = make_cluster(flags=["--election-timeout-ms", "3000"])
     leader = cluster.leader()

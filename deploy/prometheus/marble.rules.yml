@@ -214,6 +214,13 @@ groups:
         annotations:
           summary: "The materialized view {{ $labels.view }} is {{ $value | humanizeDuration }} behind"
           description: "Refreshes are blocked, or slower than the writes. Run marble doctor."
+      - alert: MarbleViewLateRows
+        expr: min by (job, view) (view_late_rows and on (job, instance) raft_has_leader{group="1"} == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The materialized view {{ $labels.view }} has ignored rows whose bucket was frozen"
+          description: "Run REFRESH MATERIALIZED VIEW with FROM and TO, as in late_from and late_to of the system flight materialized_views."
       # Every data node reports the sources. A node without a leader would report them as silent.
       - alert: MarbleSourceFailing
         expr: |

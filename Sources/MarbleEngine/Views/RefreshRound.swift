@@ -139,7 +139,10 @@ struct RefreshRound {
             let currentAt = own.currentAt.map {
                 node.runtime.wallTime.rewound(by: node.runtime.now - $0)
             }
-            guard let refresher = ViewRefresher(own.view, on: node, currentAt: currentAt) else {
+            guard
+                let refresher = ViewRefresher(
+                    own.view, on: node, currentAt: currentAt, recomputation: own.recomputation)
+            else {
                 return .lost
             }
             let sources = own.view.sources.compactMap { numbers[$0.table] }
@@ -175,6 +178,7 @@ struct RefreshRound {
             // Only a commit ends a claim or a report.
             members[number].hasBacklog =
                 refresher.progress.claimant != nil || refresher.progress.report != nil
+                || members[number].plan.recomputation != nil
                 || catalog.backlogTime(of: refresher.view, at: refresher.progress.position) != nil
                 || members[number].plan.followsClock && !refresher.view.isPublished
             members[number].isIdle =
@@ -394,6 +398,7 @@ struct RefreshRound {
             // A follower learns of its own commit only later.
             try await node.barrier.linearize()
         } catch { return await recover(numbers, from: EngineError(answering: error)) }
+        for number in numbers { members[number].refresher.noteCommit() }
         for number in numbers { end(number, .done) }
         for (number, part) in zip(numbers, parts) where members[number].hasReaders {
             // The entry is unknown if another node has already advanced the view again.

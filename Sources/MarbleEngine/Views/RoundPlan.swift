@@ -11,6 +11,7 @@ struct RoundPlan: Sendable {
         var hasFailed: Bool
         /// See `ViewGroups.followsClock`.
         var followsClock: Bool
+        var recomputation: BucketRecomputation?
 
         /// Whether it can be refreshed from a source that lacks writes.
         var acceptsStaleSource: Bool { view.sources.count == 1 && !followsClock }

@@ -29,6 +29,9 @@ final class ViewRefresher: Sendable {
     private let currentAt: CommitTime?
     private let started: CommitTime
     private let history: (table: String, time: CommitTime)?
+    private let recomputation: BucketRecomputation?
+    /// The late rows that are logged once the refresh has committed.
+    private let lateRows: NIOLockedValueBox<RollupProgress.LateRows?> = NIOLockedValueBox(nil)
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
     /// Those of the sources that are views, by name.
@@ -48,11 +51,15 @@ final class ViewRefresher: Sendable {
     private var catalog: SharedCatalog { node.database.catalog }
 
     /// Nil if the view has been dropped. It precedes the snapshot, so a write that the snapshot lacks is later than its times.
-    init?(_ view: MaterializedView, on node: NodeContext, currentAt: CommitTime?) {
+    init?(
+        _ view: MaterializedView, on node: NodeContext, currentAt: CommitTime?,
+        recomputation: BucketRecomputation? = nil
+    ) {
         let (catalog, now) = (node.database.catalog, node.runtime.wallTime)
         guard let progress = catalog.progress(of: view) else { return nil }
         (self.view, self.progress, self.node) = (view, progress, node)
         (self.currentAt, started) = (currentAt, now)
+        self.recomputation = recomputation
         history = Self.history(of: view, in: catalog, at: now)
         backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
         watermarks = catalog.views.sourceViews(of: view).map {
@@ -126,7 +133,7 @@ final class ViewRefresher: Sendable {
             || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
         var snapshot = try takeSnapshot(after: outputs, builds: builds)
         while true {
-            var next = progress.position
+            var next = inheritedPosition
             next.clockMicroseconds = time?.microseconds
             let (refresh, origin) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, next: &next)
@@ -145,10 +152,58 @@ final class ViewRefresher: Sendable {
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(refresh.examinedRowCount)
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
+            recordLateRows(of: refresh, in: &next)
             return Evaluation(
                 commit: try await refresh.commit(within: budget), position: next,
                 output: hasReaders ? try refresh.output(origin: origin) : nil)
         }
+    }
+
+    /// Called once the evaluation has committed.
+    func noteCommit() {
+        recomputation?.finish(with: .success(()))
+        guard let rows = lateRows.withLockedValue({ $0 }) else { return }
+        node.logger.warning(
+            "a materialized view has ignored rows whose bucket is frozen; to include them, run REFRESH MATERIALIZED VIEW with their range",
+            metadata: ["view": "\(view.name)", "range": "\(rows.rangeText)"])
+    }
+
+    /// A replacement takes the frozen buckets of its predecessor, and so lacks the same rows.
+    private var inheritedPosition: ViewProgress.Position {
+        var position = progress.position
+        if !view.isPublished, position.index == 0,
+            let old = history.flatMap({ catalog.views.owner(of: $0.table) }),
+            let known = catalog.progress(of: old)?.position
+        {
+            (position.ignoredChangeCount, position.rollup) = (
+                known.ignoredChangeCount, known.rollup
+            )
+        }
+        if view.freeze != nil, position.rollup == nil { position.rollup = RollupProgress() }
+        return position
+    }
+
+    private func recordLateRows(of refresh: ViewRefresh, in next: inout ViewProgress.Position) {
+        let warns = refresh.lateTimes.flatMap { next.rollup?.noteLateRows($0, at: started) }
+        if let recomputation, recomputation.result == nil {
+            next.rollup?.noteRecomputation(of: recomputation.times)
+        }
+        if warns == true { lateRows.withLockedValue { $0 = next.rollup?.lateRows(at: started) } }
+    }
+
+    /// - Parameter origin: that of an incremental refresh; nil for a build.
+    private func rollupWork(
+        advancing next: inout ViewProgress.Position, watermark: CommitTime, origin: CommitTime?
+    ) -> RollupWork? {
+        guard view.freeze != nil else { return nil }
+        let cutoff = catalog.sourceCutoff(of: view, at: node.runtime.wallTime)
+        // Only a complete journal of the table itself shows whether rows have expired.
+        if history != nil, origin == nil || !watermarks.isEmpty {
+            next.rollup?.noteExpiry(before: cutoff)
+        }
+        return RollupWork(
+            advancing: &next, watermark: watermark, origin: origin, cutoff: cutoff,
+            recomputation: recomputation)
     }
 
     private func takeSnapshot(after outputs: [String: ViewOutput], builds: Bool) throws
@@ -184,6 +239,7 @@ final class ViewRefresher: Sendable {
             let own: SourceChanges = try await self.changes(
                 of: source, through: snapshot.state, and: outputs[source.table], clock: clock)
             clock = own.clock
+            next.rollup?.noteExpiry(before: own.cutoff)
             if own.isComplete || own.firstTime != nil {
                 firstTimes.append(own.firstTime ?? started)
             }
@@ -201,11 +257,18 @@ final class ViewRefresher: Sendable {
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         // A view that expiry has overtaken loses rows, so all changes that it ignores count.
         let isOvertaken = expired.map { $0 > origin } ?? false
+        next.frozenMicroseconds = clock.map {
+            changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
+        }
+        let watermark = watermarks.reduce(started) { min($0, outputs[$1.table]?.origin ?? $1.time) }
+        let rollup = rollupWork(
+            advancing: &next, watermark: watermark, origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended, history: history,
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             times: (progress.position.clock ?? started, next.clock ?? started),
+            rollup: rollup,
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
@@ -213,9 +276,6 @@ final class ViewRefresher: Sendable {
         if changes == nil { next.buildCount &+= 1 }
         next.originMicroseconds = origin.microseconds
         next.earlierOrigins = catalog.earlierOrigins(of: view, after: progress)
-        next.frozenMicroseconds = clock.map {
-            changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
-        }
         if isOvertaken, progress.position.index > 0 {
             node.logger.warning(
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",

@@ -14,6 +14,7 @@ package final class ViewService: Sendable {
         var ids: [String]
         /// Nil until its round has started.
         var round: Int?
+        let recomputation: BucketRecomputation?
         let waiter: AsyncStream<EngineError?>.Continuation
     }
 
@@ -108,6 +109,26 @@ package final class ViewService: Sendable {
             ?? false
     }
 
+    /// Returns once a refresh of a published rollup has committed a recomputation.
+    package func perform(_ recomputation: BucketRecomputation, of view: MaterializedView)
+        async throws
+    {
+        // A round that starts after the client has left omits the recomputation.
+        defer { recomputation.finish(with: .failure(CancellationError())) }
+        var deadline: Instant?
+        while true {
+            if let result = recomputation.result { return try result.get() }
+            guard catalog.views[id: view.id] != nil else { throw view.droppedError }
+            guard let failure = try await round(of: [view.id], for: view, recomputation) else {
+                continue
+            }
+            let end = deadline ?? node.leader.deadline
+            guard failure.passesByItself, node.runtime.now < end else { throw failure }
+            deadline = end
+            try await node.runtime.sleep(for: .milliseconds(50))
+        }
+    }
+
     /// An entry since which a view has had the writes up to an index; nil if it may lack some.
     ///
     /// - Parameter upstream: the same for its upstream views, by name; nil to disregard them.
@@ -131,7 +152,9 @@ package final class ViewService: Sendable {
     }
 
     /// Waits until some views may have advanced, and returns the error of a round that has started for this call.
-    private func round(of ids: [String], for view: MaterializedView) async throws -> EngineError? {
+    private func round(
+        of ids: [String], for view: MaterializedView, _ recomputation: BucketRecomputation? = nil
+    ) async throws -> EngineError? {
         try Task.checkCancellation()
         let (results, waiter) = AsyncStream.makeStream(of: EngineError?.self)
         try state.withLock { state in
@@ -139,7 +162,8 @@ package final class ViewService: Sendable {
                 throw EngineError(
                     .unavailable, "node \(node.id) is starting or stopping; use another node")
             }
-            state.requests.append(Request(target: view.id, ids: ids, waiter: waiter))
+            state.requests.append(
+                Request(target: view.id, ids: ids, recomputation: recomputation, waiter: waiter))
             startDue(&state)
         }
         guard let result = await results.first(where: { _ in true }) else {
@@ -215,12 +239,18 @@ package final class ViewService: Sendable {
                 continue
             }
             if request.round == nil,
-                let plan = state.scheduler.start(
+                var plan = state.scheduler.start(
                     isGrouped ? request.ids : [request.ids[0]], isRequested: true, at: now)
             {
                 (request.round, request.ids) = (
                     plan.id, plan.members.map(\.view.id).filter(request.ids.contains)
                 )
+                if let recomputation = request.recomputation,
+                    let number = plan.members.firstIndex(where: { $0.view.id == request.target })
+                {
+                    // No other node's refresh can take its place.
+                    (plan.members[number].recomputation, plan.claims) = (recomputation, true)
+                }
                 plans.append(plan)
             }
             state.requests.append(request)
@@ -258,7 +288,9 @@ package final class ViewService: Sendable {
                 let hasAdvanced = own.contains {
                     if case .done = $0.outcome { true } else { false }
                 }
-                guard hasAdvanced, catalog.views[id: request.target]?.isPublished != false else {
+                guard hasAdvanced, request.recomputation == nil,
+                    catalog.views[id: request.target]?.isPublished != false
+                else {
                     return request
                 }
                 request.waiter.yield(nil)

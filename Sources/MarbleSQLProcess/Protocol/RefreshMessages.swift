@@ -75,7 +75,7 @@ package enum RefreshStep: Codable, Sendable {
     case seek(Seek)
     /// The reply is a new `RefreshState`, which closes the previous one.
     case reopen
-    case finish(ignoredChangeCount: Int)
+    case finish(ignoredChangeCount: Int, lateTimes: ClosedRange<Int64>?)
 }
 
 extension FlightData {

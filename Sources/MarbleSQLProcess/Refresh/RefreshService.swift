@@ -26,11 +26,16 @@ struct RefreshService: Sendable {
             let count = try await run.refresh(
                 in: workspace, times: request.times, isPartitioned: request.isPartitioned,
                 expiryMicroseconds: request.expiryMicroseconds)
+            let lateTimes =
+                count == 0
+                ? nil
+                : try await run.lateTimes(
+                    in: workspace, expiryMicroseconds: request.expiryMicroseconds)
             view.vacate()
             // After an error, the connection is discarded with whatever state it has.
             try Task.checkCancellation()
             memory.keep(view, of: request.viewID)
-            try await call.send(.finish(ignoredChangeCount: count))
+            try await call.send(.finish(ignoredChangeCount: count, lateTimes: lateTimes))
         } catch let error as FlightError {
             if let file = error.cause as? UnreadableFile { try await node.verify(file.path) }
             throw error.namingMemorySettings

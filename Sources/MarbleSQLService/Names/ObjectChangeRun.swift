@@ -47,6 +47,8 @@ struct ObjectChangeRun: Sendable {
             try await MaterializedViewRun(self).drop(
                 name, ifExists: ifExists, isCascading: isCascading)
         case .refreshMaterializedView(let name): try await MaterializedViewRun(self).refresh(name)
+        case .refreshBuckets(let name, let range):
+            try await MaterializedViewRun(self).refresh(name, in: range)
         case .sequence(let change):
             try await SequenceChangeRun(objects: self, change: change).perform()
         case .use(let names): try use(names)

@@ -109,7 +109,7 @@ extension SQLExplanation {
         guard let query else {
             throw FlightError(
                 .unimplemented,
-                "EXPLAIN of this statement isn't supported; it accepts a query, INSERT, UPDATE, DELETE, MERGE, CREATE TABLE … AS, and CREATE or REFRESH MATERIALIZED VIEW"
+                "EXPLAIN of this statement isn't supported; it accepts a query, INSERT, UPDATE, DELETE, MERGE, CREATE TABLE … AS, and CREATE or REFRESH MATERIALIZED VIEW without a range"
             )
         }
         return ParsedStatement(

@@ -31,6 +31,47 @@ struct MaterializedViewRun: Sendable {
         }
     }
 
+    /// Refreshes a rollup, and then computes the frozen buckets of a range again.
+    func refresh(_ name: String, in range: SQLBucketRange) async throws {
+        let view = try sql.materializedView(name)
+        try sql.host.access.require(
+            .admin, table: view.name, writtenAs: name, for: "this statement")
+        try sql.host.require(.viewPlans, for: "refreshing a range")
+        guard let plan = try ViewProgram(view).plan, let freeze = plan.freeze else {
+            throw FlightError(
+                .failedPrecondition,
+                "materialized view \"\(view.name)\" has no freeze_after, so each refresh includes all rows; omit FROM and TO"
+            )
+        }
+        let times = try await times(of: range, isZoned: freeze.isZoned(in: plan))
+        try await refresh(name)
+        do {
+            try await sql.host.perform(
+                BucketRecomputation(times: times, isForced: range.isForced), of: view)
+        } catch var error as FlightError where !Self.passingCodes.contains(error.code) {
+            error.message =
+                "the range of materialized view \"\(view.name)\" can't be recomputed, and keeps its rows: \(sql.host.access.shown(error: error.message, of: view))"
+            throw error
+        }
+    }
+
+    /// In microseconds since 1970. The session's time zone applies only to a column with a zone.
+    private func times(of range: SQLBucketRange, isZoned: Bool) async throws -> Range<Int64> {
+        let items = [range.start, range.end].map {
+            "CAST(epoch_us(TRY_CAST(\($0.sqlText) AS \(isZoned ? "TIMESTAMPTZ" : "TIMESTAMP"))) AS VARCHAR)"
+        }
+        let bounds = try await sql.process.texts(
+            of: "SELECT \(items[0]) AS low, \(items[1]) AS high", timeZone: sql.session?.timeZone
+        ).joined().compactMap { Int64($0 ?? "") }.filter { RollupProgress.times.contains($0) }
+        guard bounds.count == 2, bounds[0] < bounds[1] else {
+            throw FlightError(
+                .invalidArgument,
+                "FROM and TO require dates or timestamps of the years 1 to 9999, and FROM must precede TO, which the range excludes"
+            )
+        }
+        return bounds[0]..<bounds[1]
+    }
+
     /// Only a rollup's first build includes rows whose bucket is frozen, so its upstream views must have them by then.
     private func refreshUpstream(ofNew view: MaterializedView) async throws {
         let sources: [MaterializedView] = catalog.views.sourceViews(of: view)
@@ -105,6 +146,9 @@ struct MaterializedViewRun: Sendable {
         // A replacement on the same source takes its frozen buckets from its predecessor.
         if old?.freeze == nil || old?.sources.map(\.table) != view.sources.map(\.table) {
             try await refreshUpstream(ofNew: view)
+        } else if let old, catalog.views.sourceViews(of: old).isEmpty {
+            // Only a refresh counts the late rows that are pending. A view that fails can still be replaced.
+            try? await sql.host.refresh(old)
         }
         do {
             try await tables.create(compiled, as: statement)
@@ -120,7 +164,9 @@ struct MaterializedViewRun: Sendable {
             try await sql.host.refresh(view)
         } catch {
             let isGone: Bool = await Task { [view] in await abandon(view) }.value
-            guard catalog.views[id: view.id]?.isPublished != true else { return }
+            guard catalog.views[id: view.id]?.isPublished != true else {
+                return notify(of: compiled)
+            }
             guard var named = error as? FlightError else { throw error }
             if ifExists == .keep, named.code == .alreadyExists, try await exists(view.name) {
                 return
@@ -133,6 +179,16 @@ struct MaterializedViewRun: Sendable {
                 reason: .outcomeUnknown, cause: named)
         }
         if let old { try? await tables.reconcileIndexes(of: old.sources) }
+        notify(of: compiled)
+    }
+
+    private func notify(of created: ViewCompiler.Compiled) {
+        for cause in created.program.growthCauses {
+            let message =
+                "the refreshes of materialized view \"\(created.view.name)\" take longer as its tables grow, because \(cause)"
+            sql.notices?.add(message)
+            sql.host.logWarning(message)
+        }
     }
 
     /// Waits for a view that another statement is creating.
@@ -177,7 +233,11 @@ struct MaterializedViewRun: Sendable {
 
     /// Removes what a failed creation has left, and returns whether the view is known to be gone. Unused staging tables also expire.
     private func abandon(_ view: MaterializedView) async -> Bool {
-        _ = try? await sql.host.apply(.object(view.abandonment))
+        guard (try? await sql.host.linearize()) != nil else { return false }
+        // A definition that is still on its way is refused once its tables are gone.
+        if catalog.views[id: view.id]?.isPublished == false {
+            _ = try? await sql.host.apply(.object(view.abandonment))
+        }
         guard (try? await tables.reconcileIndexes(of: view.sources)) != nil,
             catalog.views[id: view.id] == nil
         else { return false }

@@ -119,8 +119,8 @@ final class RefreshExchange {
                     try await writer.write(
                         FlightData(message: seek.table, rows: rows(for: seek, in: data)))
                 case .reopen: return true
-                case .finish(let count):
-                    refresh.ignoredChangeCount = count
+                case .finish(let count, let lateTimes):
+                    (refresh.ignoredChangeCount, refresh.lateTimes) = (count, lateTimes)
                     return false
                 }
             }

@@ -13,7 +13,7 @@ struct RetentionRuleFinder {
     /// The range of `bucketSeconds` for the buckets from a day to less than a month.
     private static let dayBuckets: Range<Double> = 25 * 3600..<30 * 25 * 3600
 
-    /// Empty for a view without `freeze_after`, and for a rollup that reads a table or another rollup.
+    /// Empty for a view without `freeze_after`, and for a rollup that reads a table.
     func rules(of view: MaterializedView, program: ViewProgram) async throws -> [RetentionRule] {
         let views: MaterializedViews = catalog.views
         guard let freeze = view.freeze, let source = views.sourceViews(of: view).first

@@ -40,6 +40,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
     package func evaluate(_ refresh: ViewRefresh) async throws {
         do {
             try await refresh.changes == nil ? build(refresh) : applyChanges(of: refresh)
+            try await FrozenBuckets(of: refresh, sql: sql)?.maintain()
         } catch var error as FlightError {
             error.message =
                 try ViewProgram(refresh.view).plan?.namingColumns(in: error.message)
@@ -87,7 +88,8 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
         try await PlanRun(plan, view: try table(view.table), stageTables: view.stageTables).build(
             in: workspace, at: refresh.times.new.microseconds,
-            keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) })
+            keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) },
+            pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)
     }
 
     /// Makes each star stand for the columns that the sources had when the view was created.

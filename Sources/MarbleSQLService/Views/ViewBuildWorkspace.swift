@@ -5,8 +5,8 @@ internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
-/// Runs the queries of a build or a full refresh in the SQL process, and keeps their results on the node.
-final class ViewBuildWorkspace: BuildWorkspace {
+/// Runs the queries of a build, a full refresh or a `FrozenRun` in the SQL process, and keeps their results on the node.
+final class ViewBuildWorkspace: FrozenWorkspace {
     private let refresh: ViewRefresh
     private let sql: SQLService
     private let timeZone: String?
@@ -45,6 +45,17 @@ final class ViewBuildWorkspace: BuildWorkspace {
         let earlier: StatementSource = source
         try refresh.empty(table)
         try await read(query, from: earlier) { try await refresh.write($0, .upsert, to: table) }
+    }
+
+    func texts(of query: String) async throws -> [[String?]] {
+        try await sql.process.texts(of: query, from: source, timeZone: timeZone)
+    }
+
+    func apply(_ stored: String, to table: String) async throws {
+        guard let rows = scratch[stored]?.rows else {
+            preconditionFailure("only stored rows are applied")
+        }
+        try await refresh.apply(rows, to: table)
     }
 
     /// Sorted rows are written faster, but DuckDB can't sort wide rows of many times its memory.

@@ -59,14 +59,18 @@ struct ViewCompiler {
         var program: ViewProgram = ViewProgram(views: names.views, timeZone: sql.session?.timeZone)
         (view.query, view.views) = (statement.view.query, names.views.dropLast().map(\.name))
         names.views = []
-        let planner: ViewPlanner = try await planner(sql.bound(to: names).process)
+        let (process, isUpgraded) = (
+            try sql.bound(to: names).process, sql.host.database.membersHave(.viewPlans)
+        )
+        let planner = try await planner(process, versionMax: isUpgraded ? 2 : 1)
         if view.isIncremental {
             let types: [String] = try await columnTypes(of: all, by: bound)
+            let views = exchange(&program.views, with: [])
             var plan: ViewPlan
             do {
-                plan = try await self.plan(
-                    exchange(&program.views, with: []), types: types, by: planner)
+                plan = try await self.plan(views, types: types, by: planner)
             } catch let error as FlightError where error.code == .unimplemented {
+                if !isUpgraded { try await checkVersion(of: views, types: types, process) }
                 // That error recommends a full refresh.
                 try await checkFullRefresh(of: "\(all) LIMIT 0", by: bound)
                 throw error
@@ -74,7 +78,10 @@ struct ViewCompiler {
             if let freezeAfter {
                 try await freeze(&plan, of: &view, after: freezeAfter, by: planner)
             }
-            if sql.host.database.membersHave(.viewPlans) {
+            if isUpgraded {
+                view.freeze?.bucketColumn = plan.freeze.map {
+                    schema.fields[$0.outputPosition].name
+                }
                 plan = PlanIndexer.indexed(plan, sources: traits(of: sources))
                 if !statement.isPartitioned { plan.storeLastStageInView() }
             }
@@ -126,9 +133,42 @@ struct ViewCompiler {
             record(rules, in: &view, isAdditive: plan.isAdditive)
         }
         let compiled: Compiled = Compiled(
-            view: view, program: program, schema: schema, sources: sources, retentionRules: rules)
+            view: view, program: program,
+            schema: try addingRetention(of: statement, view, to: schema), sources: sources,
+            retentionRules: rules)
         try checkRetention(for: compiled)
         return compiled
+    }
+
+    /// Adds the retention of a rollup's buckets to its table's metadata. By default, a replacement keeps that of its predecessor.
+    private func addingRetention(
+        of statement: SQLMaterializedView, _ view: MaterializedView, to schema: ArrowSchema
+    ) throws -> ArrowSchema {
+        let given = statement.tableOptions.applied(to: schema).metadata
+        let (periodKey, columnKey) = (
+            TableOptions.Name.retention.metadataKey, TableOptions.Name.retentionColumn.metadataKey
+        )
+        let inherits =
+            view.isReplacing && view.freeze != nil && catalog.views.owner(of: view.name) != nil
+        let inherited = inherits ? (try? sql.table(view.name))?.options.texts[.retention] : nil
+        guard let text = given[periodKey] ?? inherited else { return schema }
+        guard let period = OptionQuantity.duration(text) else {
+            throw FlightError(
+                .invalidArgument,
+                "the option retention is \(String(text.prefix(64)).sqlText); specify an interval such as '30 days'"
+            )
+        }
+        if view.freeze != nil {
+            try sql.host.require(.viewPlans, for: "the retention of a materialized view")
+        }
+        let column = given[columnKey] ?? view.freeze?.bucketColumn ?? ""
+        try withStatus { () throws(DatabaseError) in
+            try BucketRetention(of: view, period: period, column: column).check()
+        }
+        var metadata = schema.metadata
+        metadata[periodKey] = text
+        metadata[columnKey] = column
+        return ArrowSchema(schema.fields, metadata: metadata)
     }
 
     /// Throws if the rows behind a rollup's source would expire before their bucket is frozen.
@@ -181,7 +221,7 @@ struct ViewCompiler {
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
             Key: \(keyText ?? "none")
             \(program.plan.map { PlanDescription($0).text } ?? "Result: runs the whole query, and replaces all rows")
-
+            \(program.growthCauses.map { "Grows with its tables: \($0)\n" }.joined())
             """
     }
 
@@ -217,7 +257,7 @@ struct ViewCompiler {
         return age
     }
 
-    private func planner(_ process: SQLProcessClient) async throws -> ViewPlanner {
+    private func planner(_ process: SQLProcessClient, versionMax: Int) async throws -> ViewPlanner {
         let run: TextQuery = { try await process.texts(of: $0) }
         let functions =
             if let known = sql.resources.functions.withLockedValue({ $0 }) { known } else {
@@ -226,7 +266,19 @@ struct ViewCompiler {
         sql.resources.functions.withLockedValue { $0 = functions }
         return ViewPlanner(
             functions: functions, timeZone: sql.session?.timeZone,
-            versionMax: sql.host.database.membersHave(.viewPlans) ? 2 : 1, run: run)
+            versionMax: versionMax, run: run)
+    }
+
+    /// Throws if a query can be maintained incrementally once all nodes are upgraded.
+    private func checkVersion(of views: [SQLView], types: [String], _ process: SQLProcessClient)
+        async throws
+    {
+        guard (try? await plan(views, types: types, by: planner(process, versionMax: 2))) != nil
+        else { return }
+        throw FlightError(
+            .failedPrecondition,
+            "this materialized view can be maintained incrementally only once all nodes run this version; finish the upgrade, or recompute it each time: WITH (refresh = 'full')",
+            reason: .upgradeRequired)
     }
 
     private func traits(of sources: [DatabaseState.TableOutline]) -> [String: PlanIndexer.Source] {

@@ -7,9 +7,18 @@ internal import MarbleViews
 ///
 /// A key lists columns in the view's order. It is empty for a view with at most one row, and nil if none is known.
 package struct ViewKeys {
+    /// A view's key, and what else listings show of its program.
+    package struct Summary {
+        package var key: [String]?
+        /// How the view is maintained, in a few words.
+        package var strategy: String = "unknown"
+        /// Nil for a full refresh.
+        package var planVersion: Int?
+    }
+
     private let catalog: SharedCatalog
     /// By the IDs of views.
-    private var known: [String: [String]?] = [:]
+    private var known: [String: Summary] = [:]
 
     package init(_ catalog: SharedCatalog) { self.catalog = catalog }
 
@@ -19,13 +28,18 @@ package struct ViewKeys {
         return keys.key(of: view)
     }
 
-    package mutating func key(of view: MaterializedView) -> [String]? {
-        if let key = known[view.id] { return key }
-        guard let program = try? ViewProgram(view), let table = try? catalog.outline(of: view.table)
-        else { return nil }
-        let key = key(of: view, program: program, schema: table.schema)
-        known[view.id] = .some(key)
-        return key
+    package mutating func key(of view: MaterializedView) -> [String]? { summary(of: view).key }
+
+    /// Each view's program is decoded only once.
+    package mutating func summary(of view: MaterializedView) -> Summary {
+        if let summary = known[view.id] { return summary }
+        guard let program = try? ViewProgram(view) else { return Summary() }
+        var summary = Summary(strategy: program.strategy, planVersion: program.plan?.version)
+        if let table = try? catalog.outline(of: view.table) {
+            summary.key = key(of: view, program: program, schema: table.schema)
+        }
+        known[view.id] = summary
+        return summary
     }
 
     /// The same for a view that need not be in the catalog.

@@ -1,4 +1,4 @@
-package import MarbleDB
+internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
@@ -7,6 +7,9 @@ internal import NIOCore
 
 extension ViewProgram {
     var strategy: String { plan.map { "incremental: \(PlanDescription($0).strategy)" } ?? "full" }
+
+    /// See `PlanDescription.growthCauses`. A full refresh has none, because its creator has asked for it.
+    var growthCauses: [String] { plan.map { PlanDescription($0).growthCauses } ?? [] }
 
     /// The column lists by which refreshes look up the rows of a table.
     func lookups(in table: PlanAccess.Table) -> [[String]] {
@@ -17,9 +20,4 @@ extension ViewProgram {
     init(_ view: MaterializedView) throws(FlightError) {
         self = try ByteBuffer(string: view.plan).decoded(Self.self)
     }
-}
-
-extension MaterializedView {
-    /// How the view is maintained, in a few words.
-    package var strategy: String { (try? ViewProgram(self))?.strategy ?? "unknown" }
 }

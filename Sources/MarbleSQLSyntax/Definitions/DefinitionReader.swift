@@ -97,9 +97,10 @@ struct DefinitionReader {
             // A refresh never blocks readers.
             if tokens.name(input.position + 1) != nil { _ = input.skip("CONCURRENTLY") }
             let name = try path.existing(takeViewName())
+            let range = try SQLBucketRange(input)
             _ = input.skip("WITH", "DATA")
             try input.expectEnd(of: "REFRESH MATERIALIZED VIEW")
-            return .refreshMaterializedView(name)
+            return range.map { .refreshBuckets(name, $0) } ?? .refreshMaterializedView(name)
         }
         return try input.skip("ALTER", "VIEW") ? alterView() : SettingReader(input: input).read()
     }

@@ -5,7 +5,7 @@ package struct SQLMaterializedView: Sendable, Equatable {
     private var options: [SQLTableOption]
 
     private static let tableOptionNames: [String] = [
-        "keep_changes", "keep_changes_bytes", "compression",
+        "keep_changes", "keep_changes_bytes", "compression", "retention", "retention_column",
     ]
     static let optionNames: [String] =
         ["refresh", "refresh_interval", "freeze_after"] + tableOptionNames

@@ -11,6 +11,7 @@ package enum SQLObjectChange: Sendable, Equatable {
     case createMaterializedView(SQLMaterializedView, IfExists)
     case dropMaterializedView(String, ifExists: Bool, isCascading: Bool)
     case refreshMaterializedView(String)
+    case refreshBuckets(String, SQLBucketRange)
     case sequence(SQLSequenceChange)
     /// Sets the schemas that the session searches before `main`.
     case use([String])
@@ -24,7 +25,8 @@ package enum SQLObjectChange: Sendable, Equatable {
         case .createView(let view, _): view.name
         case .createMaterializedView(let created, _): created.view.name
         case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
-        case .dropView(let name, _, _), .renameView(let name, _, _): name
+        case .dropView(let name, _, _), .renameView(let name, _, _), .refreshBuckets(let name, _):
+            name
         case .createSchema, .dropSchema, .sequence, .use, .setTimeZone, .setWaitForViews: nil
         }
     }

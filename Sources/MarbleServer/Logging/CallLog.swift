@@ -70,7 +70,8 @@ struct CallLog: Sendable {
         return try await auditing(action: object.name, request, by: origin, body)
     }
 
-    private func auditing<Result: Sendable>(
+    /// The same for a request that has no equivalent action.
+    func auditing<Result: Sendable>(
         action: String, _ request: ByteBuffer, by origin: Origin,
         _ body: () async throws -> Result
     ) async throws -> Result {

@@ -230,13 +230,19 @@ extension MetricCatalog {
             meaning: "1 if a table's retention conflicts with a view's `freeze_after`, otherwise 0."
         ),
         gauge(
+            "view_late_rows", by: "view",
+            meaning:
+                "1 if a view's frozen buckets lack late rows, which `REFRESH MATERIALIZED VIEW` with `FROM` and `TO` adds, otherwise 0.",
+            details: "It also returns to 0 a day after the last late row"),
+        gauge(
             "view_rows_examined", by: "view",
             meaning: "Rows that the last refresh of a materialized view examined.",
             details: "During a long refresh, the rows so far"),
         counter(
             "view_refreshes", by: "view",
             meaning: "Refreshes of a materialized view by any node, including builds.",
-            details: "A view's counters restart when it is replaced"),
+            details: "A view's counters restart when it is replaced, except for its ignored changes"
+        ),
         counter(
             "view_builds", by: "view",
             meaning: "Refreshes that computed a materialized view from all rows of its sources."),

@@ -39,6 +39,7 @@ package enum ViewObservations {
             ("view_upstream_failed", status.hasFailedUpstream ? 1 : 0),
             ("view_expiry_overdue_seconds", status.expiryOverdueSeconds),
             ("view_retention_conflict", status.conflictsWithRetention ? 1 : 0),
+            ("view_late_rows", status.lateRows == nil ? 0 : 1),
             ("view_rows_examined", Double(status.examinedRowCount)),
         ]
         let counters: [(String, UInt64)] = [
@@ -58,6 +59,8 @@ extension ViewStatus {
     var upstreamIntervalSeconds: Double { upstreamInterval / .seconds(1) }
     var expiryOverdueSeconds: Double { expiryOverdueTime / .seconds(1) }
 
+    var lateRows: RollupProgress.LateRows? { progress.position.rollup?.lateRows(at: .now) }
+
     /// Of a long or failed refresh, otherwise of the last one.
     var examinedRowCount: UInt64 {
         progress.report?.examinedRowCount ?? progress.position.examinedRowCount
@@ -74,6 +77,6 @@ extension ViewStatus {
     fileprivate var urgency: Int {
         if state == .failed { return 2 }
         if hasFailedUpstream || conflictsWithRetention || expiryOverdueSeconds > 0 { return 1 }
-        return isOverdue ? 1 : 0
+        return isOverdue || lateRows != nil ? 1 : 0
     }
 }

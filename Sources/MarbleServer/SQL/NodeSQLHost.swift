@@ -127,6 +127,20 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
+    func perform(_ recomputation: BucketRecomputation, of view: MaterializedView) async throws {
+        let request = JSONWriter.object { writer in
+            writer.member("materialized_view", view.name)
+            writer.member("from", CommitTime(microseconds: recomputation.times.lowerBound).text)
+            writer.member("to", CommitTime(microseconds: recomputation.times.upperBound).text)
+            writer.member("force", recomputation.isForced)
+        }
+        try await callLog.auditing(action: "refresh_range", request, by: origin) {
+            try await RunningStatements.interruptibly {
+                try await answering { try await engine.views.perform(recomputation, of: view) }
+            }
+        }
+    }
+
     func views(refreshedWith view: MaterializedView) -> [MaterializedView] {
         RefreshForecast.views(refreshedWith: view, in: database)
     }

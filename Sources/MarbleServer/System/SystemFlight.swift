@@ -138,6 +138,9 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("query", .utf8, nullable: false),
                 ArrowField("key", .utf8),
                 ArrowField("clock_time", .timestamp(.microsecond, timezone: "UTC")),
+                ArrowField("plan_version", .uint64),
+                ArrowField("late_from", .timestamp(.microsecond, timezone: "UTC")),
+                ArrowField("late_to", .timestamp(.microsecond, timezone: "UTC")),
             ])
         case .members:
             ArrowSchema([

@@ -183,15 +183,25 @@ struct SystemFlightRows {
             let position: ViewProgress.Position = status.progress.position
             let report: ViewProgress.Report? = status.progress.report
             let error: String? = status.error.map { access.shown(error: $0, of: view) }
-            let key = keys.key(of: view).map { ArrowValue.text($0.joined(separator: ",")) }
+            let summary = keys.summary(of: view)
+            let version = summary.planVersion.map { ArrowValue.uint(UInt64($0)) }
+            // The range has values of source rows, which the view may filter out.
+            let readsSources = view.sources.allSatisfy { access.allows(.reader, table: $0.table) }
+            let late = readsSources ? status.lateRows : nil
+            let (start, end) = (
+                late.map { ArrowValue.int($0.start) }, late.map { ArrowValue.int($0.end) }
+            )
+            let key = summary.key.map { ArrowValue.text($0.joined(separator: ",")) }
             return [
                 .text(view.name), .text(status.state.rawValue), .uint(position.baseIndex),
                 .double(status.lagSeconds), .text(view.isIncremental ? "incremental" : "full"),
-                .text(view.strategy), .seconds(view.interval), .uint(report?.node ?? position.node),
+                .text(summary.strategy), .seconds(view.interval),
+                .uint(report?.node ?? position.node),
                 .uint(status.examinedRowCount), .uint(position.refreshCount),
                 .uint(position.buildCount), .uint(position.ignoredChangeCount),
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
                 .text(view.query), key, position.clockMicroseconds.map(ArrowValue.int),
+                version, start, end,
             ]
         }
     }

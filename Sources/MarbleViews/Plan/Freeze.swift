@@ -28,13 +28,40 @@ package struct Freeze: Codable, Sendable {
 }
 
 extension Freeze {
+    /// The bucket of a source's row, with the table's name for the column.
+    var sourceBucket: String { bucket.substituting([column: timeColumn.quotedName]) }
+
+    /// Whether the time column holds instants, rather than dates or times without a zone.
+    package func isZoned(in plan: ViewPlan) -> Bool {
+        plan.type(of: column).contains("ZONE") || plan.type(of: column).contains("TZ")
+    }
+
     /// The earliest bucket that isn't frozen at a time, in microseconds since 1970.
     func firstOpenBucket(at time: String, in plan: ViewPlan) -> String {
-        let type: String = plan.type(of: column)
-        let function: String =
-            type.contains("ZONE") || type.contains("TZ") ? "make_timestamptz" : "make_timestamp"
+        bucket(of: "CAST(\(time) AS BIGINT) - \(microseconds)", in: plan)
+    }
+
+    /// The bucket of a time in microseconds since 1970.
+    func bucket(of time: String, in plan: ViewPlan) -> String {
+        let function = isZoned(in: plan) ? "make_timestamptz" : "make_timestamp"
         return bucket.substituting([
-            column: "CAST(\(function)(\(time) - \(microseconds)) AS \(type))"
+            column: "CAST(\(function)(\(time)) AS \(plan.type(of: column)))"
         ])
+    }
+
+    /// The condition that a stage's row belongs to a bucket that was frozen at a time.
+    func isFrozen(inStage stage: Node, at time: Int64, in plan: ViewPlan) -> String {
+        var buckets = [plan.root: plan[plan.root].columns[outputPosition]]
+        for node in plan.operators.indices.reversed() where node > stage {
+            var own = buckets[node]
+            if case .project(_, let definitions, _) = plan[node].kind {
+                own = own.flatMap { Lookup.trace($0, through: definitions) }
+            }
+            for input in plan[node].inputs { buckets[input] = own }
+        }
+        guard let key = buckets[stage], plan[stage].stageKeys?.contains(key) == true else {
+            return "false"
+        }
+        return "\(key) < (\(firstOpenBucket(at: "\(time)", in: plan)))"
     }
 }

@@ -5,7 +5,7 @@ package struct PlanRun {
     /// A table and the names of its columns.
     package typealias Table = (name: String, columns: [String])
 
-    private let sql: OperatorSQL
+    let sql: OperatorSQL
 
     private var view: Table { sql.view }
     private var plan: ViewPlan { sql.plan }
@@ -20,10 +20,12 @@ package struct PlanRun {
 
     /// Computes all rows at a time.
     ///
-    /// - Parameter history: the table whose buckets stay, as far as they were frozen at a time.
+    /// - Parameters:
+    ///   - history: the table whose buckets stay, as far as they were frozen at a time.
+    ///   - pruningMicroseconds: the stages omit the groups that were frozen at this time.
     package func build(
         in workspace: any BuildWorkspace, at microseconds: Int64,
-        keeping history: (table: Table, microseconds: Int64)?
+        keeping history: (table: Table, microseconds: Int64)?, pruningMicroseconds: Int64?
     ) async throws {
         var sql = sql
         sql.clock =
@@ -33,10 +35,14 @@ package struct PlanRun {
             let rows: String = try await workspace.store(
                 stage.computing(from: sql.rows(of: plan[stage.node].inputs[0]))
             )
+            var kept = "SELECT \(stage.columns.list) FROM \(rows)"
+            if let freeze = plan.freeze, let time = pruningMicroseconds {
+                kept +=
+                    " WHERE (\(freeze.isFrozen(inStage: stage.node, at: time, in: plan))) IS NOT TRUE"
+                sql = sql.reading(sql.table(of: stage.node), from: rows)
+            }
             try await workspace.replace(
-                sql.table(of: stage.node),
-                with:
-                    "SELECT \(stage.columns.list) FROM \(rows)", key: stage.primaryKey)
+                sql.table(of: stage.node), with: kept, key: stage.primaryKey)
         }
         var rows: String = sql.rows(of: plan.root)
         if let history, let freeze = plan.freeze {
@@ -76,25 +82,64 @@ package struct PlanRun {
         }
         guard var change = try await run.storedChange() else { return run.ignoredCount }
         if isPartitioned, change.removedCount > 0 {
-            // Identical rows may be in several shards, so all of them are removed, and the surplus is written again.
-            let keys: [Lookup.Key] = columns.map {
-                Lookup.Key(expression: $0, values: $0, matchesNulls: true)
-            }
-            let copies: ScratchTable = try await workspace.store(
-                OperatorSQL.matching(stored(in: view), keys, in: "\(change.sql) WHERE marble_w < 0")
-            )
-            change = try await workspace.store(
-                [
-                    OperatorSQL.select(columns, weight: "-1", from: copies.name),
-                    sql.net([copies.sql, change.sql].unionAll, columns: columns),
-                ].unionAll)
+            let copies = try await workspace.store(
+                copies(among: stored(in: view), removedBy: change.sql))
+            change = try await workspace.store(replacing(copies: copies.name, in: change.sql))
         }
         try await workspace.apply(change, to: view.name)
         return run.ignoredCount
     }
 
+    /// The first and the last time of the new rows that `refresh` ignores, in microseconds since 1970.
+    ///
+    /// Removed rows don't count, because frozen buckets are meant to outlive them.
+    package func lateTimes(in workspace: any Workspace, expiryMicroseconds: Int64?) async throws
+        -> ClosedRange<Int64>?
+    {
+        guard let freeze = plan.freeze,
+            let rows = plan.sources.keys.first.flatMap(workspace.changes),
+            rows.insertedCount > 0
+        else { return nil }
+        // A date can precede all timestamps.
+        let (bucket, time) = (
+            "(\(freeze.sourceBucket))", "TRY(epoch_us(\(freeze.timeColumn.quotedName)))"
+        )
+        let open = freeze.firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan)
+        // Expiry can replace the rows of an upstream aggregate, but adds none to a bucket.
+        let isUnexpired = expiryMicroseconds.map {
+            "min(\(bucket)) >= (\(freeze.firstOpenBucket(at: "\($0)", in: plan)))"
+        }
+        let bounds = try await workspace.texts(
+            of: """
+                SELECT CAST(min(marble_low) AS VARCHAR), CAST(max(marble_high) AS VARCHAR) \
+                FROM (SELECT min(\(time)) AS marble_low, max(\(time)) AS marble_high FROM \(rows.name) \
+                WHERE \(bucket) < (\(open)) GROUP BY \(bucket), "marble:time" \
+                HAVING sum("marble:weight") > 0 OR max("marble:weight") > 0 AND \(isUnexpired ?? "true"))
+                """
+        ).joined().compactMap { Int64($0 ?? "") }
+        guard let low = bounds.min(), let high = bounds.max() else { return nil }
+        return low...high
+    }
+
+    /// Those of the view's rows that are identical to one that a change removes.
+    func copies(among rows: String, removedBy change: String) -> String {
+        let keys = columns.map { Lookup.Key(expression: $0, values: $0, matchesNulls: true) }
+        return OperatorSQL.matching(rows, keys, in: "\(change) WHERE marble_w < 0")
+    }
+
+    /// Identical rows may be in several shards, so all of them are removed, and the surplus is written again.
+    ///
+    /// - Parameter copies: the table with the result of `copies(among:removedBy:)`.
+    func replacing(copies: String, in change: String) -> String {
+        [
+            OperatorSQL.select(columns, weight: "-1", from: copies),
+            sql.net(
+                [OperatorSQL.select(columns, from: copies), change].unionAll, columns: columns),
+        ].unionAll
+    }
+
     /// The rows of the view or of its predecessor, which may lack columns.
-    private func stored(in table: Table) -> String {
+    func stored(in table: Table) -> String {
         OperatorSQL.select(
             zip(view.columns, columns).map {
                 "\(table.columns.contains($0) ? $0.quotedName : plan.null(like: $1)) AS \($1)"

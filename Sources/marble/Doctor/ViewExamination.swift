@@ -1,6 +1,6 @@
 import MarbleServer
 
-/// Reports the materialized views that fail, are far behind, or interfere with retention.
+/// Reports the materialized views that fail, are far behind, ignore late rows, or interfere with retention.
 struct ViewExamination {
     /// Of the data node that has applied the most entries.
     let metrics: NodeMetrics
@@ -17,6 +17,7 @@ struct ViewExamination {
         let upstreamFailures: [String: Double] = values("view_upstream_failed")
         let conflicts: [String: Double] = values("view_retention_conflict")
         let overdue: [String: Double] = values("view_expiry_overdue_seconds")
+        let late = values("view_late_rows")
         var found: [Finding] = []
         for (name, failed) in values("view_failed").sorted(by: <) {
             let interval: Double = intervals[name, default: 0] + upstreamIntervals[name, default: 0]
@@ -27,6 +28,7 @@ struct ViewExamination {
             } else if let lag = Self.lag(of: name, seconds: lags[name] ?? 0, interval: interval) {
                 found.append(lag)
             }
+            if late[name, default: 0] > 0 { found.append(Self.lateRows(of: name)) }
             if conflicts[name, default: 0] > 0 { found.append(Self.conflict(of: name)) }
             if let seconds = overdue[name], seconds > Self.expiryOverdueSecondsMax {
                 found.append(Self.overdueExpiry(of: name, seconds: seconds))
@@ -54,6 +56,14 @@ struct ViewExamination {
             subject,
             "materialized view \"\(name)\" reads a view that can't be refreshed, so its rows are outdated",
             "repair the failed view; this one then catches up")
+    }
+
+    private static func lateRows(of name: String) -> Finding {
+        .warning(
+            subject,
+            "materialized view \"\(name)\" has ignored rows in the last 24 hours, because their bucket was frozen",
+            "to include them, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views"
+        )
     }
 
     private static func conflict(of name: String) -> Finding {

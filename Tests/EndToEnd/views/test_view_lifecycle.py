@@ -67,6 +67,7 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
     db.wait_equal()
     status = db.status()
     assert status.pop("position") >= index and status.pop("rows_examined") > 0
+    assert status.pop("plan_version") in (1, 2)
     assert status == {
         "view": db.stored("v"),
         "state": "current",
@@ -83,6 +84,8 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
         "query": TOTALS,
         "key": "k",
         "clock_time": None,
+        "late_from": None,
+        "late_to": None,
     }
     assert db.sql("show tables") == [("t",), ("v",)]
     assert sorted(each["name"] for each in act(db.node, "tables")["tables"]) == [db.stored("t"), db.stored("v")]

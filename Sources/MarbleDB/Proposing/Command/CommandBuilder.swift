@@ -249,6 +249,15 @@ package final class CommandBuilder: Sendable {
         }
         let table = try catalog.find(name)
         let changed: Table = try table.changingOptions(by: change)
+        var change = change
+        if let view = catalog.views.owner(of: table.name), let retention = changed.options.retention
+        {
+            if view.freeze != nil {
+                try features.require(.viewPlans, for: "the retention of a materialized view")
+            }
+            try BucketRetention(of: view, retention).check()
+            change.allowsViewRetention = true
+        }
         try catalog.current.checkRollups(of: changed, since: table)
         try catalog.current.checkIndexNames(of: changed, since: table)
         let texts: [String] = Array(change.set.values) + [change.index?.json ?? ""]

@@ -104,6 +104,7 @@ package struct UpkeepPlanner: Sendable {
                 checks[table.writeID] = check
                 continue
             }
+            if catalog.postponesExpiry(of: table.name) { continue }
             let rows: TableCapture = table.store.capture()
             // A damaged file is being repaired meanwhile, and the next call tries again.
             guard let early = try? catalog.earlyExpiries(of: table, in: rows, at: time),

@@ -19,6 +19,8 @@ package struct SourceChanges: Sendable {
     package private(set) var firstRowTime: CommitTime?
     /// It has advanced to the last change that was added.
     package private(set) var clock: FreezeClock?
+    /// For a rollup: the latest cutoff of the source's expiries.
+    package private(set) var cutoff: CommitTime?
     private let columnCount: Int
     private let isKeyed: Bool
     private let followsExpiry: Bool
@@ -81,7 +83,7 @@ package struct SourceChanges: Sendable {
             case .upsert, .insert: inserted.append(run)
             case .delete: if !isKeyed { removed.append(run) }
             case .expired: if followsExpiry { removed.append(run) }
-            case .expire: break
+            case .expire: if !followsExpiry { noteCutoffs(in: run, of: stored) }
             case .truncate, .gap: isComplete = false
             }
         }
@@ -128,6 +130,27 @@ package struct SourceChanges: Sendable {
 
     /// Called after the last `add`. It may block.
     package mutating func finish() throws { try rows.finish() }
+
+    /// The row of an expiry has a value only in the retention column.
+    private mutating func noteCutoffs(in run: Range<Int>, of stored: ArrowRecordBatch) {
+        for column in stored.columns.dropFirst(JournalColumns.fixedFields.count).prefix(columnCount)
+        {
+            let nanoseconds: Int128
+            switch column.type {
+            case .timestamp(.nanosecond, _): nanoseconds = 1
+            case .timestamp(.microsecond, _): nanoseconds = 1000
+            case .timestamp(.millisecond, _), .date64: nanoseconds = 1_000_000
+            case .timestamp(.second, _): nanoseconds = 1_000_000_000
+            case .date32: nanoseconds = 86_400_000_000_000
+            default: continue
+            }
+            for case .int(let value) in run.map({ column.value(at: $0) }) {
+                let time = CommitTime(
+                    microseconds: Int64(clamping: Int128(value) * nanoseconds / 1000))
+                cutoff = max(cutoff ?? time, time)
+            }
+        }
+    }
 
     private static func firstTime(in stored: ArrowRecordBatch) -> CommitTime {
         CommitTime(microseconds: stored.columns[JournalColumns.time].int64(at: 0))

@@ -30,6 +30,9 @@ package final class ViewRefresh: Sendable {
     package let expiryHorizon: CommitTime?
     /// The values of `now()` at the view's position, and at the one that this refresh commits.
     package let times: (old: CommitTime, new: CommitTime)
+    /// Nil unless the view has `freeze_after`.
+    package let rollup: RollupWork?
+    private let lateRange: Mutex<ClosedRange<Int64>?> = Mutex(nil)
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
     private let transaction: Mutex<DatabaseTransaction>
@@ -41,9 +44,10 @@ package final class ViewRefresh: Sendable {
         _ view: MaterializedView, changes: [String: WeightedRows]?,
         appended: [String: AppendedRows],
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
-        times: (old: CommitTime, new: CommitTime), transaction: DatabaseTransaction
+        times: (old: CommitTime, new: CommitTime), rollup: RollupWork?,
+        transaction: DatabaseTransaction
     ) {
-        self.times = times
+        (self.times, self.rollup) = (times, rollup)
         (self.view, self.changes, self.history) = (view, changes, history)
         (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction
@@ -66,6 +70,12 @@ package final class ViewRefresh: Sendable {
     package var ignoredChangeCount: Int {
         get { ignoredChanges.load(ordering: .relaxed) }
         set { ignoredChanges.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The times of the new rows among those changes, in microseconds since 1970. The evaluator sets it.
+    package var lateTimes: ClosedRange<Int64>? {
+        get { lateRange.withLock { $0 } }
+        set { lateRange.withLock { $0 = newValue } }
     }
 
     package func countScannedRows(by count: @escaping @Sendable () -> Int) {
@@ -159,6 +169,15 @@ package final class ViewRefresh: Sendable {
     package func commit(within budget: SharedCommitBudget) async throws -> Commit {
         var own: DatabaseTransaction = transaction.withLock { $0 }
         own.reads.tables = own.reads.tables.mapValues { ReadSet.TableReads(id: $0.id) }
+        if view.freeze?.bucketColumn != nil,
+            rollup?.recomputation != nil
+                || !own.database.catalog.views.readers(of: view.table).isEmpty
+        {
+            // A reader that shares this refresh would skip an expiry between the snapshot and the commit, and any reader would
+            // remove a row twice if it both expired and was recomputed. The refresh is repeated instead.
+            let id = try own.snapshot.captured(view.table).table.writeID
+            own.reads.tables[view.table, default: ReadSet.TableReads(id: id)].usesRanks = true
+        }
         var commit = try await budget.commit(of: own)
         // Only reads of the view's own tables can need a read refresh.
         commit.snapshot = try commit.snapshot?.only(view.ownTables)

@@ -10,6 +10,8 @@ package struct KeyedChanges {
         /// In microseconds, if the subscriber receives it.
         let time: Int64?
         var truncation: ArrowRecordBatch?
+        /// The cutoff of a rollup's own retention. Such an entry has no other changes.
+        var expiry: ArrowRecordBatch?
         var removed: SpillingRows
         var written: SpillingRows
     }
@@ -96,6 +98,7 @@ package struct KeyedChanges {
             let run = rows.slice(offset: first, length: end - first)
             switch TableChange.Operation(rawValue: operation) {
             case .truncate: commit.truncation = run
+            case .expire: commit.expiry = run
             case .delete: try store(run, in: &commit.removed)
             default: try store(run, in: &commit.written)
             }
@@ -109,6 +112,7 @@ package struct KeyedChanges {
     /// Ends the pending commit. Its deletes precede its upserts, and both are ordered by key, so all nodes agree on the order.
     package mutating func finish(_ send: (ArrowRecordBatch) async throws -> Void) async throws {
         guard var commit = pending.take() else { return }
+        if let expiry = commit.expiry { try await send(expiry) }
         if let truncation = commit.truncation {
             let replaced = isTruncated ? nil : try await rows(before: commit.index)
             if replaced == nil { try await send(truncation) }

@@ -362,6 +362,10 @@ package struct OptionChange: Sendable, Equatable {
     package var reset: [TableOptions.Name] = []
     /// A change that has one sets and resets nothing.
     package private(set) var index: IndexChange?
+    /// Whether the table may be a rollup that has retention afterward. It requires `RaftFeatures.viewPlans`.
+    var allowsViewRetention: Bool = false
+    /// Precedes the options of such a change in the log. Clients can't specify it.
+    static let viewRetentionName: String = "view_retention"
 
     /// Whether it requires `RaftFeatures.sqlObjects`.
     var changesConstraints: Bool {

@@ -352,6 +352,19 @@ enum CommandDecoder {
             }
             values.append((name, isSet == 1 ? try readText(&body) : nil))
         }
+        guard let first = values.first, first.name == OptionChange.viewRetentionName,
+            first.text == nil
+        else {
+            return try optionChange(of: values)
+        }
+        var change = try optionChange(of: Array(values.dropFirst()))
+        change.allowsViewRetention = true
+        return change
+    }
+
+    private static func optionChange(of values: [(name: String, text: String?)])
+        throws(DatabaseError) -> OptionChange
+    {
         if values.count == 1, let kind = IndexChange.Kind(rawValue: values[0].name) {
             guard let index = IndexChange(kind, text: values[0].text ?? "") else {
                 throw undecodable("its index is invalid")

@@ -226,6 +226,10 @@ enum CommandEncoder {
         id: UInt64, _ change: OptionChange, as operation: CommandOperation = .setOptions
     ) -> ByteBuffer {
         var body = ByteBuffer()
+        if change.allowsViewRetention {
+            body.writeText(OptionChange.viewRetentionName)
+            body.writeInteger(UInt8(0))
+        }
         for name in TableOptions.Name.allCases
         where change.set[name] != nil || change.reset.contains(name) {
             body.writeText(name.rawValue)

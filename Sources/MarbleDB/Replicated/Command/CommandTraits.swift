@@ -143,6 +143,7 @@ struct CommandTraits {
         switch try? CommandDecoder.decode(payload) {
         case .setOptions(_, let change):
             return change.changesVersionColumn || change.index?.kind == .dropConstraint
+                || change.allowsViewRetention
         case .changeObject(let change, _): return change.subject.kind.feature != .sqlObjects
         default: return false
         }

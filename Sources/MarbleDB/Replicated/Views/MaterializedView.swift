@@ -45,6 +45,7 @@ package struct MaterializedView: Codable, Sendable, Equatable {
             case retentionRules = "retentionRules"
             case readOnlyRelations = "readOnlyRelations"
             case isAdditive = "isAdditive"
+            case bucketColumn = "bucketColumn"
         }
 
         package var timeColumn: String
@@ -56,6 +57,8 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         package var readOnlyRelations: [String]?
         /// With `readOnlyRelations`: whether a refresh needs only the changes of the source, and none of its rows.
         package var isAdditive: Bool?
+        /// The view's column with the bucket. Without it, the view can't have retention.
+        package var bucketColumn: String?
 
         package init(timeColumn: String, retentionSecondsMin: Double) {
             (self.timeColumn, self.retentionSecondsMin) = (timeColumn, retentionSecondsMin)
@@ -178,12 +181,14 @@ package struct MaterializedViews: Sendable {
         withUpstream([view]).flatMap(\.relations)
     }
 
-    /// The tables whose expiry reaches a view. An upstream rollup doesn't pass on the expiry of its own tables.
+    /// The tables whose expiry reaches a view. An upstream rollup passes on the expiry of its buckets, but not that of its source.
     package func baseTables(of view: MaterializedView) -> [MaterializedView.Source] {
         let chain: [MaterializedView] = Self.closure(of: [view]) {
             sourceViews(of: $0).filter { $0.freeze == nil }
         }
-        return chain.flatMap(\.sources).filter { owner(of: $0.table) == nil }
+        return chain.flatMap(\.sources).filter { source in
+            owner(of: source.table).map { $0.freeze?.bucketColumn != nil } ?? true
+        }
     }
 
     /// Some views, each after those that `next` leads to.

@@ -20,10 +20,12 @@ struct RollupRetention: Sendable {
     var isOnTimeColumn: Bool { rule.column == retention.column }
 
     /// By how much the period exceeds the rule's; negative if it is shorter.
-    var slack: Duration {
+    var slack: Duration { Self.slack(of: retention.period, secondsMin: rule.secondsMin) }
+
+    static func slack(of period: Duration, secondsMin: Double) -> Duration {
         // A period has whole milliseconds, but the quotient of two durations is inexact.
-        let seconds: Double = (retention.period / .milliseconds(1)).rounded() / 1000
-        return .seconds(max(seconds - rule.secondsMin, -1e12))
+        let seconds: Double = (period / .milliseconds(1)).rounded() / 1000
+        return .seconds(max(seconds - secondsMin, -1e12))
     }
 
     /// Whether the retention is refused. Behind a view, that requires the certainty that open buckets would lose rows.
@@ -71,6 +73,14 @@ struct RollupRetention: Sendable {
     func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
         let wanted: CommitTime = min(min(watermark ?? now, now).rewound(by: margin), now)
         return yields ? max(wanted, now.rewound(by: Self.grace)) : wanted
+    }
+
+    /// The rows of the rollup's source with an earlier time may have expired.
+    func cutoff(at now: CommitTime) -> CommitTime {
+        // The rule includes what the views add to the time, but may lack the 25th hour of each day.
+        let own = view.freeze?.retentionSecondsMin ?? 0
+        let shift = isDirect ? 0 : rule.secondsMin - (own < 25 * 3600 ? own : own * 24 / 25)
+        return now.rewound(by: retention.period - .seconds(min(max(shift, 0), 1e11)))
     }
 
     /// How much longer than retention guarantees the rollup keeps the table's rows, if it lags by a duration.
@@ -146,8 +156,13 @@ extension Catalog {
     /// The time as of which a table's rows expire. A lagging rollup still needs the rows of its open buckets.
     func expiryTime(of table: String, at now: CommitTime) -> CommitTime {
         guard let retention = byName[table]?.options.retention else { return now }
-        let times: [CommitTime] = rollups(of: table, under: retention).map {
+        var times: [CommitTime] = rollups(of: table, under: retention).map {
             $0.expiryTime(at: now, watermark: watermark(of: [$0.view]))
+        }
+        if let view = views.owner(of: table) {
+            times.append(
+                BucketRetention(of: view, retention).expiryTime(
+                    at: now, watermark: watermark(of: [view])))
         }
         return times.min() ?? now
     }
@@ -201,6 +216,11 @@ extension SharedCatalog {
         return current.retentions(of: view).map {
             now.rewound(by: $0.slack - RollupRetention.grace)
         }.max()
+    }
+
+    /// Under the current retentions, the rows of a rollup's source with an earlier time may have expired.
+    package func sourceCutoff(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
+        current.retentions(of: view).map { $0.cutoff(at: now) }.max()
     }
 
     /// What a rollup that lags by a duration does to the retention of its base tables.

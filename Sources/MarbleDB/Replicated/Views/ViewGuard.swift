@@ -30,7 +30,7 @@ struct ViewGuard {
         case .redefineTable(let command), .changeColumns(let command):
             if let table { try check(command, of: table) }
         case .setOptions(_, let change):
-            if let table { try checkOptions(of: table.changingOptions(by: change)) }
+            if let table { try checkOptions(of: table.changingOptions(by: change), after: change) }
         default: break
         }
     }
@@ -74,19 +74,26 @@ struct ViewGuard {
         }
     }
 
-    func checkOptions(of table: Table) throws(DatabaseError) {
+    private func checkOptions(of table: Table, after change: OptionChange) throws(DatabaseError) {
         for reader in views.readers(of: table.name)
         where reader.freeze?.yields(to: table.name) != true {
             try Self.checkRetention(of: table, for: reader)
         }
         guard let view = views.owner(of: table.name) else { return }
         let options: TableOptions = table.options
-        guard options.retention != nil || options.addsColumns || !options.unique.isEmpty else {
+        // Release 0.4.0 proposes any retention of a view, and its replicas then refuse it.
+        let canExpire = change.allowsViewRetention && table.name == view.table
+        guard
+            options.retention != nil && !canExpire || options.addsColumns || !options.unique.isEmpty
+        else {
+            if let retention = options.retention {
+                try BucketRetention(of: view, retention).check()
+            }
             return
         }
         throw DatabaseError(
             .failedPrecondition,
-            "\"\(view.name)\" is a materialized view, whose query determines its rows, so it can't have retention, add_columns or a UNIQUE constraint"
+            "\"\(view.name)\" is a materialized view, whose query determines its rows, so it can't have add_columns, a UNIQUE constraint, or retention other than that of frozen buckets"
         )
     }
 

@@ -15,6 +15,7 @@ package struct ViewProgress: Sendable {
             case buildCount = "buildCount"
             case examinedRowCount = "examinedRowCount"
             case ignoredChangeCount = "ignoredChangeCount"
+            case rollup = "rollup"
             case originMicroseconds = "originMicroseconds"
             case earlierOrigins = "earlierOrigins"
             case frozenMicroseconds = "frozenMicroseconds"
@@ -34,6 +35,7 @@ package struct ViewProgress: Sendable {
         package var buildCount: UInt64 = 0
         package var examinedRowCount: UInt64 = 0
         package var ignoredChangeCount: UInt64 = 0
+        package var rollup: RollupProgress?
         /// The origin of this refresh (see `ChangeOrigins`); nil if an earlier release committed it.
         package var originMicroseconds: Int64?
         /// The origins of the earlier refreshes that other views have yet to consume.
@@ -133,7 +135,7 @@ package struct ViewProgress: Sendable {
         var next: Position = next
         if next.index == 0 {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
-            (next.originMicroseconds, next.earlierOrigins) = (nil, nil)
+            (next.originMicroseconds, next.earlierOrigins, next.rollup) = (nil, nil, nil)
             (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
         }
         return PositionChange(

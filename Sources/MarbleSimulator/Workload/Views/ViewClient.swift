@@ -32,6 +32,9 @@ struct ViewClient {
                 context: context, node: draws.pickIfAny(context.cluster.nodes) ?? node)
             await withDiscardingTaskGroup { group in
                 for client in [self, other] { group.addTask { await client.refresh(view) } }
+                if view.isPublished, view.slot == 0 {
+                    group.addTask { await other.recompute(view) }
+                }
             }
         }
     }
@@ -126,6 +129,18 @@ struct ViewClient {
         let isCurrent =
             view.isPublished || !view.sources.contains { WorkloadPlan.views.contains($0.table) }
         if done != nil { await read(view, currentSince: isCurrent ? start : nil) }
+    }
+
+    /// The model has no frozen buckets, so this only forces a claimed refresh on this node.
+    private func recompute(_ view: MaterializedView) async {
+        let done: Void? = await context.read(
+            "a recomputation of view \(view.id)", on: node,
+            reasons: { _ in [.objectNotFound, .objectInUse, ModelEvaluator.failure.reason] }
+        ) {
+            try await $0.views.refresh(view)
+            try await $0.views.perform(BucketRecomputation(times: 0..<1, isForced: false), of: view)
+        }
+        if done != nil { await read(view) }
     }
 
     /// Returns whether it has read the rows together with their position.

@@ -1,0 +1,70 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQLProcess
+internal import MarbleViews
+
+/// Carries out the `RollupWork` of a refresh, after its other writes.
+struct FrozenBuckets {
+    private let refresh: ViewRefresh
+    private let work: RollupWork
+    private let plan: ViewPlan
+    private let workspace: ViewBuildWorkspace
+    private let run: FrozenRun
+
+    /// Nil if there is nothing to do.
+    init?(of refresh: ViewRefresh, sql: SQLService) throws {
+        let view = refresh.view
+        guard let work = refresh.rollup, work.pruningTime != nil || work.recomputation != nil,
+            case let program = try ViewProgram(view), let plan = program.plan
+        else { return nil }
+        let workspace = ViewBuildWorkspace(refresh, sql: sql, timeZone: program.timeZone)
+        let columns = try refresh.state.outline(of: view.table).schema.fields.map(\.name)
+        guard
+            let run = FrozenRun(
+                PlanRun(plan, view: (view.table, columns), stageTables: view.stageTables),
+                in: workspace)
+        else { return nil }
+        (self.refresh, self.work, self.plan) = (refresh, work, plan)
+        (self.workspace, self.run) = (workspace, run)
+    }
+
+    func maintain() async throws {
+        // A build has omitted these groups.
+        if refresh.changes != nil, let time = work.pruningTime {
+            try await run.pruneStages(frozenAt: time.microseconds)
+        }
+        guard let request = work.recomputation, request.result == nil else { return }
+        let table = refresh.view.table
+        let change: String
+        do {
+            try await checkRetention(for: request)
+            change = try await run.change(
+                recomputing: request.times, frozenAt: work.frozenTime.microseconds,
+                isPartitioned: refresh.state.outline(of: table).partitionBy != nil)
+        } catch var error as FlightError where !Task.isCancelled {
+            error.message = plan.namingColumns(in: error.message)
+            return request.finish(with: .failure(error))
+        }
+        try await workspace.apply(change, to: table)
+    }
+
+    /// Throws if a bucket would lose expired rows.
+    private func checkRetention(for request: BucketRecomputation) async throws {
+        if let cutoff = work.cutoff,
+            try await run.begins(request.times, before: cutoff.microseconds)
+        {
+            throw FlightError(
+                .failedPrecondition,
+                "retention removes the source's rows before \(cutoff.text); start the range at a later bucket, or lengthen the retention before the backfill"
+            )
+        }
+        guard !request.isForced, let cutoff = work.formerCutoff,
+            try await run.begins(request.times, before: cutoff.microseconds)
+        else { return }
+        throw FlightError(
+            .failedPrecondition,
+            "an earlier retention has removed the source's rows before \(cutoff.text); start the range at a later bucket, or restore all rows of the range and add FORCE"
+        )
+    }
+}
