@@ -28,6 +28,8 @@ typedef struct _duckdb_arrow_options *duckdb_arrow_options;
 typedef struct _duckdb_arrow_converted_schema *duckdb_arrow_converted_schema;
 typedef struct _duckdb_table_function *duckdb_table_function;
 typedef struct _duckdb_scalar_function *duckdb_scalar_function;
+typedef struct _duckdb_aggregate_function *duckdb_aggregate_function;
+typedef void *duckdb_aggregate_state;
 typedef struct _duckdb_bind_info *duckdb_bind_info;
 typedef struct _duckdb_init_info *duckdb_init_info;
 typedef struct _duckdb_function_info *duckdb_function_info;
@@ -85,6 +87,14 @@ typedef struct {
 
 typedef void (*duckdb_delete_callback_t)(void *data);
 typedef void (*duckdb_scalar_function_t)(duckdb_function_info info, duckdb_data_chunk input, duckdb_vector output);
+typedef idx_t (*duckdb_aggregate_state_size)(duckdb_function_info info);
+typedef void (*duckdb_aggregate_init_t)(duckdb_function_info info, duckdb_aggregate_state state);
+typedef void (*duckdb_aggregate_destroy_t)(duckdb_aggregate_state *states, idx_t count);
+typedef void (*duckdb_aggregate_update_t)(duckdb_function_info info, duckdb_data_chunk input, duckdb_aggregate_state *states);
+typedef void (*duckdb_aggregate_combine_t)(duckdb_function_info info, duckdb_aggregate_state *source,
+                                           duckdb_aggregate_state *target, idx_t count);
+typedef void (*duckdb_aggregate_finalize_t)(duckdb_function_info info, duckdb_aggregate_state *source, duckdb_vector result,
+                                            idx_t count, idx_t offset);
 typedef void (*duckdb_table_function_bind_t)(duckdb_bind_info info);
 typedef void (*duckdb_table_function_init_t)(duckdb_init_info info);
 typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_chunk output);
@@ -200,6 +210,24 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(duckdb_state, register_scalar_function, (duckdb_connection, duckdb_scalar_function))                 \
   F(void *, scalar_function_get_extra_info, (duckdb_function_info))                                      \
   F(void, scalar_function_set_error, (duckdb_function_info, const char *))                               \
+  F(void, scalar_function_set_special_handling, (duckdb_scalar_function))                                \
+  F(void, vector_assign_string_element_len, (duckdb_vector, idx_t, const void *, idx_t))                 \
+  F(duckdb_type, decimal_internal_type, (duckdb_logical_type))                                           \
+  F(duckdb_aggregate_function, create_aggregate_function, (void))                                        \
+  F(void, destroy_aggregate_function, (duckdb_aggregate_function *))                                     \
+  F(void, aggregate_function_set_name, (duckdb_aggregate_function, const char *))                        \
+  F(void, aggregate_function_add_parameter, (duckdb_aggregate_function, duckdb_logical_type))            \
+  F(void, aggregate_function_set_return_type, (duckdb_aggregate_function, duckdb_logical_type))          \
+  F(void, aggregate_function_set_functions,                                                              \
+    (duckdb_aggregate_function, duckdb_aggregate_state_size, duckdb_aggregate_init_t,                    \
+     duckdb_aggregate_update_t, duckdb_aggregate_combine_t, duckdb_aggregate_finalize_t))                \
+  F(void, aggregate_function_set_destructor, (duckdb_aggregate_function, duckdb_aggregate_destroy_t))    \
+  F(void, aggregate_function_set_special_handling, (duckdb_aggregate_function))                          \
+  F(void, aggregate_function_set_extra_info,                                                             \
+    (duckdb_aggregate_function, void *, duckdb_delete_callback_t))                                       \
+  F(void *, aggregate_function_get_extra_info, (duckdb_function_info))                                   \
+  F(void, aggregate_function_set_error, (duckdb_function_info, const char *))                            \
+  F(duckdb_state, register_aggregate_function, (duckdb_connection, duckdb_aggregate_function))           \
   F(duckdb_table_function, create_table_function, (void))                                                \
   F(void, destroy_table_function, (duckdb_table_function *))                                             \
   F(void, table_function_set_name, (duckdb_table_function, const char *))                                \

@@ -108,6 +108,7 @@ package final class SQLDatabase: @unchecked Sendable {
         try connection.run("SET GLOBAL errors_as_json = true")
         try SQLFileGuard.install(on: connection)
         try SequenceFunction.register(on: connection, for: self)
+        try StateFunctions.register(on: connection)
         try connection.run("SET enable_external_access = false")
         // A library without this setting still runs statements in UTC, and refuses other zones.
         try? connection.run("SET allowed_configs = ['TimeZone']")

@@ -51,6 +51,8 @@ final class RefreshWorkspace: Workspace {
         }
     }
 
+    var skipsBatches: Bool { ScanHooks.areAvailable }
+
     func changes(of table: String) -> ScratchTable? { sourceChanges[table] }
 
     // MARK: The node's tables

@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarbleSQLSyntax
+internal import MarbleViews
 
 /// What a client's SQL may contain. All clients share one DuckDB, so nothing may change its catalog or settings, reach a file,
 /// or read another statement's data. Whatever isn't listed is refused, including what a later DuckDB adds.
@@ -43,6 +44,8 @@ enum SQLAllowList {
             throw .unsupported("pragma_storage_info()", "DuckDB doesn't store the tables")
         }
         if let refused { throw refusal(of: refused) }
+        try refuseStateAggregates(
+            among: tree.hasOrderedAggregate ? tree.functions : tree.windowFunctions)
         guard tree.nodeTypes.allSatisfy({ !$0.hasSuffix("_NODE") || queryNodeTypes.contains($0) })
         else {
             throw .unsupported(
@@ -56,6 +59,16 @@ enum SQLAllowList {
         if let name = text.calledFunctions.first(where: refusedFunctions.contains) {
             throw refusal(of: name)
         }
+        try refuseStateAggregates(among: Set(text.calledFunctions))
+    }
+
+    /// A `StateAggregate` is safe only as the build of a view calls it.
+    private static func refuseStateAggregates(among names: Set<String>) throws(FlightError) {
+        guard let name = names.filter({ $0.hasPrefix(StateFunction.aggregatePrefix) }).min() else {
+            return
+        }
+        throw FlightError(
+            .invalidArgument, "\(name) is an internal function and can't be called directly")
     }
 
     private static func refusal(of function: String) -> FlightError {

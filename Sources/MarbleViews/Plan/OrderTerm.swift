@@ -2,7 +2,7 @@
 struct OrderTerm {
     var sql: String
     let isDescending: Bool
-    private let hasNullsFirst: Bool
+    let hasNullsFirst: Bool
 
     init(_ sql: String, isDescending: Bool = false, hasNullsFirst: Bool = false) {
         (self.sql, self.isDescending, self.hasNullsFirst) = (sql, isDescending, hasNullsFirst)

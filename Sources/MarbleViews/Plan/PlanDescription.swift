@@ -92,7 +92,7 @@ package struct PlanDescription {
             guard !states.areRecomputed else {
                 return ("group recomputation", "recomputes each group that changes")
             }
-            let causes = states.compactMap(\.loss).distinct
+            let causes = states.losses
             return (
                 "aggregate",
                 "merges the changes into the stored groups"

@@ -5,6 +5,13 @@ struct AggregatePlanner {
     private enum Function: String {
         case count, sum, avg, min, max, first, last
         case argMin = "arg_min", argMax = "arg_max"
+        case estimate = "approx_count_distinct"
+        /// Any `Statistic`.
+        case statistic = ""
+
+        var isDescending: Bool { [.max, .argMax, .last].contains(self) }
+        /// Whether it returns one argument at the extreme of another.
+        var selectsRow: Bool { [.argMin, .argMax, .first, .last].contains(self) }
 
         static let synonyms: [String: Function] = [
             "count_star": .count, "mean": .avg, "bool_and": .min, "bool_or": .max,
@@ -19,15 +26,28 @@ struct AggregatePlanner {
         var arguments: [Column]
         var filter: Column?
         var isDistinct: Bool
+        var statistic: Statistic?
+        var hasReserve: Bool = false
+        var range: AggregateState.Range?
 
-        /// Its arguments, of which the last is null for a row that doesn't count.
+        /// Whether it aggregates the rows of a grouping of its own.
+        var hasBranch: Bool { isDistinct || function == .estimate }
+
+        /// Its arguments, of which the last is null for a row that doesn't count, and then the column of its range.
         var inputs: [String] {
-            let conditions: [String] =
-                [filter].compactMap(\.self) + arguments.dropLast().map { "\($0) IS NOT NULL" }
-            let last: String = arguments.last ?? "true"
-            return arguments.dropLast() + [
-                conditions.isEmpty ? last : "CASE WHEN \(conditions.conjunction) THEN \(last) END"
-            ]
+            func value(_ own: String, requiring others: [Column]) -> String {
+                let conditions = [filter].compactMap(\.self) + others.map { "\($0) IS NOT NULL" }
+                return conditions.isEmpty
+                    ? own : "CASE WHEN \(conditions.conjunction) THEN \(own) END"
+            }
+            guard function != .statistic else {
+                return arguments.map { own in value(own, requiring: arguments.filter { $0 != own })
+                }
+            }
+            let results = Array(arguments.dropLast())
+            let keepsNulls = function == .first || function == .last
+            return results + [value(arguments.last ?? "true", requiring: keepsNulls ? [] : results)]
+                + [range?.column].compactMap(\.self)
         }
     }
 
@@ -56,7 +76,9 @@ struct AggregatePlanner {
                     "\(call.function)() of the outer query within a subquery")
             }
         }
-        let functions: [Function] = lifted.compactMap(Self.function)
+        let functions: [Function] = lifted.compactMap(Self.function).filter {
+            expressions.query.functions.usesVersion2 || $0 != .statistic && $0 != .estimate
+        }
         guard functions.count == lifted.count, query.functions.isIncremental else {
             calls = nil
             return
@@ -71,32 +93,70 @@ struct AggregatePlanner {
             let order: [Column] = call.orders.map { _ in columns.removeFirst() }
             let type: String = builder.plan.type(of: arguments.first ?? "")
             let isSum: Bool = function == .sum || function == .avg
+            let terms = zip(order, call.orders).compactMap { OrderTerm(parsing: $0 + $1.direction) }
+            let range = range(of: function, arguments: arguments, order: terms.first)
             if function == .sum && type == "BOOLEAN" {
                 arguments = try await builder.define(
                     ["CAST(\(arguments[0]) AS INTEGER)"], on: &node)
             } else if isSum && Self.sumMerge(of: type) == nil
                 || Self.logical.contains(call.function) && type != "BOOLEAN"
+                || function == .statistic
+                    && arguments.contains(where: {
+                        Self.sumMerge(of: builder.plan.type(of: $0)) == nil
+                    })
                 || !order.allSatisfy(builder.plan.isPlainlyOrdered)
             {
                 calls = nil
             } else if !order.isEmpty {
-                // Neither is ever null, so `arg_min` and `arg_max` skip no row.
-                arguments = try await builder.define(
-                    [
-                        "[\(arguments[0])]",
-                        zip(order, call.orders).compactMap { OrderTerm(parsing: $0 + $1.direction) }
-                            .sortKey,
-                    ], on: &node)
+                arguments += try await builder.define([terms.sortKey], on: &node)
             }
             let filter: Column? = call.child("filter").map { _ in columns.removeFirst() }
             calls?.append(
                 Call(
                     function: function, arguments: arguments, filter: filter,
-                    isDistinct: call.flag("distinct") && (isSum || function == .count)))
+                    isDistinct: call.flag("distinct")
+                        && (isSum || function == .count || function == .statistic),
+                    statistic: Statistic(function: call.function), range: range))
+        }
+    }
+
+    private func range(of function: Function, arguments: [Column], order: OrderTerm?)
+        -> AggregateState.Range?
+    {
+        guard let column = order?.sql ?? arguments.last,
+            builder.plan.isTime(column) || builder.plan.isInteger(column)
+        else { return nil }
+        return AggregateState.Range(
+            column: column, isDescending: function.isDescending != (order?.isDescending ?? false),
+            hasNullsFirst: order.map { $0.hasNullsFirst != function.isDescending } ?? false)
+    }
+
+    /// The calls for one grouping; nil if its groups are recomputed.
+    private func calls(by keys: [Column]) -> [Call]? {
+        let sketchCount = calls?.count { $0.function == .estimate } ?? 0
+        // Sketches must leave room for the stages that the query can't do without.
+        guard
+            sketchCount == 0
+                || builder.plan.stages.count + SketchPlanner.stageCount * sketchCount
+                    <= PlanPruner.stageCountMax / 2
+        else { return nil }
+        // A time bucket bounds its groups, and a rollup's ingestion matters more than its corrections.
+        let hasReserves = query.functions.usesVersion2 && !keys.contains(where: builder.plan.isTime)
+        return calls?.map { call in
+            var call = call
+            call.hasReserve =
+                hasReserves && (call.function.selectsRow || [.min, .max].contains(call.function))
+                && call.arguments.allSatisfy { ReserveValue.supports($0, in: builder.plan) }
+            if !call.hasReserve { call.range = nil }
+            return call
         }
     }
 
     private static func function(of call: Syntax) -> Function? {
+        if let count = Statistic(function: call.function)?.argumentCount {
+            return call.orders.isEmpty && call.arguments.count == count
+                && (count == 1 || !call.flag("distinct")) ? .statistic : nil
+        }
         guard let function = Function(rawValue: call.function) ?? Function.synonyms[call.function],
             call.orders.isEmpty || [.first, .last].contains(function) && !call.flag("distinct")
         else { return nil }
@@ -115,9 +175,14 @@ struct AggregatePlanner {
     func plan(_ node: inout Node, by own: [Column]) async throws -> [String] {
         let keys: [Column] = (query.domain + own).distinct
         var (states, values): ([AggregateState], [String]) = ([], [])
-        if let calls {
-            for (call, inputs) in zip(calls, try await inputs(of: calls, on: &node, by: keys)) {
-                values.append(try await value(of: call.function, inputs, &states))
+        if let calls = calls(by: keys) {
+            let all = zip(calls, try await inputs(of: calls, on: &node, by: keys))
+            for (call, inputs) in all {
+                let value = try await value(of: call, inputs, &states)
+                values.append(value)
+                guard call.hasReserve else { continue }
+                let results = all.filter { $0.0.hasReserve && $0.0.function.selectsRow }
+                addReserve(to: value, of: call, inputs, results: results.map { $0.1[0] }, &states)
             }
         } else {
             values = try await builder.newColumns(for: texts)
@@ -143,7 +208,7 @@ struct AggregatePlanner {
     private func inputs(of calls: [Call], on node: inout Node, by keys: [Column]) async throws
         -> [[Column]]
     {
-        let plain: [String] = calls.flatMap { $0.isDistinct ? ["NULL"] : $0.inputs }
+        let plain: [String] = calls.flatMap { $0.hasBranch ? ["NULL"] : $0.inputs }
         var branches: [(node: Node, expressions: [String])] = [(node, plain)]
         for argument in calls.filter(\.isDistinct).map({ $0.arguments[0] }).distinct {
             var (branch, states): (Node, [AggregateState]) = (node, [])
@@ -161,6 +226,15 @@ struct AggregatePlanner {
             try builder.group(&branch, by: keys + [argument], states: states)
             branches.append((branch, expressions))
         }
+        for value in calls.filter({ $0.function == .estimate }).map({ $0.inputs[0] }).distinct {
+            var branch = node
+            let weight = try await SketchPlanner(builder: builder).registers(
+                of: value, on: &branch, by: keys)
+            let expressions = calls.flatMap { call in
+                call.inputs.map { call.function == .estimate && $0 == value ? weight : "NULL" }
+            }
+            branches.append((branch, expressions))
+        }
         var columns: [Column]
         if branches.count > 1 {
             (node, columns) = try await builder.union(branches, keeping: keys)
@@ -170,8 +244,36 @@ struct AggregatePlanner {
         return calls.map { $0.inputs.map { _ in columns.removeFirst() } }
     }
 
+    /// - Parameter results: those of all calls that select a row. Their hash makes these calls agree among tied rows.
+    private func addReserve(
+        to column: Column, of call: Call, _ inputs: [Column], results: [Column],
+        _ states: inout [AggregateState]
+    ) {
+        let plan = builder.plan
+        guard let owner = states.firstIndex(where: { $0.column == column && $0.reserve == nil })
+        else { return }
+        // The encoding of a value depends on its type. A stage stores a UUID as a string.
+        func cast(_ input: Column, like state: Column) -> String {
+            let type = plan.type(of: state)
+            return "CAST(\(input) AS \(type == "UUID" ? "VARCHAR" : type))"
+        }
+        var arguments = [cast(inputs[0], like: column)]
+        if let extreme = states[owner].extreme {
+            let hash = "hash(\(results.distinct.map { cast($0, like: $0) }.list))"
+            arguments = [cast(inputs[1], like: extreme), hash] + arguments
+        }
+        let name = StateFunction.reserve(
+            isDescending: call.function.isDescending, hasResult: call.function.selectsRow)
+        var reserve = AggregateState(
+            column: builder.newColumn("BLOB"), call: "\(name)(\(arguments.list))", merge: .reserve,
+            range: call.range)
+        reserve.range?.column = inputs[inputs.count - 1]
+        states[owner].reserve = reserve.column
+        states.append(reserve)
+    }
+
     /// Adds the states that a call needs.
-    private func value(of function: Function, _ inputs: [Column], _ states: inout [AggregateState])
+    private func value(of own: Call, _ inputs: [Column], _ states: inout [AggregateState])
         async throws -> String
     {
         func state(_ call: String, _ merge: AggregateState.Merge?, extreme: Column? = nil)
@@ -183,20 +285,41 @@ struct AggregatePlanner {
                 AggregateState(column: column, call: call, merge: merge, extreme: extreme))
             return column
         }
-        let (call, type): (String, String) = (
-            "\(function.rawValue)(\(inputs.list))", builder.plan.type(of: inputs[0])
-        )
+        func value(of statistic: Statistic) async throws -> String {
+            let count = try await state("count(\(inputs[0]))", .exactSum)
+            return statistic.value(of: inputs, count: count) { call in
+                if let known = states.first(where: { $0.call == call }) { return known.column }
+                let column = builder.newColumn("BLOB")
+                states.append(AggregateState(column: column, call: call, merge: .unroundedSum))
+                return column
+            }
+        }
+        let (function, type) = (own.function, builder.plan.type(of: inputs[0]))
+        let (extreme, selection): (AggregateState.Merge, AggregateState.Merge) =
+            function.isDescending ? (.max, .argMax) : (.min, .argMin)
         switch function {
-        case .count: return try await state(call, .exactSum)
-        case .min: return try await state(call, .min)
-        case .max: return try await state(call, .max)
-        case .argMin:
-            return try await state(call, .argMin, extreme: state("min(\(inputs[1]))", .min))
-        case .argMax:
-            return try await state(call, .argMax, extreme: state("max(\(inputs[1]))", .max))
-        case .first: return try await value(of: .argMin, inputs, &states) + "[1]"
-        case .last: return try await value(of: .argMax, inputs, &states) + "[1]"
-        case .sum, .avg:
+        case .count: return try await state("count(\(inputs[0]))", .exactSum)
+        case .min, .max: return try await state("\(extreme.rawValue)(\(inputs[0]))", extreme)
+        case .argMin, .argMax, .first, .last:
+            let (name, result, key) = (selection.rawValue, inputs[0], inputs[1])
+            let best = try await state("\(extreme.rawValue)(\(key))", extreme)
+            guard function == .first || function == .last else {
+                return try await state("\(name)(\(result), \(key))", selection, extreme: best)
+            }
+            // A list is never null, so no row is skipped. Release 0.4.0 also needs it to merge the state.
+            let list = "\(name)([\(result)], \(key))"
+            return own.hasReserve
+                ? try await state(list + "[1]", selection, extreme: best)
+                : try await state(list, selection, extreme: best) + "[1]"
+        case .estimate:
+            return try await SketchPlanner.estimate(
+                count: state("count(\(inputs[0]))", .exactSum),
+                sum: state("sum(\(inputs[0]))", .exactSum))
+        case .sum, .avg, .statistic:
+            if let statistic = own.statistic { return try await value(of: statistic) }
+            if query.functions.usesVersion2, Self.sumMerge(of: type) == .floatSum {
+                return try await value(of: function == .sum ? .sum : .mean)
+            }
             let (count, sum): (Column, Column) = try await (
                 state("count(\(inputs[0]))", .exactSum),
                 state("sum(\(inputs[0]))", Self.sumMerge(of: type))

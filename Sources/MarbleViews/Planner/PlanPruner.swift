@@ -42,7 +42,7 @@ struct PlanPruner {
                 keys + [all[0].column]
                     + all.filter { kept.contains($0.column) }.flatMap(\.dependencies))
             let states: [AggregateState] = all.filter { kept.contains($0.column) }
-            read = Set(keys + states.flatMap(\.call.columns))
+            read = Set(keys + states.flatMap(\.inputs))
             plan.operators[node].kind = .aggregate(input: input, keys: keys, states: states)
         case .window(let window):
             read = kept.subtracting(window.definitions.map(\.column)).union(

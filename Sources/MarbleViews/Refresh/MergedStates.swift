@@ -1,126 +1,154 @@
 internal import MarbleArrow
 internal import MarbleStore
 
-/// Merges counts, sums and extremes in memory, with the result of `StageSQL.merging`. A query would cost several times as much.
+/// Merges states in memory, like `StageSQL.merging`, whose query costs several times as much. It also replaces a removed extreme
+/// from its reserve.
 struct MergedStates {
-    /// The positions of a group's stored, new and removed states; -1 for those that it lacks.
-    private typealias Places = SIMD3<Int>
+    private let states: [AggregateState]
+    /// The keys of the groups that remain.
+    private var keys: WeightedBatch
+    private var rowCounts: [Int64] = []
+    private var fields: [Column: ArrowField] = [:]
+    /// All states but the reserves.
+    private var values: [Column: ArrowArray] = [:]
+    private var reserves: [Column: [[UInt8]]] = [:]
+    /// The groups whose entry in `values` may belong to a removed row.
+    private var lost: [Column: [Int]] = [:]
 
-    private var groups: [Places] = []
-    /// Whether each group must be recomputed.
-    private var losses: [Bool] = []
-    /// The last sums that were merged.
-    private var sums: [Int128] = []
+    /// Reading groups again costs less than a search, if they have fewer rows than this, each or together.
+    private static let searchedRowCountMin: (each: Int64, together: Int64) = (32, 1000)
 
     /// Nil if a state has another kind or type, or if a sum overflows.
-    static func rows(
+    init?(
         _ states: [AggregateState], of stage: StageSQL, old: WeightedBatch, partial: WeightedBatch
-    ) throws -> WeightedBatch? {
-        let keys = ["marble_key"] + stage.keys
-        guard states.allSatisfy({ $0.extreme == nil && stage.plan.isPlainlyOrdered($0.column) }),
-            let all = try WeightedBatch.union([old, partial]),
-            var result = all.selecting(keys, as: keys)
+    )
+        throws
+    {
+        let names = ["marble_key"] + stage.keys
+        guard let all = try WeightedBatch.union([old, partial]),
+            let keys = all.selecting(names, as: names)
         else { return nil }
+        (self.states, self.keys) = (states, keys)
         let firsts = DistinctRows.firstPositions(in: [all.columns[0]], rowCount: all.weights.count)
-        var places = [Places](repeating: Places(repeating: -1), count: firsts.count)
+        var places = [AlignedStates.Places](repeating: .init(repeating: -1), count: firsts.count)
+        var counts = [Int64](repeating: 0, count: firsts.count)
+        let terms: [Int64] = AlignedStates.numbers(of: all.columns[names.count])
         for row in firsts.indices {
             let side = row < old.weights.count ? 0 : all.weights[row] > 0 ? 1 : 2
             places[Int(firsts[row])][side] = row
+            counts[Int(firsts[row])] += side == 2 ? -terms[row] : terms[row]
         }
-        let kept = firsts.indices.filter { firsts[$0] == $0 }
-        try result.keep(kept)
-        var merged = MergedStates(groups: kept.map { places[$0] }, losses: kept.map { _ in false })
-        var remaining: [Int]?
-        for (position, state) in zip(keys.count..., states) {
-            guard let values = try merged.merge(all.columns[position], by: state.merge) else {
-                return nil
+        let kept = firsts.indices.filter {
+            firsts[$0] == $0 && (names.count == 1 || counts[$0] > 0)
+        }
+        try self.keys.keep(kept)
+        rowCounts = kept.map { counts[$0] }
+        let aligned = AlignedStates(groups: kept.map { places[$0] })
+        var extremes: [Column: (rows: [Int], lost: [Int])] = [:]
+        for (position, state) in zip(names.count..., states) {
+            let (own, column) = (all.columns[position], state.column)
+            fields[column] = all.fields[position]
+            switch state.merge {
+            case .exactSum, .bitSet: values[column] = try aligned.exactSums(own)
+            case .unroundedSum:
+                let sums = aligned.map(own) { FloatSum(old: $1, new: $2, removed: $3)?.bytes }
+                guard !sums.contains(nil) else { return nil }
+                values[column] = try ReserveValue.array(of: sums, as: own.type)
+            case .reserve where own.type == .binary:
+                reserves[column] = aligned.map(own) { [rowCounts] in
+                    Reserve($1).merging(
+                        new: Reserve($2), removed: Reserve($3), rowCount: Int(rowCounts[$0]))
+                }
+                continue
+            case .min, .max:
+                guard ReserveValue.supports(column, in: stage.plan) else { return nil }
+                extremes[column] = aligned.extremes(own, isDescending: state.merge == .max)
+                fallthrough
+            case .argMin, .argMax:
+                guard let extreme = extremes[state.extreme ?? column] else { return nil }
+                (values[column], lost[column]) = (try own.take(rows: extreme.rows), extreme.lost)
+            case .floatSum, .reserve, nil: return nil
             }
-            result.add(values, named: [state.column], metadata: all.fields[position].metadata)
-            remaining = remaining ?? kept.indices.filter { keys.count == 1 || merged.sums[$0] > 0 }
+            guard values[column] != nil else { return nil }
         }
-        result.weights = merged.losses.map { $0 ? 0 : 1 }
-        try result.keep(remaining ?? [])
+    }
+
+    /// The keys of the groups that need more values in a reserve; nil if recomputing them is cheaper.
+    func groups(lacking reserve: AggregateState) throws -> WeightedBatch? {
+        let groups = exhausted(reserve).filter { rowCounts[$0] >= Self.searchedRowCountMin.each }
+        guard groups.reduce(0, { $0 + rowCounts[$1] }) >= Self.searchedRowCountMin.together else {
+            return nil
+        }
+        var result = keys
+        try result.keep(groups)
         return result
     }
 
-    private mutating func merge(_ values: ArrowArray, by merge: AggregateState.Merge?) throws
-        -> ArrowArray?
+    /// - Parameter found: the result of `StageSQL.refilling`, for all rows up to some value.
+    mutating func refill(_ reserve: AggregateState, from found: WeightedBatch) {
+        func bytes(_ array: ArrowArray, _ row: Int) -> [UInt8] {
+            array.withBytes(at: row) { Array($0) }
+        }
+        let groups = Dictionary(
+            uniqueKeysWithValues: exhausted(reserve).map { (bytes(keys.columns[0], $0), $0) })
+        for row in found.weights.indices {
+            guard let group = groups[bytes(found.columns[0], row)] else { continue }
+            var best = bytes(found.columns[1], row)
+            best[0] |= Reserve.truncatedFlag
+            reserves[reserve.column]?[group] = best
+        }
+    }
+
+    private func exhausted(_ reserve: AggregateState) -> [Int] {
+        guard let owner = states.first(where: { $0.reserve == reserve.column }),
+            let own = reserves[reserve.column]
+        else { return [] }
+        return lost[owner.column, default: []].filter {
+            own[$0].withUnsafeBytes { Reserve($0).isExhausted }
+        }
+    }
+
+    /// The new rows of the stage. A group that must be recomputed has the weight 0.
+    mutating func rows() throws -> WeightedBatch {
+        for state in states { try restore(state) }
+        var result = keys
+        for column in states.map(\.column) {
+            guard
+                let array = try values[column]
+                    ?? ReserveValue.array(of: reserves[column] ?? [], as: .binary)
+            else { preconditionFailure("every state has been merged") }
+            result.add(array, named: [column], metadata: fields[column]?.metadata ?? [:])
+        }
+        result.weights = rowCounts.map { _ in 1 }
+        for group in lost.values.joined() { result.weights[group] = 0 }
+        return result
+    }
+
+    /// Replaces a state's lost values with the first entries of its reserve.
+    private mutating func restore(_ state: AggregateState) throws {
+        guard let own = state.reserve.flatMap({ reserves[$0] }) else { return }
+        var (groups, extremes, results): ([Int], [[UInt8]?], [[UInt8]?]) = ([], [], [])
+        for group in lost[state.column, default: []] {
+            own[group].withUnsafeBytes { bytes in
+                guard case let reserve = Reserve(bytes), !reserve.isExhausted else { return }
+                groups.append(group)
+                extremes.append(reserve.entry.map { Array($0.key) })
+                results.append(reserve.entry?.result)
+            }
+        }
+        try replace(state.extreme ?? state.column, in: groups, with: extremes)
+        if state.extreme != nil { try replace(state.column, in: groups, with: results) }
+    }
+
+    private mutating func replace(_ column: Column, in groups: [Int], with encoded: [[UInt8]?])
+        throws
     {
-        switch (merge, values.type) {
-        case (.exactSum, .int64): return try sum(values, as: Int64.self, limit: .max)
-        case (.exactSum, .decimal128(38, _)):
-            return try sum(
-                values, as: Int128.self, limit: 99_999_999_999_999_999_999_999_999_999_999_999_999)
-        case (.min, _), (.max, _):
-            guard let isLess = Self.order(of: values) else { return nil }
-            return try extreme(values, by: merge == .min ? isLess : { isLess($1, $0) })
-        default: return nil
-        }
-    }
-
-    private mutating func sum<Number: FixedWidthInteger & BitwiseCopyable>(
-        _ values: ArrowArray, as _: Number.Type, limit: Number
-    ) throws -> ArrowArray? {
-        let numbers: [Number] = Self.numbers(of: values)
-        func term(_ row: Int) -> Number { row < 0 || values.isNull(row) ? 0 : numbers[row] }
-        var results: [Number] = []
-        for group in groups {
-            let rest = term(group[0]).subtractingReportingOverflow(term(group[2]))
-            let (sum, overflows) = rest.partialValue.addingReportingOverflow(term(group[1]))
-            guard !rest.overflow, !overflows, sum.magnitude <= limit.magnitude else { return nil }
-            results.append(sum)
-        }
-        sums = results.map { Int128($0) }
-        return try ArrowArray(
-            type: values.type, length: results.count, validity: nil,
-            buffers: [results.withUnsafeBytes { ArrowBuffer(copying: $0) }], validation: .structure)
-    }
-
-    private mutating func extreme(_ values: ArrowArray, by precedes: (Int, Int) -> Bool) throws
-        -> ArrowArray
-    {
-        func has(_ row: Int) -> Bool { row >= 0 && !values.isNull(row) }
-        var rows: [Int] = []
-        for (number, group) in groups.enumerated() {
-            let (old, new, removed) = (group[0], group[1], group[2])
-            // Of equal values such as 0.0 and −0.0, the new one certainly exists.
-            let isNew = has(new) && !(has(old) && precedes(old, new))
-            rows.append(isNew ? new : old >= 0 ? old : group.max())
-            if !isNew, has(old), has(removed), !precedes(old, removed) { losses[number] = true }
-        }
-        return try values.take(rows: rows)
-    }
-
-    /// Compares two rows as DuckDB does.
-    private static func order(of values: ArrowArray) -> ((Int, Int) -> Bool)? {
-        func order<Number: Comparable & BitwiseCopyable>(_: Number.Type) -> (Int, Int) -> Bool {
-            let numbers: [Number] = numbers(of: values)
-            // NaN, which differs from itself, is the greatest number.
-            return {
-                numbers[$0] == numbers[$0]
-                    && (numbers[$0] < numbers[$1] || numbers[$1] != numbers[$1])
-            }
-        }
-        switch values.type {
-        case .int32, .date32: return order(Int32.self)
-        case .int64, .timestamp: return order(Int64.self)
-        case .decimal128: return order(Int128.self)
-        case .float64: return order(Double.self)
-        case .utf8:
-            return { row, other in
-                values.withBytes(at: row) { bytes in
-                    values.withBytes(at: other) { bytes.lexicographicallyPrecedes($0) }
-                }
-            }
-        default: return nil
-        }
-    }
-
-    private static func numbers<Number: BitwiseCopyable>(of array: ArrowArray) -> [Number] {
-        array.values.withUnsafeBytes { bytes in
-            (array.offset..<array.offset + array.length).map {
-                bytes.loadUnaligned(fromByteOffset: $0 * MemoryLayout<Number>.size, as: Number.self)
-            }
-        }
+        guard !groups.isEmpty, let old = values[column],
+            let new = try ReserveValue.array(of: encoded, as: old.type)
+        else { return }
+        var rows = Array(0..<old.length)
+        for (row, group) in zip(old.length..., groups) { rows[group] = row }
+        values[column] = try ArrowArray.concatenate([old, new]).take(rows: rows)
+        lost[column]?.removeAll { rows[$0] != $0 }
     }
 }

@@ -26,9 +26,12 @@ struct StageRun {
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
         let merged: ScratchTable
         if let old = old.rows, let partial = partial.rows,
-            let rows = try MergedStates.rows(states, of: stage, old: old, partial: partial)
+            var known = try MergedStates(states, of: stage, old: old, partial: partial)
         {
-            merged = try await workspace.store(rows)
+            for state in states {
+                try await ReserveProbe(run: self, change: change).refill(state, in: &known)
+            }
+            merged = try await workspace.store(known.rows())
         } else {
             merged = try await workspace.store(
                 stage.merging(
@@ -39,8 +42,8 @@ struct StageRun {
         if merged.rowCount > merged.insertedCount {
             let groups = try await union.of(
                 [Part(table: merged, only: 0)], as: stage.keys, cancels: false)
-            parts.append(
-                Part(table: try await workspace.store(stage.computing(from: input(for: groups)))))
+            let rows = try await stage.computing(from: input(for: groups), isRefill: groups.isSmall)
+            parts.append(Part(table: try await workspace.store(rows)))
         }
         return try await union.of(parts, as: stage.columns, cancels: false)
     }

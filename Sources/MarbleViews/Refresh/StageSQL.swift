@@ -42,14 +42,22 @@ package struct StageSQL {
     }
 
     /// The table's rows for all rows of some groups or partitions.
-    func computing(from input: String) -> String {
+    ///
+    /// - Parameter isRefill: whether they are few groups that get larger reserves.
+    func computing(from input: String, isRefill: Bool = false) -> String {
         if let ordered = OrderedSQL(node, in: plan) { return ordered.computing(from: input) }
         var (items, clauses): ([String], String) = (primaryKey.isEmpty ? [] : [key], "")
         switch plan[node].kind {
         case .aggregate(_, _, let states):
-            (items, clauses) = (
-                items + keys + states.map { "\($0.call) AS \($0.column)" }, keys.clause("GROUP BY")
-            )
+            items += keys
+            for state in states {
+                let call =
+                    state.merge == .reserve
+                    ? "\(StateFunction.mergeReserves)(\(Self.call(of: state, isRefill: isRefill)), NULL, NULL, count(*))"
+                    : state.call
+                items.append("\(call) AS \(state.column)")
+            }
+            clauses = keys.clause("GROUP BY")
         case .window(let window):
             items +=
                 primaryKey.dropFirst().map { "\(window.rowNumber) AS \($0)" } + passedColumns
@@ -60,6 +68,19 @@ package struct StageSQL {
         default: break
         }
         return OperatorSQL.select(items, weight: "1", from: "(\(input))") + clauses
+    }
+
+    /// The key and one reserve of each group, for some of its rows.
+    func refilling(_ reserve: AggregateState, from input: String, isFew: Bool) -> String {
+        OperatorSQL.select(
+            [key, "\(Self.call(of: reserve, isRefill: isFew)) AS \(reserve.column)"], weight: "1",
+            from: "(\(input))") + keys.clause("GROUP BY")
+    }
+
+    private static func call(of reserve: AggregateState, isRefill: Bool) -> String {
+        guard isRefill else { return reserve.call }
+        return reserve.call.replacing(
+            "(", with: StateFunction.refilledSuffix + "(", maxReplacements: 1)
     }
 
     /// The partitions of a top-N that may need a row that isn't stored. No such row precedes the last stored one.
@@ -92,10 +113,11 @@ package struct StageSQL {
 
     /// For each group of a change, the states of its new rows, and those of its removed rows.
     func partial(_ change: String, states: [AggregateState], hasRemovals: Bool) -> String {
-        guard hasRemovals || keys.isEmpty else { return computing(from: change) }
+        let isWeighted = hasRemovals || keys.isEmpty
         return OperatorSQL.select(
-            [key] + keys + states.map { "\($0.call) AS \($0.column)" }, from: "(\(change))")
-            + (keys + ["marble_w"]).clause("GROUP BY")
+            [key] + keys + states.map { "\($0.call) AS \($0.column)" },
+            weight: isWeighted ? "marble_w" : "1", from: "(\(change))")
+            + (keys + (isWeighted ? ["marble_w"] : [])).clause("GROUP BY")
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.
@@ -106,8 +128,13 @@ package struct StageSQL {
         var (merged, losses): ([String], [String]) = ([], [])
         for state in states {
             let (value, function): (String, String) = (state.column, state.merge?.rawValue ?? "")
+            let sides = [2, 1, -1].map { "any_value(\(value)) FILTER (marble_w = \($0))" }.list
             switch state.merge {
-            case .exactSum, nil:
+            case .unroundedSum: merged.append("\(StateFunction.mergeSums)(\(sides))")
+            case .reserve:
+                merged.append(
+                    "\(StateFunction.mergeReserves)(\(sides), CAST(\(merged[0]) AS BIGINT))")
+            case .exactSum, .bitSet, nil:
                 merged.append(
                     hasRemovals
                         ? "sum(CASE WHEN marble_w > 0 THEN \(value) ELSE -\(value) END)"
@@ -130,7 +157,8 @@ package struct StageSQL {
                     "\(extreme) IS NOT NULL AND \(extreme) IS NOT DISTINCT FROM \(extreme) FILTER (marble_w < 0)\(replaced)"
                 )
             case .argMin, .argMax:
-                merged.append("\(function)(\(value), \(state.extreme ?? ""))\(added)")
+                // In a list, a null result isn't skipped.
+                merged.append("(\(function)([\(value)], \(state.extreme ?? ""))\(added))[1]")
             }
         }
         let rows = [

@@ -2,6 +2,9 @@ package import MarbleArrow
 
 /// The snapshot on which a refresh runs its queries. They see the refresh's earlier writes.
 package protocol Workspace {
+    /// Whether a query's conditions let its scans skip batches.
+    var skipsBatches: Bool { get }
+
     /// Nil if a source has no changes. They have its used columns, `"marble:time"` and `"marble:weight"`.
     func changes(of table: String) -> ScratchTable?
 
