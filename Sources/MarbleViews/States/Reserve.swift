@@ -32,7 +32,14 @@ package struct Reserve {
         private static func compare(_ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer)
             -> Int
         {
-            for place in 0..<min(one.count, other.count) where one[place] != other[place] {
+            let count = min(one.count, other.count)
+            if count >= 8 {
+                let (own, others) = (
+                    one.loadUnaligned(as: UInt64.self), other.loadUnaligned(as: UInt64.self)
+                )
+                if own != others { return own.bigEndian < others.bigEndian ? -1 : 1 }
+            }
+            for place in (count >= 8 ? 8 : 0)..<count where one[place] != other[place] {
                 return Int(one[place]) - Int(other[place])
             }
             return one.count - other.count

@@ -12,26 +12,23 @@ package struct ReserveAccumulator {
 
     private var start: UnsafeMutableRawPointer { memory + Self.headerByteCount }
     private var end: Int { Int(memory.loadUnaligned(as: UInt16.self)) }
-    /// The position of the last entry, if the reserve is truncated.
+    /// The position of the last entry.
     private var last: Int { Int(memory.loadUnaligned(fromByteOffset: 2, as: UInt16.self)) }
 
     package var bytes: UnsafeRawBufferPointer { .init(start: start, count: end) }
 
     package func initialize(isDescending: Bool) {
         start.storeBytes(of: isDescending ? Reserve.descendingFlag : 0, as: UInt8.self)
-        keep(1, isTruncated: false)
+        set(end: 1, last: 1)
     }
 
     package func add(_ new: Reserve.Entry) {
         var reserve = Reserve(bytes)
         let isDescending = reserve.isDescending
-        if reserve.isTruncated {
-            reserve.offset = last
-            guard let worst = reserve.entry,
-                new.compared(with: worst, isDescending: isDescending) <= 0
-            else { return }
-            reserve.offset = 1
-        }
+        reserve.offset = last
+        let order = reserve.entry.map { new.compared(with: $0, isDescending: isDescending) } ?? 1
+        guard order <= 0 || !reserve.isTruncated else { return }
+        reserve.offset = order < 0 ? 1 : order == 0 ? last : end
         while let entry = reserve.entry, entry.compared(with: new, isDescending: isDescending) < 0 {
             reserve.offset += entry.byteCount
         }
@@ -44,7 +41,8 @@ package struct ReserveAccumulator {
         let kept = min(needed, byteCountMax)
         (start + next).copyMemory(from: start + place, byteCount: kept - next)
         new.write(count: 1, to: start + place)
-        keep(kept, isTruncated: kept < needed)
+        guard kept == needed else { return keep(kept, from: place, isTruncated: true) }
+        set(end: needed, last: order > 0 ? place : last + new.byteCount)
     }
 
     package func add(_ other: ReserveAccumulator) {
@@ -60,17 +58,23 @@ package struct ReserveAccumulator {
     }
 
     /// Keeps the whole entries within some bytes.
-    private func keep(_ byteCount: Int, isTruncated: Bool) {
+    ///
+    /// - Parameter known: the position of one of them.
+    private func keep(_ byteCount: Int, from known: Int = 1, isTruncated: Bool) {
         if isTruncated {
             start.storeBytes(of: start.load(as: UInt8.self) | Reserve.truncatedFlag, as: UInt8.self)
         }
         var (reserve, last) = (Reserve(.init(start: start, count: byteCount)), 1)
-        if !reserve.isTruncated { reserve.offset = byteCount }
+        reserve.offset = known
         while let entry = reserve.entry {
             last = reserve.offset
             reserve.offset += entry.byteCount
         }
-        memory.storeBytes(of: UInt16(reserve.offset), as: UInt16.self)
+        set(end: reserve.offset, last: last)
+    }
+
+    private func set(end: Int, last: Int) {
+        memory.storeBytes(of: UInt16(end), as: UInt16.self)
         memory.storeBytes(of: UInt16(last), toByteOffset: 2, as: UInt16.self)
     }
 }

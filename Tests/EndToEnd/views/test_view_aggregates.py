@@ -59,7 +59,7 @@ def test_statistics_and_estimates_read_only_the_changes(db):
     assert "recomputes" not in str(db.sql("explain refresh materialized view v"))
     changes = insert(20_000, 20_005), "update t set x = x + 1 where id < 5", "delete from t where id < 9"
     follow(db, *changes, examined_max=1000)
-    follow(db, "delete from t where id % 3 > 0", "delete from t where id > 100", "delete from t")
+    follow(db, "delete from t where id % 3 > 0", "delete from t where id > 100", "delete from t where id >= 0")
 
 
 @pytest.mark.parametrize("further", [[], [IN_SQL]])
@@ -147,12 +147,13 @@ def test_calls_agree_on_one_of_tied_rows(db):
 
 
 def test_steady_expiry_reads_only_the_oldest_rows(db):
-    for first in range(0, 400_000, 20_000):
-        db.run(insert(first, first + 20_000))
+    for first in range(0, 600_000, 50_000):
+        db.run(insert(first, first + 50_000))
     create(db, ["min(time)", "max(x)", "avg(x)"])
     create(db, ["first(x order by time)"], "opening")
     create(db, ["min(id)"], "whole", key="0")
-    follow(db, *(f"delete from t where id < {end}" for end in (2000, 4000, 6000)), examined_max=150_000)
+    # Each range examines a whole batch.
+    follow(db, *(f"delete from t where id < {end}" for end in (2000, 4000, 6000)), examined_max=300_000)
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
