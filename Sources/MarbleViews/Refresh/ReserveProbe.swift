@@ -17,7 +17,7 @@ struct ReserveProbe {
         let skipsRows = PlanAccess(plan).reads(by: lookup).contains {
             if case .source = $0.table { $0.range != nil } else { false }
         }
-        guard skipsRows else { return }
+        guard skipsRows, run.workspace.skipsBatches else { return }
         var groups = try await run.workspace.store(first)
         for bound in try await bounds(of: range, for: groups, keys: lookup.keys) {
             let condition =

@@ -198,7 +198,7 @@ def test_clients_cannot_harm_the_functions_for_states(db):
 @pytest.mark.slow
 def test_millions_of_changes(db):
     create(db, [*STATISTICS, "min(time)", "max(x)", "approx_count_distinct(x)"])
-    create(db, ["sum(x)", "stddev(x)", "max(x)"], "many", key="id // 2")
+    create(db, ["sum(x)", "stddev(x)", "max(x)"], "many", key="id // 20")
     for first in range(0, 1_000_000, 100_000):
         for change in (
             insert(first, first + 100_000),
@@ -208,3 +208,10 @@ def test_millions_of_changes(db):
         ):
             db.run(change, "refresh materialized view v", "refresh materialized view many")
     follow(db, "delete from t where id < 990000")
+
+
+def test_extremes_of_a_sliding_range(db):
+    db.run(insert(0, 6000))
+    recent = "from t where time > (select max(time) from t) - interval 1 hour"
+    db.create("v", f"select k as g, min(time) as since, max(x) as high, avg(x) as mean {recent} group by k", RARELY)
+    follow(db, insert(6000, 6005), insert(6005, 6500), "delete from t where id > 6100")
