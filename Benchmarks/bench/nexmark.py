@@ -6,7 +6,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,8 @@ BACKENDS = {"flink": "hashmap", "rocksdb": "rocksdb"}
 SIDES = ("marble", *BACKENDS)
 #: RocksDB keeps its state outside the heap.
 ROCKSDB_HEAP_GIB = 3
+#: So many of the widest rows fit into one message.
+RESULT_BATCH_ROWS = 10_000
 
 
 def event_count(text: str) -> int:
@@ -114,14 +116,20 @@ def measure_view(query: Query, events: dict[str, pa.Table], options: argparse.Na
     return {**times, **status, "digest": digest("from result", {"result": rows}, query.tied_columns)}
 
 
-def measure_storing(events: dict[str, pa.Table], options: argparse.Namespace, streams: tuple[str, ...]) -> float:
-    """The events per CPU second without a view, which no view can exceed."""
+def measure_storing(query: Query, events: dict[str, pa.Table], options: argparse.Namespace) -> float:
+    """The events per CPU second for only storing them and the finished result in plain tables."""
+    streams = [table for table in query.tables if table in SHARES]
+    with duckdb.connect() as connection:
+        for name, rows in events.items():
+            connection.register(name, rows)
+        result = connection.sql(query.sql).to_arrow_table().combine_chunks()
     with new_case(1, options.limit_seconds) as case:
         for table in streams:
             case.execute(f"create table {table} ({columns_of(events[table], 'varchar', 'timestamp', 'primary key')})")
         used = case.cpu_seconds()
         for table in streams:
             case.write(table, events[table].schema, events[table].to_batches(options.step // CYCLE * SHARES[table]))
+        case.write("result", result.schema, result.to_batches(min(options.step, RESULT_BATCH_ROWS)))
         tables.rest(case.cluster)
         return float(options.events / (case.cpu_seconds() - used))
 
@@ -130,7 +138,6 @@ def compare(
     query: Query,
     events: dict[str, pa.Table],
     peer: Callable[[str], flink.Flink],
-    storing_rate: Callable[[tuple[str, ...]], float],
     options: argparse.Namespace,
 ) -> dict[str, Any]:
     """A side with an error or a wrong result has a `failure` instead of measurements."""
@@ -155,8 +162,7 @@ def compare(
         row["rocksdb_ratio"] = row["marble"]["rate"] / row["rocksdb"]["rate"]
     if "rate" in row["marble"] and "rate" in row["flink"]:
         row["ratio"] = row["marble"]["rate"] / row["flink"]["rate"]
-        streams = tuple(table for table in query.tables if table in SHARES)
-        row["ratio_limit"] = storing_rate(streams) / row["flink"]["rate"]
+        row["ratio_limit"] = measure_storing(query, events, options) / row["flink"]["rate"]
     return row
 
 
@@ -179,8 +185,6 @@ def report(number: int, row: dict[str, Any]) -> None:
 def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
     events, rows = events_of(options.events), {}
     peers: dict[str, flink.Flink] = {}
-    # Queries that read the same tables share one measurement in each round.
-    storing_rate = cache(partial(measure_storing, events, options))
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
 
@@ -196,7 +200,7 @@ def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
         rates = ("MarbleDB", "Flink, heap", "Flink, RocksDB", "Ratio, heap", "Ratio, RocksDB")
         print_header("Query", *rates, "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
-            rows[str(number)] = row = compare(QUERIES[number], events, peer, storing_rate, options)
+            rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
             report(number, row)
     print()
     return rows

@@ -119,7 +119,7 @@ def nexmark(part: Part) -> Iterator[str]:
             [f"Heap: geometric mean of the {len(stateful)} stateful queries", factor(means(stateful)), ""],
             [f"Heap: lowest ratio, q{ranked[0]}", factor(means(ranked[:1])), ""],
             [f"Heap: highest ratio, q{ranked[-1]}", factor(means(ranked[-1:])), ""],
-            ["Heap: only storing the events, without a view", factor(means(ranked, "ratio_limit")), ""],
+            ["Heap: only storing the events and the result, without a view", factor(means(ranked, "ratio_limit")), ""],
         ]
     on_disk = [number for number, runs in queries.items() if all("rocksdb_ratio" in each for each in runs)]
     shares = means(on_disk, "rocksdb_ratio")
