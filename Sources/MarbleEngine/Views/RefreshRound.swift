@@ -141,7 +141,8 @@ struct RefreshRound {
             }
             guard
                 let refresher = ViewRefresher(
-                    own.view, on: node, currentAt: currentAt, recomputation: own.recomputation)
+                    own.view, on: node, clock: clock, currentAt: currentAt,
+                    recomputation: own.recomputation)
             else {
                 return .lost
             }

@@ -19,6 +19,9 @@ struct ViewClock: Sendable {
         return time
     }
 
+    /// See `ClockCheck.confirm`.
+    func confirm(_ time: CommitTime) async throws -> CommitTime { try await check.confirm(time) }
+
     /// Raises a reading to the times that some views, or those that they replace, have already reached.
     func time(_ reading: CommitTime, for refreshers: [ViewRefresher]) -> CommitTime {
         let catalog = node.database.catalog

@@ -25,10 +25,11 @@ final class ViewRefresher: Sendable {
     /// Where the refresh starts.
     let progress: ViewProgress
     private let node: NodeContext
+    private let viewClock: ViewClock
     /// When this node last knew that the view had all changes of its sources.
     private let currentAt: CommitTime?
     private let started: CommitTime
-    private let history: (table: String, time: CommitTime)?
+    private let history: RollupHistory?
     private let recomputation: BucketRecomputation?
     /// The late rows that are logged once the refresh has committed.
     private let lateRows: NIOLockedValueBox<RollupProgress.LateRows?> = NIOLockedValueBox(nil)
@@ -52,15 +53,15 @@ final class ViewRefresher: Sendable {
 
     /// Nil if the view has been dropped. It precedes the snapshot, so a write that the snapshot lacks is later than its times.
     init?(
-        _ view: MaterializedView, on node: NodeContext, currentAt: CommitTime?,
+        _ view: MaterializedView, on node: NodeContext, clock: ViewClock, currentAt: CommitTime?,
         recomputation: BucketRecomputation? = nil
     ) {
         let (catalog, now) = (node.database.catalog, node.runtime.wallTime)
         guard let progress = catalog.progress(of: view) else { return nil }
         (self.view, self.progress, self.node) = (view, progress, node)
         (self.currentAt, started) = (currentAt, now)
-        self.recomputation = recomputation
-        history = Self.history(of: view, in: catalog, at: now)
+        (self.recomputation, viewClock) = (recomputation, clock)
+        history = RollupHistory(of: view, in: catalog, at: now)
         backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
         watermarks = catalog.views.sourceViews(of: view).map {
             ($0.table, catalog.watermark(of: $0) ?? now)
@@ -70,7 +71,7 @@ final class ViewRefresher: Sendable {
 
     /// The tables that the snapshot must have.
     var tables: [String] {
-        view.sources.map(\.table) + view.ownTables + (history.map { [$0.table] } ?? [])
+        view.sources.map(\.table) + view.ownTables + (history.map { [$0.view.name] } ?? [])
     }
 
     /// Whether another refresh has committed, or the view was published or dropped.
@@ -136,7 +137,7 @@ final class ViewRefresher: Sendable {
             var next = inheritedPosition
             next.clockMicroseconds = time?.microseconds
             let (refresh, origin) = try await begin(
-                from: &snapshot, after: outputs, builds: builds, next: &next)
+                from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
             do { try await evaluator.evaluate(refresh) } catch is ViewRefresh.Divergence
@@ -168,13 +169,15 @@ final class ViewRefresher: Sendable {
             metadata: ["view": "\(view.name)", "range": "\(rows.rangeText)"])
     }
 
+    /// Nil unless this is the first build of a replacement.
+    private var predecessor: ViewProgress.Position? {
+        !view.isPublished && progress.position.index == 0 ? history?.position : nil
+    }
+
     /// A replacement takes the frozen buckets of its predecessor, and so lacks the same rows.
     private var inheritedPosition: ViewProgress.Position {
         var position = progress.position
-        if !view.isPublished, position.index == 0,
-            let old = history.flatMap({ catalog.views.owner(of: $0.table) }),
-            let known = catalog.progress(of: old)?.position
-        {
+        if let known = predecessor {
             (position.ignoredChangeCount, position.rollup) = (
                 known.ignoredChangeCount, known.rollup
             )
@@ -191,19 +194,44 @@ final class ViewRefresher: Sendable {
         if warns == true { lateRows.withLockedValue { $0 = next.rollup?.lateRows(at: started) } }
     }
 
+    /// Nil if there is nothing to prune or recompute.
+    ///
     /// - Parameter origin: that of an incremental refresh; nil for a build.
     private func rollupWork(
         advancing next: inout ViewProgress.Position, watermark: CommitTime, origin: CommitTime?
-    ) -> RollupWork? {
+    ) async throws -> RollupWork? {
         guard view.freeze != nil else { return nil }
         let cutoff = catalog.sourceCutoff(of: view, at: node.runtime.wallTime)
         // Only a complete journal of the table itself shows whether rows have expired.
         if history != nil, origin == nil || !watermarks.isEmpty {
             next.rollup?.noteExpiry(before: cutoff)
         }
-        return RollupWork(
-            advancing: &next, watermark: watermark, origin: origin, cutoff: cutoff,
-            recomputation: recomputation)
+        func work(_ position: inout ViewProgress.Position, at time: CommitTime) -> RollupWork {
+            RollupWork(
+                advancing: &position, watermark: time, origin: origin, cutoff: cutoff,
+                recomputation: recomputation)
+        }
+        var trial = next
+        guard work(&trial, at: watermark).pruningTime != nil else { return nil }
+        // One fast clock would prune the groups of open buckets.
+        do {
+            return work(&next, at: try await viewClock.confirm(watermark))
+        } catch {
+            guard recomputation == nil else { throw error }
+            return nil
+        }
+    }
+
+    /// A time after the rows that the frozen buckets count, and that the source may have lost since the position.
+    ///
+    /// - Parameter changes: nil if they are unknown.
+    private func cutoff(
+        of history: RollupHistory, after changes: SourceChanges?, by evaluator: any ViewEvaluator
+    ) async throws -> CommitTime? {
+        guard let changes, changes.isComplete else { return history.time }
+        guard changes.rows.removedCount > 0, let evaluator = evaluator as? any RollupEvaluator
+        else { return nil }
+        return try await evaluator.cutoff(after: changes.rows, for: view)
     }
 
     private func takeSnapshot(after outputs: [String: ViewOutput], builds: Bool) throws
@@ -221,13 +249,14 @@ final class ViewRefresher: Sendable {
     /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
     private func begin(
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
-        next: inout ViewProgress.Position
+        by evaluator: any ViewEvaluator, next: inout ViewProgress.Position
     ) async throws -> (refresh: ViewRefresh, origin: CommitTime) {
         var history = history
         let upstream = watermarks.reduce(unconsumedOrigin) {
             min($0, outputs[$1.table]?.origin ?? $1.time)
         }
         let expired: CommitTime? = catalog.expiredTime(of: view, at: node.runtime.wallTime)
+        if let expired, let known = history?.time { history?.time = max(expired, known) }
         var clock: FreezeClock? = catalog.freezeClock(
             of: view, at: progress.position,
             overtaken: expired.flatMap { $0 > min(backlog, upstream) ? $0 : nil })
@@ -239,7 +268,6 @@ final class ViewRefresher: Sendable {
             let own: SourceChanges = try await self.changes(
                 of: source, through: snapshot.state, and: outputs[source.table], clock: clock)
             clock = own.clock
-            next.rollup?.noteExpiry(before: own.cutoff)
             if own.isComplete || own.firstTime != nil {
                 firstTimes.append(own.firstTime ?? started)
             }
@@ -247,8 +275,22 @@ final class ViewRefresher: Sendable {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
+            var pending: SourceChanges? = own
+            if let predecessor, history?.knowsCutoff(for: view) == true {
+                // A view whose changes can't be read can still be replaced.
+                pending = try? await read(
+                    source, after: predecessor, through: snapshot.state, and: outputs[source.table],
+                    clock: nil)
+            }
+            next.rollup?.noteExpiry(before: pending?.cutoff)
+            if let history {
+                let cutoff = try await cutoff(of: history, after: pending, by: evaluator)
+                next.rollup?.noteExpiry(before: cutoff)
+            }
         }
-        if let expired, let known = history?.time { history?.time = max(expired, known) }
+        if let history, !history.knowsCutoff(for: view) {
+            next.rollup?.noteExpiry(before: history.time)
+        }
         // Only the journal has the exact time of the first change.
         let first: CommitTime =
             firstTimes.count == view.sources.count
@@ -261,10 +303,11 @@ final class ViewRefresher: Sendable {
             changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
         }
         let watermark = watermarks.reduce(started) { min($0, outputs[$1.table]?.origin ?? $1.time) }
-        let rollup = rollupWork(
+        let rollup = try await rollupWork(
             advancing: &next, watermark: watermark, origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
-            view, changes: changes, appended: snapshot.appended, history: history,
+            view, changes: changes, appended: snapshot.appended,
+            history: history.map { ($0.view.name, $0.time) },
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             times: (progress.position.clock ?? started, next.clock ?? started),
@@ -294,16 +337,17 @@ final class ViewRefresher: Sendable {
         }
     }
 
-    /// The published view with this one's name, which is this one or the one that it replaces, if that has frozen buckets.
-    private static func history(
-        of view: MaterializedView, in catalog: SharedCatalog, at now: CommitTime
-    ) -> (table: String, time: CommitTime)? {
-        guard view.freeze != nil, let old = catalog.views.owner(of: view.name), old.freeze != nil,
-            let position = catalog.progress(of: old)?.position
-        else { return nil }
-        guard position.index > 0 else { return (old.name, now) }
-        let frozen: CommitTime = CommitTime(microseconds: position.frozenMicroseconds ?? 0)
-        return (old.name, max(catalog.watermark(of: old) ?? now, frozen))
+    private func read(
+        _ source: MaterializedView.Source, after position: ViewProgress.Position,
+        through snapshot: DatabaseState, and output: ViewOutput?, clock: FreezeClock?
+    ) async throws -> SourceChanges {
+        var changes = try SourceChanges(
+            of: source, for: view, after: position.index(in: source.table), through: snapshot,
+            in: node.database, clock: clock)
+        try await JournalPass.read(into: &changes, on: node)
+        if let output { try changes.add(output, at: started) }
+        if changes.isComplete { try changes.finish() }
+        return changes
     }
 
     private func changes(
@@ -311,14 +355,9 @@ final class ViewRefresher: Sendable {
         and output: ViewOutput?, clock: FreezeClock?
     ) async throws -> SourceChanges {
         func read(_ columns: [String]) async throws -> SourceChanges {
-            var changes = try SourceChanges(
-                of: MaterializedView.Source(table: source.table, columns: columns), for: view,
-                after: progress.position.index(in: source.table), through: snapshot,
-                in: node.database, clock: clock)
-            try await JournalPass.read(into: &changes, on: node)
-            if let output { try changes.add(output, at: started) }
-            if changes.isComplete { try changes.finish() }
-            return changes
+            try await self.read(
+                MaterializedView.Source(table: source.table, columns: columns),
+                after: progress.position, through: snapshot, and: output, clock: clock)
         }
         // A clock gives the rows times that are the view's own.
         guard let pass = inputs.withLockedValue({ $0.passes.removeValue(forKey: source.table) }),

@@ -129,6 +129,9 @@ struct ViewSchedule: Sendable {
         progress?.report.map { $0.node != node && $0.error == nil } ?? false
     }
 
+    /// Whether the view is behind, and a running refresh would have reported again by now.
+    func isSilent(at now: Instant) -> Bool { now - (waitingSince ?? now) >= Self.takeoverDelay }
+
     mutating func noteStart(at now: Instant, isProbe: Bool = false) {
         clock?.noteStart(at: now)
         guard !isProbe else { return startEntry = nil }

@@ -222,12 +222,16 @@ struct ViewScheduler: Sendable {
         // A client gets the error of a new attempt, because a bad row may have been corrected.
         let required = Set((isRequested ? groups.views.withUpstream(wanted) : wanted).map(\.id))
         let competes = required.contains { schedules[$0]?.isRunning(elsewhereThan: node) == true }
+        // Their owner refreshes these at the interval of the view that reads the clock, however long their own is.
+        let pulled = Set(groups.views.withUpstream(wanted.filter(\.readsClock)).map(\.id))
         func isAvailable(_ view: MaterializedView) -> Bool {
             if let round = roundIDs[view.id].flatMap({ rounds[$0] }), now >= round.slowAt {
                 return false
             }
             // The log shows whether the owner attends to a view that is behind.
-            if isProbe, schedules[view.id]?.waitingSince != nil { return false }
+            if isProbe, !pulled.contains(view.id), schedules[view.id]?.waitingSince != nil {
+                return false
+            }
             if !(isRequested && required.contains(view.id)), awaitsReplacement(view) {
                 return false
             }
@@ -239,7 +243,8 @@ struct ViewScheduler: Sendable {
                 return false
             }
             return (view.isPublished || schedule.progress?.position.index ?? 0 > 0)
-                && (competes || !schedule.isRunning(elsewhereThan: node))
+                && (competes || !schedule.isRunning(elsewhereThan: node)
+                    || pulled.contains(view.id) && schedule.isSilent(at: now))
         }
         return groups.round(for: wanted, isAvailable: isAvailable) { catalog.hasAllWrites($0) }
     }

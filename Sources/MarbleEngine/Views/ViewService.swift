@@ -117,8 +117,18 @@ package final class ViewService: Sendable {
         defer { recomputation.finish(with: .failure(CancellationError())) }
         var deadline: Instant?
         while true {
-            if let result = recomputation.result { return try result.get() }
-            guard catalog.views[id: view.id] != nil else { throw view.droppedError }
+            let result = recomputation.result
+            try result?.get()
+            // A replacement that is defined after the commit takes the recomputed buckets. An earlier one may not.
+            let views = catalog.views
+            guard views[id: view.id] != nil else { throw view.droppedError }
+            guard views.named(view.name).allSatisfy(\.isPublished) else {
+                throw EngineError(
+                    .failedPrecondition,
+                    "materialized view \"\(view.name)\" is being replaced; repeat the statement afterward",
+                    reason: .objectInUse)
+            }
+            if result != nil { return }
             guard let failure = try await round(of: [view.id], for: view, recomputation) else {
                 continue
             }

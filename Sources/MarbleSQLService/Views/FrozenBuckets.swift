@@ -49,7 +49,7 @@ struct FrozenBuckets {
         try await workspace.apply(change, to: table)
     }
 
-    /// Throws if a bucket would lose expired rows.
+    /// Throws if a bucket could lose rows that the source no longer has.
     private func checkRetention(for request: BucketRecomputation) async throws {
         if let cutoff = work.cutoff,
             try await run.begins(request.times, before: cutoff.microseconds)
@@ -64,7 +64,7 @@ struct FrozenBuckets {
         else { return }
         throw FlightError(
             .failedPrecondition,
-            "an earlier retention has removed the source's rows before \(cutoff.text); start the range at a later bucket, or restore all rows of the range and add FORCE"
+            "the source may lack rows before \(cutoff.text) that the frozen buckets include; start the range at a later bucket, or restore all rows of the range and add FORCE"
         )
     }
 }

@@ -49,6 +49,8 @@ struct MaterializedViewRun: Sendable {
             try await sql.host.perform(
                 BucketRecomputation(times: times, isForced: range.isForced), of: view)
         } catch var error as FlightError where !Self.passingCodes.contains(error.code) {
+            // A replacement can also be noticed after the commit.
+            guard ![.objectInUse, .objectNotFound].contains(error.reason) else { throw error }
             error.message =
                 "the range of materialized view \"\(view.name)\" can't be recomputed, and keeps its rows: \(sql.host.access.shown(error: error.message, of: view))"
             throw error

@@ -49,6 +49,19 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
     }
 
+    /// See `RollupEvaluator`.
+    package func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws
+        -> CommitTime?
+    {
+        let (program, name) = (try ViewProgram(view), "marble_changes")
+        guard let plan = program.plan, let freeze = plan.freeze else { return nil }
+        let times = try await sql.process.texts(
+            of: freeze.lastLostTime(among: name, in: plan),
+            from: .refresh(changes.state(named: name)), timeZone: program.timeZone
+        ).joined().compactMap { Int64($0 ?? "") }
+        return times.first.map { CommitTime(microseconds: $0 + 1) }
+    }
+
     private func applyChanges(of refresh: ViewRefresh) async throws {
         let (id, remaining) = (refresh.view.id, largeCounts[refresh.view.id] ?? 0)
         var isExhausted = false

@@ -133,3 +133,5 @@ final class NodeServices: Sendable {
 }
 
 extension NameSessions: SessionPort {}
+
+extension SQLViewEvaluator: RollupEvaluator {}

@@ -49,6 +49,16 @@ extension Freeze {
         ])
     }
 
+    /// The query for the latest time, in microseconds since 1970, among the changes that leave a frozen bucket with fewer rows.
+    package func lastLostTime(among changes: String, in plan: ViewPlan) -> String {
+        """
+        SELECT CAST(max(marble_last) AS VARCHAR) AS marble_text \
+        FROM (SELECT max(TRY(epoch_us(\(timeColumn.quotedName)))) AS marble_last FROM \(changes) \
+        WHERE (\(sourceBucket)) < (\(firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan))) \
+        GROUP BY (\(sourceBucket)), "marble:time" HAVING sum("marble:weight") < 0)
+        """
+    }
+
     /// The condition that a stage's row belongs to a bucket that was frozen at a time.
     func isFrozen(inStage stage: Node, at time: Int64, in plan: ViewPlan) -> String {
         var buckets = [plan.root: plan[plan.root].columns[outputPosition]]

@@ -1,18 +1,20 @@
 """The frozen buckets of a rollup: their retention, their recomputation after a backfill, and the reports of late rows."""
 
 import json
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
 from rig.client import read_system
+from rig.clocks import set_ahead
 from rig.commands import at, try_marble
 from rig.commits import last_index
 from rig.grants import DENIED, SharedCluster
 from rig.monitoring import lines
 from rig.processes import wait_until
-from rig.sql import changes
+from rig.sql import REFUSED, changes
 from view_session import in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -124,6 +126,20 @@ def test_stages_lose_their_frozen_groups(db):
     db.check()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="preloads a library")
+def test_one_fast_clock_prunes_no_open_group(make_cluster):
+    cluster = make_cluster()
+    fast = cluster.followers()[0]
+    fast.terminate()
+    set_ahead(fast, 5 * 86_400)
+    fast.start()
+    with session(cluster.leader()) as db, db.on(fast) as own:
+        fill(db)
+        own.create("v", "select taken::date as day, avg(n) from t group by 1", FROZEN)
+        db.run("insert into t select taken, 2 from t where n = 0")
+        db.check()
+
+
 # Recomputation
 
 
@@ -134,13 +150,13 @@ def test_a_range_is_recomputed_in_one_commit_with_only_its_changes(db, layout):
     add(db, 10, 15, 50)
     db.run("delete from t where n = 40")
     start = last_index(db.node)
-    db.run(recomputation(45, -5))
+    db.run(recomputation(45, -5) + " force")
     assert counts(db) == {0: 1, 10: 2, 15: 1, 20: 1, 50: 1}
     sent = changes(db.node, db.stored("v"), after=start).to_pylist()
     assert sorted((row["top"], row["_operation"]) for row in sent) == [(10, "delete"), (10, "upsert"), (15, "upsert"), (40, "delete")]
     assert len({row["_index"] for row in sent}) == 1
     add(db, 0)
-    db.run(recomputation(55, 45))
+    db.run(recomputation(55, 45) + " force")
     db.check()
     assert [each["builds"] for each in db.statuses()] == [1, 1]
 
@@ -185,11 +201,78 @@ def test_a_range_with_expired_rows_is_refused(db, source):
         db.refuses(recomputation(30, 0) + suffix, "retention removes")
     db.run(recomputation(25, 0), "alter table t reset (retention)")
     db.replace("v", db.queries["v"], FROZEN)
-    db.refuses(recomputation(45, 0), "earlier retention.*FORCE")
+    db.refuses(recomputation(45, 0), "may lack rows.*FORCE")
     assert len(counts(db)) == 5
     add(db, 40, 40)
     db.run(recomputation(45, 0) + " force")
     assert counts(db) == {0: 1, 10: 1, 20: 1, 40: 2, 50: 1}
+
+
+@pytest.mark.parametrize("source", ["t", "copied"])
+@pytest.mark.parametrize("cleanup", ["truncate t", "delete from t where n > 30"])
+@pytest.mark.parametrize("replaces", [False, True])
+def test_a_range_with_removed_rows_requires_force(db, source, cleanup, replaces):
+    db.create("copied", "from t")
+    db.create("v", DAILY.replace("from t", f"from {source}"), "with (freeze_after = '2 days', refresh_interval = '30 days')")
+    db.hold("update t set n = 1 where n = 0")
+    db.run(cleanup, "refresh materialized view copied")
+    if replaces:
+        db.replace("v", db.queries["v"], FROZEN)
+    db.refuses(recomputation(45, 0), "may lack rows.*FORCE")
+    assert counts(db)[40] == 1
+    db.run(recomputation(60, 0) + " force")
+    db.check()
+
+
+def test_corrections_and_removals_outside_a_range_require_no_force(db):
+    db.create("v", DAILY, FROZEN)
+    db.run("update t set n = 11 where n = 10", "delete from t where n in (0, 50)", recomputation(45, 0))
+    assert sorted(counts(db)) == [11, 20, 40, 50]
+
+
+def test_rows_that_left_a_sliding_source_require_force(db):
+    db.run("insert into t values (now() - interval 720 hours + interval 3 seconds, 30)")
+    db.create("recent", "from t where taken > now() - interval 720 hours")
+    db.create("v", DAILY.replace("from t", "from recent"), FROZEN)
+    if 30 not in counts(db):
+        pytest.skip("the machine was too slow to build the view in time")
+    db.wait_count("recent", 3)
+    db.refuses(recomputation(35, 0), "may lack rows")
+
+
+def test_a_retention_between_two_refreshes_requires_force(db):
+    db.create("copied", "from t")
+    db.create("v", DAILY.replace("from t", "from copied"), "with (freeze_after = '2 days', refresh_interval = '30 days')")
+    db.hold("update t set n = 1 where n = 0")
+    db.run("alter table t set (retention = '30 days', retention_column = 'taken')")
+    db.wait_count("t", 3)
+    db.run("alter table t reset (retention)")
+    db.refuses(recomputation(45, 0), "may lack rows")
+
+
+def test_the_buckets_of_another_source_require_force(db):
+    db.create("v", DAILY, FROZEN)
+    db.run("create table u as from t where n < 30")
+    db.replace("v", DAILY.replace("from t", "from u"), FROZEN)
+    db.refuses(recomputation(45, 0), "may lack rows")
+
+
+def test_a_replacement_discards_no_acknowledged_recomputation(db):
+    db.run("insert into t select now(), -range from range(3000)")
+    db.create("v", DAILY, FROZEN)
+    slow = DAILY.replace("from t", "from t where md5(repeat(n::varchar, 30000)) <> ''")
+    acknowledged = 1
+    with db.on(db.node) as other, ThreadPoolExecutor() as pool:
+        replacing = pool.submit(other.replace, "v", slow, "with (freeze_after = '2 days', refresh_interval = '1 hour')")
+        wait_until(lambda: len(db.statuses()) == 2 or replacing.done(), 60, "the replacement is defined")
+        add(db, 10)
+        try:
+            db.run(recomputation(15, 5))
+            acknowledged = 2
+        except REFUSED as error:
+            assert "replaced" in str(error)
+        replacing.result()
+    assert counts(db)[10] >= acknowledged
 
 
 def test_a_refused_recomputation_leaves_the_view_intact(db):

@@ -134,6 +134,21 @@ def test_another_node_takes_over_an_idle_view(make_cluster):
         survivor.wait_equal()
 
 
+def test_another_node_takes_over_while_a_slower_upstream_view_is_behind(make_cluster):
+    cluster = make_cluster()
+    with session(cluster.nodes[0]) as db:
+        fill(db)
+        db.create("copied", "from t", RARELY)
+        db.create("v", "select id from copied where ends <= now()", OFTEN)
+        add(db, 0)
+        db.wait_count("v", 1)
+        owner = cluster.nodes[db.status()["node"] - 1]
+    owner.kill()
+    with db.on(cluster.leader()) as survivor:
+        add(survivor, 0)
+        survivor.wait_count("v", 2)
+
+
 @preloads
 def test_a_clock_that_steps_back_changes_nothing(make_cluster):
     cluster = make_cluster(size=1, start=False)
