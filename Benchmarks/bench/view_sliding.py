@@ -21,6 +21,8 @@ SETUP = 180 * SECOND
 WRITES_PER_SECOND = 5
 WARM_UP_SECONDS = 3
 BATCH_ROWS = 65_536
+#: The costs are comparable only if each view has at least this share of the other's refreshes.
+REFRESH_SHARE_MIN = 0.8
 
 EVENTS = pa.schema([("taken", pa.timestamp("us", "UTC")), ("sensor", pa.int32())])
 #: Each query, and how many events its rows stand for.
@@ -68,6 +70,7 @@ def load(cases: Sequence[Case], step: int, thinning: int, duration: int) -> int:
 
 def stream(cases: Sequence[Case], view: str, step: int, seconds: int) -> dict[str, dict[str, float]]:
     """Writes to all tables at once, so that a change of the machine's speed affects them equally."""
+    counts = {size: case.status(view)["refreshes"] for size, case in zip(HISTORIES, cases, strict=True)}
     began, used, period = now(), [case.cpu_seconds() for case in cases], SECOND // WRITES_PER_SECOND
     samples = []
     for second in range(began, began + seconds * SECOND, SECOND):
@@ -83,10 +86,16 @@ def stream(cases: Sequence[Case], view: str, step: int, seconds: int) -> dict[st
         size: {
             "cpu_ms": 1000 * (case.cpu_seconds() - before) / elapsed,
             "rows": statistics.mean(each["rows_examined"] for each in statuses),
-            "refreshes": statuses[-1]["refreshes"] - statuses[0]["refreshes"],
+            "refreshes": statuses[-1]["refreshes"] - counts[size],
         }
         for size, case, before, statuses in zip(HISTORIES, cases, used, zip(*samples, strict=True), strict=True)
     }
+
+
+def check_refreshes(view: str, counts: Sequence[float]) -> None:
+    """A stalled view costs nothing. Equally frequent refreshes can differ by one within a round."""
+    if min(counts) < max(1, min(max(counts) - 1, REFRESH_SHARE_MIN * max(counts))):
+        raise Failure(f"the view {view} has stalled: its refreshes in a round were {counts}")
 
 
 def check(case: Case, view: str, step: int) -> None:
@@ -124,6 +133,7 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
             stream(cases, view, step, WARM_UP_SECONDS)
             for each in runs:
                 each[view] = stream(cases, view, step, options.sliding_seconds)
+                check_refreshes(view, [size["refreshes"] for size in each[view].values()])
             for case in cases:
                 if now() > deadline:
                     raise Failure("the setup took so long that rows no longer leave at the full rate")

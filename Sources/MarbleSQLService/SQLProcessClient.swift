@@ -95,6 +95,7 @@ struct SQLProcessClient: Sendable {
     ) async throws {
         var request: SQLRequest = try SQLRequest(sql: query)
         (request.isStored, request.timeZone) = (true, timeZone)
+        if case .refresh = source { request.isRefresh = true }
         var decoder: FlightBatchDecoder = FlightBatchDecoder(validation: .structure)
         try await read(request, from: source) {
             if let batch = try decoder.decode($0) { try await take(batch) }

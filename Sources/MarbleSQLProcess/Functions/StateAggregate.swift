@@ -4,7 +4,8 @@ internal import MarbleViews
 
 /// An aggregate function of DuckDB that returns the bytes of a `FloatSum` or a `Reserve`.
 ///
-/// In a window or with `ORDER BY`, DuckDB's C API passes fewer states than rows, so `SQLAllowList` refuses such calls.
+/// In a window or with `ORDER BY`, DuckDB's C API passes fewer states than rows, and many large states overflow a block.
+/// `SQLAllowList` therefore refuses clients' calls.
 final class StateAggregate {
     enum Kind {
         case sum

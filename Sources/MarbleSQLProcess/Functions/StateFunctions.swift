@@ -2,7 +2,7 @@ internal import CMarbleDuckDB
 internal import MarbleFlight
 internal import MarbleViews
 
-/// Defines each `StateFunction` in DuckDB. Clients can call them too, with any bytes.
+/// Defines each `StateFunction` in DuckDB. Clients can call the scalar ones too, with any bytes.
 enum StateFunctions {
     private enum Value {
         case double(Double)

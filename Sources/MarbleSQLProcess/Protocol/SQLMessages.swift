@@ -37,6 +37,8 @@ package struct SQLRequest: Codable, Sendable {
     package var holderSelection: SQLRowSelection?
     /// For the SQL process: whether the result has the types that a table would store.
     package var isStored: Bool?
+    /// For the SQL process: whether the node has written `sql` to refresh a materialized view.
+    package var isRefresh: Bool?
 
     package init(
         sql: String, change: SQLSearchSteps? = nil, parameters: ArrowRecordBatch? = nil,

@@ -44,8 +44,6 @@ enum SQLAllowList {
             throw .unsupported("pragma_storage_info()", "DuckDB doesn't store the tables")
         }
         if let refused { throw refusal(of: refused) }
-        try refuseStateAggregates(
-            among: tree.hasOrderedAggregate ? tree.functions : tree.windowFunctions)
         guard tree.nodeTypes.allSatisfy({ !$0.hasSuffix("_NODE") || queryNodeTypes.contains($0) })
         else {
             throw .unsupported(
@@ -60,6 +58,11 @@ enum SQLAllowList {
             throw refusal(of: name)
         }
         try refuseStateAggregates(among: Set(text.calledFunctions))
+    }
+
+    /// The further check for a query that a client has written.
+    static func checkFunctions(in trees: some Sequence<SQLSyntaxTree>) throws(FlightError) {
+        for tree in trees { try refuseStateAggregates(among: tree.functions) }
     }
 
     /// A `StateAggregate` is safe only as the build of a view calls it.

@@ -27,6 +27,7 @@ final class SQLParser: Sendable {
         for view in request.names?.views ?? [] {
             views.append(try await requiredTrees(of: view.query))
         }
+        try SQLAllowList.checkFunctions(in: views.joined())
         let further = request.change.map { $0.preparations + $0.steps + [$0.result] } ?? []
         let texts = ([request.sql] + further).map { SQLText($0) }
         guard let change = request.change else {
@@ -36,6 +37,10 @@ final class SQLParser: Sendable {
             guard let query = reading.query else { return ((reading.text, nil), .pragma) }
             guard let trees = try await trees(of: query) else {
                 throw UnsupportedStatement.error(reading.text).status
+            }
+            // Nodes write these requests. The query of a materialized view is first checked as a view.
+            if request.isRefresh != true, request.holderQuery == nil {
+                try SQLAllowList.checkFunctions(in: trees)
             }
             return ((reading.text, nil), SQLSyntax(trees, views: views, parameters: parameters))
         }
@@ -47,6 +52,7 @@ final class SQLParser: Sendable {
         if let reads = change.reads { main = try await requiredTrees(of: reads) }
         var others: [SQLSyntaxTree] = []
         for query in subqueries { others += try await requiredTrees(of: query) }
+        try SQLAllowList.checkFunctions(in: main + others)
         return (
             (texts[0], texts.last),
             SQLSyntax(main, others: others, views: views, parameters: parameters)

@@ -15,10 +15,6 @@ struct SQLSyntaxTree: Sendable {
     private(set) var tableFunctions: [String] = []
     /// The lowercase names of all other functions.
     private(set) var functions: Set<String> = []
-    /// Those of them that are called with `OVER`.
-    private(set) var windowFunctions: Set<String> = []
-    /// Whether an aggregate has `ORDER BY`.
-    private(set) var hasOrderedAggregate: Bool = false
     /// The types of all nodes.
     private(set) var nodeTypes: Set<String> = []
     /// Whether it has a `SHOW` that lists what the catalog contains.
@@ -29,16 +25,8 @@ struct SQLSyntaxTree: Sendable {
         root = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
         var isInTableFunction = false
         var isInShow = false
-        var isInWindow = false
-        var lastKeys = ("", "", "")
         JSONMemberScanner.scan(json) { key, value in
-            // The first term of the list begins with its type.
-            if lastKeys == ("order_bys", "type", "orders"), key == "type" {
-                hasOrderedAggregate = true
-            }
-            lastKeys = (lastKeys.1, lastKeys.2, key)
             switch (key, value) {
-            case ("class", .string(let name)): isInWindow = name == "WINDOW"
             case ("type", .string(let type)):
                 nodeTypes.insert(type)
                 if type == "SHOW_REF" { isInShow = true }
@@ -49,7 +37,6 @@ struct SQLSyntaxTree: Sendable {
                     tableFunctions.append(name.lowercased())
                 } else {
                     functions.insert(name.lowercased())
-                    if isInWindow { windowFunctions.insert(name.lowercased()) }
                 }
                 isInTableFunction = false
             case ("table_name", .string(let name)) where !isInShow: tables.append(name)

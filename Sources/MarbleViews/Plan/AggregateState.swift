@@ -26,7 +26,7 @@ struct AggregateState: Codable, Sendable {
         case reserve = "reserve"
     }
 
-    /// A time or an integer in the input whose order, best first, is also that of a reserve.
+    /// A time or a number in the input whose order, best first, is also that of a reserve.
     struct Range: Codable, Sendable {
         private enum CodingKeys: String, CodingKey {
             case column = "column"

@@ -52,6 +52,8 @@ struct AggregatePlanner {
     }
 
     private static let logical: Set<String> = ["bool_and", "bool_or", "count_if", "countif"]
+    /// For one grouping. Each takes `Reserve.byteCountMax` for every group while DuckDB aggregates.
+    private static let reserveCountMax: Int = 32
 
     private let query: QueryPlanner
     private let texts: [String]
@@ -124,7 +126,8 @@ struct AggregatePlanner {
         -> AggregateState.Range?
     {
         guard let column = order?.sql ?? arguments.last,
-            builder.plan.isTime(column) || builder.plan.isInteger(column)
+            builder.plan.isTime(column) || builder.plan.isExactNumber(column)
+                || ["FLOAT", "DOUBLE"].contains(builder.plan.type(of: column))
         else { return nil }
         return AggregateState.Range(
             column: column, isDescending: function.isDescending != (order?.isDescending ?? false),
@@ -132,7 +135,7 @@ struct AggregatePlanner {
     }
 
     /// The calls for one grouping; nil if its groups are recomputed.
-    private func calls(by keys: [Column]) -> [Call]? {
+    private func calls(by keys: [Column]) async -> [Call]? {
         let sketchCount = calls?.count { $0.function == .estimate } ?? 0
         // Sketches must leave room for the stages that the query can't do without.
         guard
@@ -140,16 +143,23 @@ struct AggregatePlanner {
                 || builder.plan.stages.count + SketchPlanner.stageCount * sketchCount
                     <= PlanPruner.stageCountMax / 2
         else { return nil }
-        // A time bucket bounds its groups, and a rollup's ingestion matters more than its corrections.
-        let hasReserves = query.functions.usesVersion2 && !keys.contains(where: builder.plan.isTime)
-        return calls?.map { call in
-            var call = call
-            call.hasReserve =
-                hasReserves && (call.function.selectsRow || [.min, .max].contains(call.function))
-                && call.arguments.allSatisfy { ReserveValue.supports($0, in: builder.plan) }
-            if !call.hasReserve { call.range = nil }
-            return call
+        guard var calls else { return nil }
+        let extremes = calls.indices.filter {
+            (calls[$0].function.selectsRow || [.min, .max].contains(calls[$0].function))
+                && calls[$0].arguments.allSatisfy { ReserveValue.supports($0, in: builder.plan) }
         }
+        // A short bucket bounds its groups, and a rollup's ingestion matters more than its corrections.
+        if query.functions.usesVersion2, !extremes.isEmpty,
+            await !ShortBucket.isAmong(keys, in: builder)
+        {
+            for position in extremes.prefix(Self.reserveCountMax) {
+                calls[position].hasReserve = true
+            }
+        }
+        for position in calls.indices where !calls[position].hasReserve {
+            calls[position].range = nil
+        }
+        return calls
     }
 
     private static func function(of call: Syntax) -> Function? {
@@ -175,7 +185,7 @@ struct AggregatePlanner {
     func plan(_ node: inout Node, by own: [Column]) async throws -> [String] {
         let keys: [Column] = (query.domain + own).distinct
         var (states, values): ([AggregateState], [String]) = ([], [])
-        if let calls = calls(by: keys) {
+        if let calls = await calls(by: keys) {
             let all = zip(calls, try await inputs(of: calls, on: &node, by: keys))
             for (call, inputs) in all {
                 let value = try await value(of: call, inputs, &states)

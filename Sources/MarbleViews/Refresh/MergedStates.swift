@@ -4,6 +4,9 @@ internal import MarbleStore
 /// Merges states in memory, like `StageSQL.merging`, whose query costs several times as much. It also replaces a removed extreme
 /// from its reserve.
 struct MergedStates {
+    /// The keys of groups whose rows one query reads, and the reserves that it computes at the large size.
+    typealias Reading = (groups: WeightedBatch, large: [Column])
+
     private let states: [AggregateState]
     /// The keys of the groups that remain.
     private var keys: WeightedBatch
@@ -14,6 +17,8 @@ struct MergedStates {
     private var reserves: [Column: [[UInt8]]] = [:]
     /// The groups whose entry in `values` may belong to a removed row.
     private var lost: [Column: [Int]] = [:]
+    /// The reserves that would keep more values if those of the change were large.
+    private(set) var cutReserves: [Column] = []
 
     /// Reading groups again costs less than a search, if they have fewer rows than this, each or together.
     private static let searchedRowCountMin: (each: Int64, together: Int64) = (32, 1000)
@@ -59,6 +64,8 @@ struct MergedStates {
                     Reserve($1).merging(
                         new: Reserve($2), removed: Reserve($3), rowCount: Int(rowCounts[$0]))
                 }
+                let areCut = aligned.map(own) { Reserve($1).isCutShort(by: Reserve($3)) }
+                if areCut.contains(true) { cutReserves.append(column) }
                 continue
             case .min, .max:
                 guard ReserveValue.supports(column, in: stage.plan) else { return nil }
@@ -73,15 +80,36 @@ struct MergedStates {
         }
     }
 
-    /// The keys of the groups that need more values in a reserve; nil if recomputing them is cheaper.
-    func groups(lacking reserve: AggregateState) throws -> WeightedBatch? {
+    /// The groups that need more values in a reserve; nil if recomputing them is cheaper.
+    func groups(lacking reserve: AggregateState) throws -> Reading? {
         let groups = exhausted(reserve).filter { rowCounts[$0] >= Self.searchedRowCountMin.each }
         guard groups.reduce(0, { $0 + rowCounts[$1] }) >= Self.searchedRowCountMin.together else {
             return nil
         }
+        return try reading(groups, for: [reserve.column])
+    }
+
+    /// The groups to which `rows` has given the weight 0. Small ones are read separately if they would use up the budget.
+    func recomputedGroups() throws -> [Reading] {
+        let groups = Set(lost.values.joined()).sorted()
+        guard !groups.isEmpty else { return [] }
+        let all = states.filter { $0.merge == .reserve }
+        let needed = all.filter { exhausted($0).contains(where: isLarge) }.map(\.column)
+        let wanted = (needed + all.map(\.column)).distinct
+        let together = try reading(groups, for: wanted)
+        guard together.large.count < needed.count else { return [together] }
+        let apart = try reading(groups.filter(isLarge), for: wanted)
+        guard apart.large.count > together.large.count else { return [together] }
+        return try [apart, reading(groups.filter { !isLarge($0) }, for: [])]
+    }
+
+    private func isLarge(_ group: Int) -> Bool { rowCounts[group] >= ReserveBudget.rowCountMin }
+
+    private func reading(_ groups: [Int], for reserves: [Column]) throws -> Reading {
         var result = keys
         try result.keep(groups)
-        return result
+        let wanted = groups.contains(where: isLarge) ? reserves : []
+        return (result, ReserveBudget.granting(wanted, groupCount: groups.count))
     }
 
     /// - Parameter found: the result of `StageSQL.refilling`, for all rows up to some value.

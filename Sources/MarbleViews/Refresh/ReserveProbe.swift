@@ -18,7 +18,7 @@ struct ReserveProbe {
             if case .source = $0.table { $0.range != nil } else { false }
         }
         guard skipsRows, run.workspace.skipsBatches else { return }
-        var groups = try await run.workspace.store(first)
+        var (groups, large) = (try await run.workspace.store(first.groups), first.large)
         for bound in try await bounds(of: range, for: groups, keys: lookup.keys) {
             let condition =
                 "\(range.column) \(range.isDescending ? ">=" : "<=") CAST(\(bound.quotedText) AS \(plan.type(of: range.column)))"
@@ -26,11 +26,11 @@ struct ReserveProbe {
             let rows = try await RowFinder(sql: run.sql, workspace: run.workspace).rows(
                 lookup, keys: groups, isExact: true)
             let query = run.stage.refilling(
-                state, from: OperatorSQL.filtering(rows, by: [condition]), isFew: groups.isSmall)
+                state, from: OperatorSQL.filtering(rows, by: [condition]), large: large)
             guard let found = try await run.workspace.store(query).rows else { return }
             merged.refill(state, from: found)
             guard let rest = try merged.groups(lacking: state) else { return }
-            groups = try await run.workspace.store(rest)
+            (groups, large) = (try await run.workspace.store(rest.groups), rest.large)
         }
     }
 
@@ -45,10 +45,16 @@ struct ReserveProbe {
         let number = isTime ? "epoch(\(column))" : "CAST(\(column) AS DOUBLE)"
         let removed = OperatorSQL.matching(
             OperatorSQL.filtering(change, by: ["marble_w < 0"]), keys, in: groups.sql)
+        let finite = "(\(sign)\(number)) FILTER (isfinite(\(number)))"
         let lost =
-            "SELECT min(\(sign)\(number)) AS edge, bool_or(\(column) IS NULL) AS has_null FROM (\(removed))"
+            "SELECT min\(finite) AS edge, max\(finite) AS far, bool_or(\(column) IS NULL) AS has_null FROM (\(removed))"
             + run.stage.keys.clause("GROUP BY")
-        let widthMin = type == "DATE" ? 86_400 : isTime ? 4 : 1024
+        // A number has no unit, so the removed values provide the scale.
+        let spread = "\(Self.growth) * max(far - edge)"
+        let widthMin =
+            if isTime { type == "DATE" ? "86400" : "4" } else if plan.isInteger(column) {
+                "greatest(\(spread), 1024)"
+            } else { "coalesce(nullif(\(spread), 0), max(abs(edge)) / 256)" }
         let items = (0..<(isTime ? 6 : 3)).map { step in
             let end =
                 "\(sign)(max(edge) + greatest(max(edge) - min(edge), \(widthMin)) * pow(\(Self.growth), \(step)))"

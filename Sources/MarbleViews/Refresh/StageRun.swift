@@ -25,27 +25,48 @@ struct StageRun {
         let old = try await stored(for: partial)
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
         let merged: ScratchTable
-        if let old = old.rows, let partial = partial.rows,
-            var known = try MergedStates(states, of: stage, old: old, partial: partial)
+        var readings: [(groups: ScratchTable, large: [Column])] = []
+        if var known = try await mergedInMemory(change, states: states, old: old, partial: partial)
         {
             for state in states {
                 try await ReserveProbe(run: self, change: change).refill(state, in: &known)
             }
             merged = try await workspace.store(known.rows())
+            for (groups, large) in try known.recomputedGroups() {
+                readings.append((try await workspace.store(groups), large))
+            }
         } else {
             merged = try await workspace.store(
                 stage.merging(
                     partial.name, with: old.name, states: states,
                     hasRemovals: partial.removedCount > 0))
+            if merged.rowCount > merged.insertedCount {
+                let groups = try await union.of(
+                    [Part(table: merged, only: 0)], as: stage.keys, cancels: false)
+                readings = [(groups, [])]
+            }
         }
         var parts = [Part(table: old), Part(table: merged, only: 1)]
-        if merged.rowCount > merged.insertedCount {
-            let groups = try await union.of(
-                [Part(table: merged, only: 0)], as: stage.keys, cancels: false)
-            let rows = try await stage.computing(from: input(for: groups), isRefill: groups.isSmall)
+        for (groups, large) in readings {
+            let rows = try await stage.computing(from: input(for: groups), large: large)
             parts.append(Part(table: try await workspace.store(rows)))
         }
         return try await union.of(parts, as: stage.columns, cancels: false)
+    }
+
+    /// Nil if only a query can merge the states. A change that removes much of a refilled reserve is aggregated again, at its size.
+    private func mergedInMemory(
+        _ change: String, states: [AggregateState], old: ScratchTable, partial: ScratchTable
+    ) async throws -> MergedStates? {
+        func merging(_ partial: ScratchTable) throws -> MergedStates? {
+            guard let old = old.rows, let partial = partial.rows else { return nil }
+            return try MergedStates(states, of: stage, old: old, partial: partial)
+        }
+        guard let first = try merging(partial) else { return nil }
+        let large = ReserveBudget.granting(first.cutReserves, groupCount: partial.rowCount)
+        guard !large.isEmpty else { return first }
+        let query = stage.partial(change, states: states, hasRemovals: true, large: large)
+        return try await merging(workspace.store(query)) ?? first
     }
 
     /// Recomputes the groups or partitions that a change affects.

@@ -43,8 +43,8 @@ package struct StageSQL {
 
     /// The table's rows for all rows of some groups or partitions.
     ///
-    /// - Parameter isRefill: whether they are few groups that get larger reserves.
-    func computing(from input: String, isRefill: Bool = false) -> String {
+    /// - Parameter large: the reserves that `ReserveBudget` has granted.
+    func computing(from input: String, large: [Column] = []) -> String {
         if let ordered = OrderedSQL(node, in: plan) { return ordered.computing(from: input) }
         var (items, clauses): ([String], String) = (primaryKey.isEmpty ? [] : [key], "")
         switch plan[node].kind {
@@ -53,7 +53,7 @@ package struct StageSQL {
             for state in states {
                 let call =
                     state.merge == .reserve
-                    ? "\(StateFunction.mergeReserves)(\(Self.call(of: state, isRefill: isRefill)), NULL, NULL, count(*))"
+                    ? "\(StateFunction.mergeReserves)(\(Self.call(of: state, large: large)), NULL, NULL, count(*))"
                     : state.call
                 items.append("\(call) AS \(state.column)")
             }
@@ -71,15 +71,15 @@ package struct StageSQL {
     }
 
     /// The key and one reserve of each group, for some of its rows.
-    func refilling(_ reserve: AggregateState, from input: String, isFew: Bool) -> String {
+    func refilling(_ reserve: AggregateState, from input: String, large: [Column]) -> String {
         OperatorSQL.select(
-            [key, "\(Self.call(of: reserve, isRefill: isFew)) AS \(reserve.column)"], weight: "1",
+            [key, "\(Self.call(of: reserve, large: large)) AS \(reserve.column)"], weight: "1",
             from: "(\(input))") + keys.clause("GROUP BY")
     }
 
-    private static func call(of reserve: AggregateState, isRefill: Bool) -> String {
-        guard isRefill else { return reserve.call }
-        return reserve.call.replacing(
+    private static func call(of state: AggregateState, large: [Column]) -> String {
+        guard large.contains(state.column) else { return state.call }
+        return state.call.replacing(
             "(", with: StateFunction.refilledSuffix + "(", maxReplacements: 1)
     }
 
@@ -112,10 +112,12 @@ package struct StageSQL {
     }
 
     /// For each group of a change, the states of its new rows, and those of its removed rows.
-    func partial(_ change: String, states: [AggregateState], hasRemovals: Bool) -> String {
+    func partial(
+        _ change: String, states: [AggregateState], hasRemovals: Bool, large: [Column] = []
+    ) -> String {
         let isWeighted = hasRemovals || keys.isEmpty
         return OperatorSQL.select(
-            [key] + keys + states.map { "\($0.call) AS \($0.column)" },
+            [key] + keys + states.map { "\(Self.call(of: $0, large: large)) AS \($0.column)" },
             weight: isWeighted ? "marble_w" : "1", from: "(\(change))")
             + (keys + (isWeighted ? ["marble_w"] : [])).clause("GROUP BY")
     }

@@ -94,6 +94,20 @@ package struct Reserve {
         return Int(bytes.loadUnaligned(fromByteOffset: offset + 2, as: UInt32.self))
     }
 
+    /// Whether this is a refilled reserve that would lose values only because that of the removed rows ends before it.
+    func isCutShort(by removed: Reserve) -> Bool {
+        guard bytes.count > Self.byteCountMax, removed.isTruncated, let last else { return false }
+        return removed.last.map { $0.compared(with: last, isDescending: isDescending) < 0 } ?? true
+    }
+
+    private var last: Entry? {
+        var (rest, last): (Reserve, Entry?) = (self, nil)
+        while let entry = rest.entry {
+            (last, rest.offset) = (entry, rest.offset + entry.byteCount)
+        }
+        return last
+    }
+
     /// The stored reserve after a change. A small group keeps few values, because it is cheap to read again.
     package func merging(new: Reserve, removed: Reserve, rowCount: Int) -> [UInt8] {
         merging(

@@ -21,6 +21,8 @@ sys.path.insert(0, str(ROOT / "Benchmarks"))
 import run as runner  # noqa: E402
 from bench import callgrind, cost, cost_thresholds, dimensions, disk, flink, nexmark, report, rows  # noqa: E402
 from bench.lock_step import PutStream, flight_data  # noqa: E402
+from bench.view_case import Failure  # noqa: E402
+from bench.view_sliding import check_refreshes  # noqa: E402
 
 # apply calls itself once, allocates twice through the Swift runtime, and reallocates once.
 PROFILE = """\
@@ -361,3 +363,11 @@ def test_the_nodes_of_the_reference_benchmark_exchange_messages(side):
 def test_a_dimension_reports_the_cpu_time_of_its_named_steps():
     load, _ = dimensions.DIMENSIONS["parameters"]
     assert list(dimensions.measure(load, 3)) == [step.name for step in load(3) if step.name]
+
+
+def test_a_stalled_sliding_view_fails():
+    for counts in [10, 10], [10, 8], [1, 2]:
+        check_refreshes("v", counts)
+    for counts in [0, 0], [1, 0], [10, 7], [3, 10]:
+        with pytest.raises(Failure, match="stalled"):
+            check_refreshes("v", counts)

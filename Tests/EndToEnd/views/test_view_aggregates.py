@@ -6,10 +6,11 @@ from random import Random
 
 import pytest
 from rig.sql import REFUSED
-from view_session import RARELY, in_new_schema
+from view_session import RARELY, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
 
+TABLE = "create table t (id bigint primary key, k int, x double, y double, time timestamptz)"
 UNARY = ["sum", "avg", "var_samp", "var_pop", "stddev", "stddev_pop", "sem"]
 REGRESSIONS = ["slope", "intercept", "r2", "count", "avgx", "avgy", "sxx", "syy", "sxy"]
 BINARY = ["covar_pop", "covar_samp", "corr", *(f"regr_{name}" for name in REGRESSIONS)]
@@ -21,7 +22,7 @@ IN_SQL = "max(to_days(k))"
 @pytest.fixture
 def db(cluster, table):
     with in_new_schema(cluster.nodes[0], table) as own:
-        own.run("create table t (id bigint primary key, k int, x double, y double, time timestamptz)")
+        own.run(TABLE)
         yield own
 
 
@@ -36,19 +37,27 @@ def create(db, calls, name="v", key="k"):
 
 
 def follow(db, *changes, examined_max=math.inf):
+    """A status has the rows of only the last refresh, so a limit requires that each change takes exactly one."""
+    if examined_max < math.inf:
+        # This starts the views' intervals, which rules out background refreshes.
+        db.run("create or replace table held as from t order by hash(id) desc limit 1")
+        follow(db, "delete from t where id in (select id from held)", "insert into t from held")
     for change in changes:
+        statuses = {name: db.status(name) for name in db.queries}
         db.run(change)
         for name, query in db.queries.items():
-            before = db.status(name)
             db.run(f"refresh materialized view {name}")
+            before, after = statuses[name], db.status(name)
             found, expected = (db.query(f"from ({each}) order by g").to_pylist() for each in (f"from {name}", query))
             for row in expected:
                 for column, value in row.items():
                     if isinstance(value, float):
                         row[column] = pytest.approx(value, rel=1e-8, abs=1e-9, nan_ok=True)
             assert found == expected, (change, query)
-            assert db.status(name)["builds"] == before["builds"]
-            assert db.status(name)["rows_examined"] <= examined_max, (change, query)
+            assert after["builds"] == before["builds"]
+            if examined_max < math.inf:
+                assert after["refreshes"] == before["refreshes"] + 1, (change, query)
+                assert after["rows_examined"] <= examined_max, (change, query)
 
 
 def test_statistics_and_estimates_read_only_the_changes(db):
@@ -133,7 +142,8 @@ def test_reserves_hold_each_type(db):
     times = ["date", "timestamp_s", "timestamp_ms", "timestamp_ns", "timestamptz"]
     values += [f"(timestamp '1969-12-01' + to_days(id::int))::{each}" for each in times]
     values += ["printf('%02x%030d', id, 0)::uuid", "id = 199"]
-    create(db, [call.format(value) for value in values for call in ("min({})", "max({})", "arg_min({}, id)")])
+    for number, call in enumerate(["min({})", "max({})", "arg_min({}, id)"]):
+        create(db, [call.format(value) for value in values], f"v{number}")
     follow(db, "delete from t where id in (0, 199)", examined_max=100)
 
 
@@ -147,13 +157,62 @@ def test_calls_agree_on_one_of_tied_rows(db):
 
 
 def test_steady_expiry_reads_only_the_oldest_rows(db):
+    db.run("alter table t add column debt decimal(12, 2)")
     for first in range(0, 600_000, 50_000):
-        db.run(insert(first, first + 50_000))
+        db.run(f"""insert into t select range, range % 4, hash(range) % 1000003 / 7, range / 1e9,
+            to_timestamp(1.7e9 + range), -range / 100 from range({first}, {first + 50_000})""")
     create(db, ["min(time)", "max(x)", "avg(x)"])
     create(db, ["first(x order by time)"], "opening")
     create(db, ["min(id)"], "whole", key="0")
+    create(db, ["min(y)"], "rising")
+    create(db, ["max(debt)"], "falling", key="0")
     # Each range examines a whole batch.
     follow(db, *(f"delete from t where id < {end}" for end in (2000, 4000, 6000)), examined_max=300_000)
+
+
+def test_ranges_of_floats_include_special_values(db):
+    db.run(insert(0, 4000, 1), "update t set x = ['nan', 'inf', '-inf', '-0.0', '1e308'][1 + id % 5] where id < 500")
+    create(db, ["min(x)", "max(x)", "first(id order by x, id)", "last(id order by x, id)"])
+    orders = ["x, id", "x desc, id desc"] * 6
+    follow(db, *(f"delete from t where id in (select id from t order by {order} limit 70)" for order in orders))
+
+
+def test_a_refilled_reserve_outlasts_large_removals(db):
+    db.run(insert(0, 20_000))
+    create(db, ["min(id / 7 + k)", "max((k - id)::decimal(12, 2))"])
+    follow(db, "delete from t where id < 200")
+    follow(db, *(f"delete from t where id < {end}" for end in (400, 600, 800)), examined_max=1000)
+
+
+def test_refills_of_many_extremes_fit_into_memory(make_cluster):
+    with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
+        db.run(TABLE, insert(0, 12_000))
+        calls = [f"min(id / 7 + k + {number})" for number in range(70)]
+        create(db, calls, "wide")
+        create(db, calls[:20], "small", key="id % 2000")
+        create(db, calls[:20], "mixed", key="if(k = 0, 0, id % 2000)")
+        follow(db, "delete from t where id < 8000")
+
+
+@pytest.mark.parametrize(
+    ("key", "has_reserve"),
+    [
+        ("signup", True),
+        ("date_trunc('month', time)", True),
+        ("time_bucket(interval 2 days, time)::date", True),
+        ("date_trunc('week', to_timestamp(id))", True),
+        ("time::date", False),
+        ("date_trunc('day', time)", False),
+        ("time_bucket(interval 1 minute, time)", False),
+        ("time", False),
+    ],
+)
+def test_only_short_buckets_lack_reserves(db, key, has_reserve):
+    db.run(insert(0, 2000), "alter table t add column signup date")
+    create(db, ["max(x)", "min(id)"], key=key)
+    assert ("lowest or highest values" in str(db.sql("explain refresh materialized view v"))) == has_reserve
+    follow(db, "delete from t where x = (select max(x) from t)", examined_max=100 if has_reserve else math.inf)
+    follow(db, "delete from t where id < 100")
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
@@ -179,12 +238,21 @@ def test_extremes_under_random_changes(db, seed):
 def test_clients_cannot_harm_the_functions_for_states(db):
     for call in "marble_state_sum(range) over ()", "marble_state_min(range order by -range)":
         db.refuses(f"select {call} from range(5000)", "internal function")
-    db.refuses("select marble_state_min([range]) from range(5)", "values of this type")
+    query = "select k, marble_state_min_refilled(x) as state from t group by k"
+    for statement in (
+        query,
+        f"from query('{query}')",
+        f"explain analyze {query}",
+        f"create table u as {query}",
+        f"delete from t where k in (select k from ({query}))",
+        f"create materialized view v as {query}",
+        f"create materialized view v with (refresh = 'full') as {query}",
+    ):
+        db.refuses(statement, "internal function")
     db.refuses("select marble_rounded('abc'::blob)", "not the state of a sum")
-    db.run(
-        "select marble_state_sum(1), marble_state_max('a'), marble_state_min(distinct range) from range(5000)",
-        "select list_aggregate(range(5000), 'marble_state_max')",
-    )
+    # This function finds an aggregate by a computed name, and keeps its states outside DuckDB's blocks.
+    db.refuses("select list_aggregate([[1]], 'marble_state_min')", "values of this type")
+    db.run("select list_aggregate(range(range % 400), 'marble_state_max_refilled') from range(3000)")
     random = Random(0)
     calls = ["deviations({}, {}, {}, 9223372036854775807)", "merge_sums({}, {}, {})", "merge_reserves({}, {}, {}, 99)"]
     for call in calls * 30:
