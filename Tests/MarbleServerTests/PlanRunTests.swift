@@ -27,6 +27,7 @@ struct PlanRunTests {
 
         func apply(_ changes: ScratchTable, to table: String) { calls.append("apply") }
         func insert(_ query: String, into table: String) { calls.append("insert") }
+        func store(_ query: String, orElse _: () -> String?) -> ScratchTable { store(query) }
         func store(_ rows: WeightedBatch) -> ScratchTable { store("") }
         func rows(withKeys keys: ArrowRecordBatch, of table: String, columns: [String])
             -> ArrowRecordBatch?

@@ -192,6 +192,24 @@ final class RefreshWorkspace: Workspace {
         try await store { try await read(query, $0) }
     }
 
+    func store(_ query: String, orElse lean: () -> String?) async throws -> ScratchTable {
+        try await store { take in
+            var hasRows = false
+            do {
+                try await read(query) {
+                    hasRows = true
+                    try await take($0)
+                }
+            } catch let error as FlightError where error.reason == .outOfMemory && !hasRows {
+                // The node first repeats the refresh with the memory of large statements.
+                guard view.database === service.parallelDatabase, let lean = lean() else {
+                    throw error
+                }
+                try await read(lean, take)
+            }
+        }
+    }
+
     func store(_ rows: WeightedBatch) async throws -> ScratchTable {
         try await store { try await $0([rows.batch()]) }
     }

@@ -37,7 +37,7 @@ final class ViewConnection: @unchecked Sendable {
     private(set) var tables: [String: TableSlot] = [:]
     /// Their items of `FROM`.
     private(set) var relations: [String: String] = [:]
-    private let database: SQLDatabase
+    let database: SQLDatabase
     private let schemas: [String: Data]
     private var slots: [(slot: TableSlot, number: Int64)] = []
     private var scratch: [[ArrowField]: [(slot: TableSlot, sql: String)]] = [:]

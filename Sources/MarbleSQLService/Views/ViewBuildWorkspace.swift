@@ -41,6 +41,15 @@ final class ViewBuildWorkspace: FrozenWorkspace {
         return name
     }
 
+    func store(_ query: String, orElse lean: () -> String?) async throws -> String {
+        do {
+            return try await store(query)
+        } catch let error as FlightError where error.reason == .outOfMemory {
+            guard let lean = lean() else { throw error }
+            return try await store(lean)
+        }
+    }
+
     func replace(_ table: String, with query: String) async throws {
         let earlier: StatementSource = source
         try refresh.empty(table)

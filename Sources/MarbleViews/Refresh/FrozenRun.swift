@@ -67,7 +67,8 @@ package struct FrozenRun {
         }
         for stage in StageSQL.all(of: plan) {
             let rows = try await workspace.store(
-                stage.computing(from: narrowed.rows(of: plan[stage.node].inputs[0])))
+                (stage.lean ?? stage).computing(from: narrowed.rows(of: plan[stage.node].inputs[0]))
+            )
             narrowed = narrowed.reading(sql.table(of: stage.node), from: rows)
         }
         let columns = plan[plan.root].columns

@@ -32,9 +32,10 @@ package struct PlanRun {
             "(SELECT CAST(\(microseconds) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
         for stage in StageSQL.all(of: plan) {
             // DuckDB can run out of memory if several operators of one query spill.
-            let rows: String = try await workspace.store(
-                stage.computing(from: sql.rows(of: plan[stage.node].inputs[0]))
-            )
+            let input = sql.rows(of: plan[stage.node].inputs[0])
+            let rows = try await workspace.store(stage.computing(from: input)) {
+                stage.lean?.computing(from: input)
+            }
             var kept = "SELECT \(stage.columns.list) FROM \(rows)"
             if let freeze = plan.freeze, let time = pruningMicroseconds {
                 kept +=

@@ -20,7 +20,8 @@ struct StageRun {
         -> ScratchTable
     {
         let partial = try await workspace.store(
-            stage.partial(change, states: states, hasRemovals: hasRemovals))
+            stage.partial(change, states: states, hasRemovals: hasRemovals)
+        ) { stage.lean?.partial(change, states: states, hasRemovals: hasRemovals) }
         guard partial.rowCount > 0 else { return partial }
         let old = try await stored(for: partial)
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
@@ -48,8 +49,11 @@ struct StageRun {
         }
         var parts = [Part(table: old), Part(table: merged, only: 1)]
         for (groups, large) in readings {
-            let rows = try await stage.computing(from: input(for: groups), large: large)
-            parts.append(Part(table: try await workspace.store(rows)))
+            let input = try await input(for: groups)
+            let rows = try await workspace.store(stage.computing(from: input, large: large)) {
+                stage.lean?.computing(from: input)
+            }
+            parts.append(Part(table: rows))
         }
         return try await union.of(parts, as: stage.columns, cancels: false)
     }

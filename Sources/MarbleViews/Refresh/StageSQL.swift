@@ -2,6 +2,7 @@
 package struct StageSQL {
     let plan: ViewPlan
     let node: Node
+    var computesReserves: Bool = true
 
     package static func all(of plan: ViewPlan) -> [StageSQL] {
         plan.stages.map { StageSQL(plan: plan, node: $0) }
@@ -30,6 +31,14 @@ package struct StageSQL {
             "SELECT \((key + plan[node].columns.map { "\(plan.null(like: $0)) AS \($0)" }).list) WHERE false"
     }
 
+    /// Its queries return exhausted reserves, and so need far less memory for each group; nil if the stage has no reserves.
+    var lean: StageSQL? {
+        guard case .aggregate(_, _, let states) = plan[node].kind,
+            states.contains(where: { $0.merge == .reserve })
+        else { return nil }
+        return StageSQL(plan: plan, node: node, computesReserves: false)
+    }
+
     var columns: [Column] { primaryKey + plan[node].columns }
     var keys: [Column] { plan[node].stageKeys ?? [] }
 
@@ -53,7 +62,7 @@ package struct StageSQL {
             for state in states {
                 let call =
                     state.merge == .reserve
-                    ? "\(StateFunction.mergeReserves)(\(Self.call(of: state, large: large)), NULL, NULL, count(*))"
+                    ? "\(StateFunction.mergeReserves)(\(self.call(of: state, large: large)), NULL, NULL, count(*))"
                     : state.call
                 items.append("\(call) AS \(state.column)")
             }
@@ -73,11 +82,15 @@ package struct StageSQL {
     /// The key and one reserve of each group, for some of its rows.
     func refilling(_ reserve: AggregateState, from input: String, large: [Column]) -> String {
         OperatorSQL.select(
-            [key, "\(Self.call(of: reserve, large: large)) AS \(reserve.column)"], weight: "1",
+            [key, "\(call(of: reserve, large: large)) AS \(reserve.column)"], weight: "1",
             from: "(\(input))") + keys.clause("GROUP BY")
     }
 
-    private static func call(of state: AggregateState, large: [Column]) -> String {
+    private func call(of state: AggregateState, large: [Column]) -> String {
+        guard computesReserves || state.merge != .reserve else {
+            // Only a refill replaces an exhausted reserve, so it needs no direction.
+            return "unhex('0\(Reserve.truncatedFlag)')"
+        }
         guard large.contains(state.column) else { return state.call }
         return state.call.replacing(
             "(", with: StateFunction.refilledSuffix + "(", maxReplacements: 1)
@@ -117,7 +130,7 @@ package struct StageSQL {
     ) -> String {
         let isWeighted = hasRemovals || keys.isEmpty
         return OperatorSQL.select(
-            [key] + keys + states.map { "\(Self.call(of: $0, large: large)) AS \($0.column)" },
+            [key] + keys + states.map { "\(call(of: $0, large: large)) AS \($0.column)" },
             weight: isWeighted ? "marble_w" : "1", from: "(\(change))")
             + (keys + (isWeighted ? ["marble_w"] : [])).clause("GROUP BY")
     }

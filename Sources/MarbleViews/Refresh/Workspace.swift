@@ -11,6 +11,9 @@ package protocol Workspace {
     /// The result of a query whose last column is a weight.
     func store(_ query: String) async throws -> ScratchTable
 
+    /// The same, with a query that replaces the first if DuckDB lacks the memory for that.
+    func store(_ query: String, orElse lean: () -> String?) async throws -> ScratchTable
+
     func store(_ rows: WeightedBatch) async throws -> ScratchTable
 
     /// Some columns of a table.
@@ -42,6 +45,9 @@ package protocol Workspace {
 package protocol BuildWorkspace {
     /// Stores the result of a query whose last column is a weight, and returns the name of its table.
     func store(_ query: String) async throws -> String
+
+    /// The same, with a query that replaces the first if DuckDB lacks the memory for that.
+    func store(_ query: String, orElse lean: () -> String?) async throws -> String
 
     /// Replaces all rows of a table. The query sees the earlier ones.
     func replace(_ table: String, with query: String) async throws

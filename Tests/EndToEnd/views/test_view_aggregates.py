@@ -194,6 +194,16 @@ def test_refills_of_many_extremes_fit_into_memory(make_cluster):
         follow(db, "delete from t where id < 8000")
 
 
+def test_many_groups_do_without_reserves_if_memory_is_short(make_cluster):
+    with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
+        calls = [f"{name}(id + {number})" for number in range(4) for name in ("min", "max")]
+        db.run(TABLE)
+        create(db, calls, "refreshed")
+        db.run(insert(0, 100_000, 50_000), "refresh materialized view refreshed")
+        create(db, calls, "built")
+        follow(db, insert(100_000, 100_005), "delete from t where id < 9 or id > 99990")
+
+
 @pytest.mark.parametrize(
     ("key", "has_reserve"),
     [
