@@ -8,6 +8,7 @@ struct PlanRunTests {
     private final class RecordingWorkspace: Workspace {
         private let row: ScratchTable
         private(set) var calls: [String] = []
+        let skipsBatches = true
 
         init(isRemoved: Bool) {
             row = ScratchTable(
@@ -18,6 +19,10 @@ struct PlanRunTests {
         }
 
         func changes(of table: String) -> ScratchTable? { row }
+        func fields(_ names: [String], of table: String) -> [ArrowField] { [] }
+        func rows(inRanges ranges: ScratchTable, of table: String, before: Int, after: Int)
+            -> ScratchTable
+        { row }
         func texts(of query: String) -> [[String?]] { [] }
 
         func store(_ query: String) -> ScratchTable {
@@ -42,7 +47,7 @@ struct PlanRunTests {
         ]
         let workspace = RecordingWorkspace(isRemoved: isRemoved)
         _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [])
-            .refresh(in: workspace, isPartitioned: false, expiryMicroseconds: nil)
+            .refresh(in: workspace, times: [], isPartitioned: false, expiryMicroseconds: nil)
         #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
     }
 }

@@ -185,7 +185,7 @@ struct MaterializedViewRun: Sendable {
     }
 
     private func notify(of created: ViewCompiler.Compiled) {
-        for cause in created.program.growthCauses {
+        for cause in created.program.growthCauses(in: catalog) {
             let message =
                 "the refreshes of materialized view \"\(created.view.name)\" take longer as its tables grow, because \(cause)"
             sql.notices?.add(message)

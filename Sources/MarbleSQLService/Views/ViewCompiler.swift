@@ -82,7 +82,7 @@ struct ViewCompiler {
                 view.freeze?.bucketColumn = plan.freeze.map {
                     schema.fields[$0.outputPosition].name
                 }
-                plan = PlanIndexer.indexed(plan, sources: traits(of: sources))
+                plan = PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog))
                 if !statement.isPartitioned { plan.storeLastStageInView() }
             }
             view.isVolatile = plan.readsClock
@@ -221,7 +221,7 @@ struct ViewCompiler {
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
             Key: \(keyText ?? "none")
             \(program.plan.map { PlanDescription($0).text } ?? "Result: runs the whole query, and replaces all rows")
-            \(program.growthCauses.map { "Grows with its tables: \($0)\n" }.joined())
+            \(program.growthCauses(in: catalog).map { "Grows with its tables: \($0)\n" }.joined())
             """
     }
 
@@ -279,19 +279,6 @@ struct ViewCompiler {
             .failedPrecondition,
             "this materialized view can be maintained incrementally only once all nodes run this version; finish the upgrade, or recompute it each time: WITH (refresh = 'full')",
             reason: .upgradeRequired)
-    }
-
-    private func traits(of sources: [DatabaseState.TableOutline]) -> [String: PlanIndexer.Source] {
-        var traits: [String: PlanIndexer.Source] = [:]
-        for table in sources {
-            let view = catalog.views.owner(of: table.name)
-            traits[table.name] = PlanIndexer.Source(
-                key: table.primaryKey.isEmpty
-                    ? view.flatMap { ViewKeys.key(of: $0, in: catalog) } : table.primaryKey,
-                firstKeyColumn: table.primaryKey.first,
-                isLog: view == nil && table.primaryKey.isEmpty && table.options.retention == nil)
-        }
-        return traits
     }
 
     /// - Parameter views: the last one is the query.

@@ -5,11 +5,29 @@ internal import MarbleSQLSyntax
 internal import MarbleViews
 internal import NIOCore
 
+extension ViewPlan {
+    /// By table.
+    func sourceTraits(in catalog: SharedCatalog) -> [String: SourceTraits] {
+        var (traits, keys): ([String: SourceTraits], ViewKeys) = ([:], ViewKeys(catalog))
+        for table in sources.keys.compactMap({ try? catalog.outline(of: $0) }) {
+            let hasRetention = table.options.retention != nil
+            traits[table.name] =
+                catalog.views.owner(of: table.name).map {
+                    SourceTraits(viewKey: keys.key(of: $0), hasRetention: hasRetention)
+                }
+                ?? SourceTraits(primaryKey: table.primaryKey, hasRetention: hasRetention)
+        }
+        return traits
+    }
+}
+
 extension ViewProgram {
     var strategy: String { plan.map { "incremental: \(PlanDescription($0).strategy)" } ?? "full" }
 
-    /// See `PlanDescription.growthCauses`. A full refresh has none, because its creator has asked for it.
-    var growthCauses: [String] { plan.map { PlanDescription($0).growthCauses } ?? [] }
+    /// See `PlanGrowth`. A full refresh has none, because its creator has asked for it.
+    func growthCauses(in catalog: SharedCatalog) -> [String] {
+        plan.map { PlanGrowth($0, sources: $0.sourceTraits(in: catalog)).causes } ?? []
+    }
 
     /// The column lists by which refreshes look up the rows of a table.
     func lookups(in table: PlanAccess.Table) -> [[String]] {

@@ -61,6 +61,8 @@ struct Bounds: Codable, Sendable {
     var low: String?
     var high: String?
 
+    var isNarrow: Bool { low != nil && high != nil }
+
     /// The range is empty if one of them is null.
     var operands: [Column] { [low, high].flatMap { $0?.columns ?? [] }.distinct }
 }

@@ -10,17 +10,25 @@ struct Lookup {
 
     /// A condition with literals on one expression, by which a scan skips batches.
     struct Limit {
-        /// Its `values` are the column that the condition names.
+        /// Its `values` have the type of the expression.
         var key: Key
-        private let condition: String
+        /// Inclusive bounds as literals; nil for no bound.
+        let ranges: [(low: String?, high: String?)]
 
-        init(_ column: Column, condition: String = "true") {
-            (key, self.condition) = (
-                Key(expression: column, values: column, matchesNulls: false), condition
+        init(_ column: Column, ranges: [(low: String?, high: String?)] = []) {
+            (key, self.ranges) = (
+                Key(expression: column, values: column, matchesNulls: false), ranges
             )
         }
 
-        var sql: String { condition.substituting([key.values: key.expression]) }
+        var sql: String {
+            ranges.map { low, high in
+                [
+                    low.map { "(\(key.expression)) >= \($0)" },
+                    high.map { "(\(key.expression)) <= \($0)" },
+                ].compactMap(\.self).conjunction
+            }.disjunction
+        }
     }
 
     enum Route {

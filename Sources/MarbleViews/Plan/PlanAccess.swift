@@ -16,6 +16,8 @@ package struct PlanAccess {
         package var needsIndex: Bool = true
         /// Whether the rows are also sought by a computed key, which only filters those that are read.
         var lacksKey: Bool = false
+        /// Whether the range is that of a function of its column.
+        var isDerived: Bool = false
 
         var isScan: Bool { columns.isEmpty && range == nil }
     }
@@ -110,7 +112,8 @@ package struct PlanAccess {
             let keys = usable(lookup.keys)
             let bucket = keys.first(where: lookup.isBucket)
             read.columns = keys.filter(\.expression.isColumn).map(name).distinct.sorted()
-            read.range = (bucket ?? usable(lookup.limits.map(\.key)).first).map(name)
+            let range = bucket ?? usable(lookup.limits.map(\.key)).first
+            (read.range, read.isDerived) = (range.map(name), range?.expression.isColumn == false)
             read.needsIndex = bucket == nil && !lookup.isOrdered
             read.lacksKey = keys.count < lookup.keys.count
             return [read]
@@ -118,7 +121,7 @@ package struct PlanAccess {
     }
 
     /// The reads of all rows of an operator. It omits the stages of a fixed size.
-    private func scans(_ node: Node) -> [Read] {
+    func scans(_ node: Node) -> [Read] {
         switch plan[node].kind {
         case .source(let table, _): return [Read(table: .source(table))]
         case .aggregate(_, [], _): return []

@@ -28,45 +28,7 @@ package struct PlanDescription {
         return (lines + ["Result: filters and projects the changed rows"]).joined(separator: "\n")
     }
 
-    /// The constructs for which even the refresh of a few new rows grows with the tables, each as a clause.
-    package var growthCauses: [String] { plan.operators.indices.compactMap(growthCause).distinct }
-
-    private func growthCause(of node: Node) -> String? {
-        let reads = access.reads(of: node)
-        let isBucketed =
-            reads.isEmpty || reads.contains { $0.range != nil }
-            || plan[node].stageKeys?.contains(where: plan.isTime) == true
-        switch plan[node].kind {
-        case .join(let join):
-            if let scan = reads.first(where: \.isScan) {
-                let cause =
-                    join.keys.isEmpty ? "without an equality or a range" : "by a computed key"
-                return "a join or subquery \(cause) scans all of \(Self.name(of: scan.table))"
-            }
-            return join.isOuter && join.counts == nil && !join.conditions.isEmpty && !isBucketed
-                ? "an outer join with a condition beyond its keys reads all rows of each changed key"
-                : nil
-        case .aggregate(_, _, let states) where states.areRecomputed && !isBucketed:
-            return "\(states.recomputedFunctions.list) reads all rows of each changed group"
-        case .window(let window) where window.limit == nil && !window.isArrangement:
-            let functions = window.definitions.map { "\($0.sql.prefix { $0 != "(" })()" }.distinct
-                .list
-            guard let reach = window.reach else {
-                return isBucketed
-                    ? nil
-                    : "the window function \(functions) reads all rows of each changed partition"
-            }
-            guard !reach.carries.isEmpty, !window.keys.contains(where: plan.isTime),
-                let term = OrderTerm(parsing: window.order[0]),
-                term.isDescending || !plan.isTime(term.sql) && !plan.isInteger(term.sql)
-            else { return nil }
-            return
-                "the window function \(functions) recomputes all rows that follow a new row in its order"
-        default: return nil
-        }
-    }
-
-    private static func name(of table: PlanAccess.Table) -> String {
+    static func name(of table: PlanAccess.Table) -> String {
         switch table {
         case .source(let name): name.quotedName
         case .stage(let number): "stage \(number + 1)"
@@ -140,7 +102,7 @@ package struct PlanDescription {
         return (
             "window",
             reach.carries.isEmpty
-                ? "recomputes the rows whose frame has a change"
+                ? "recomputes the rows whose frame has a change, and their peers"
                 : "recomputes each partition from its first change onward"
         )
     }

@@ -29,6 +29,10 @@ struct Binder {
         return node.normalized
     }
 
+    func parse(expression: String) async throws -> Syntax {
+        try await parse("SELECT \(expression)").list("select_list").first ?? .null
+    }
+
     func text(of expressions: [Syntax]) async throws -> [String] {
         var texts: ArraySlice<String> = try await text(
             ofSelections: expressions.filter { $0.name == nil }.map { ($0.unaliased, nil) })[...]

@@ -8,27 +8,37 @@ struct BoundsPlanner {
         var offsets: [(offset: Offset, isAdded: Bool)] = []
     }
 
+    private typealias Inequality = (left: Side, sign: Comparison.Sign, right: Side)
+
     let builder: PlanBuilder
 
     /// Each has one limit. They hold for all rows that meet the condition.
     func bounds(of condition: Syntax) async throws -> [Bounds] {
         var bounds: [Bounds] = []
-        for given in Comparison.all(in: condition) where given.sign != .equal {
-            let comparison = given.left.contains("COLUMN_REF") ? given : given.reversed
-            guard let (left, right) = try await sides(of: comparison), left.column != right.column
-            else { continue }
+        var inequalities: [Inequality] = []
+        for comparison in Comparison.all(in: condition) where comparison.sign != .equal {
+            if let difference = Difference(comparison) {
+                inequalities += try await self.inequalities(of: difference)
+            } else if let left = try await side(comparison.left),
+                let right = try await side(comparison.right)
+            {
+                inequalities.append((left, comparison.sign, right))
+            }
+        }
+        for (left, sign, right) in inequalities where left.column != right.column {
             for (own, other, isUpper) in [
-                (left, right, comparison.sign.isLess), (right, left, comparison.sign.isGreater),
+                (left, right, sign.isLess), (right, left, sign.isGreater),
             ]
             where builder.isComparable(own.column, with: other.column) {
                 let steps = other.offsets + own.offsets.reversed().map { ($0.offset, !$0.isAdded) }
-                let plan = builder.plan
-                // Only a date takes a number of days, and hours after a date depend on the zone.
+                let types = [own, other].map { builder.plan.type(of: $0.column) }
+                // Only a date takes a number of days, and an hour after a local time can be two hours later.
                 guard
                     steps.isEmpty
-                        || plan.type(of: own.column) == plan.type(of: other.column)
-                            && steps.count == 1
-                        || ![own, other].contains(where: { plan.type(of: $0.column) == "DATE" })
+                        || (types.contains("DATE")
+                            ? types[0] == types[1] && steps.count == 1
+                            : builder.isUTC
+                                || types[0].contains("ZONE") == types[1].contains("ZONE"))
                 else { continue }
                 let sql = steps.reduce(other.column) {
                     $1.offset.bound($0, adding: $1.isAdded, isUpper: isUpper)
@@ -40,20 +50,26 @@ struct BoundsPlanner {
         return bounds
     }
 
-    private func sides(of comparison: Comparison) async throws -> (left: Side, right: Side)? {
-        if !comparison.right.contains("COLUMN_REF") {
-            // A difference counts a month as 30 days, which no slack covers.
-            let columns = comparison.left.arguments.compactMap(\.name)
-            guard comparison.left.function == "-", columns.count == 2,
-                let offset = try await Offset(comparison.right, for: columns[1], by: builder),
-                offset.slack == nil
-            else { return nil }
-            return (Side(column: columns[0]), Side(column: columns[1], offsets: [(offset, true)]))
+    private func inequalities(of difference: Difference) async throws -> [Inequality] {
+        guard let one = difference.minuend.name, let other = difference.subtrahend.name,
+            difference.sign.isLess || !difference.isAbsolute
+        else { return [] }
+        var limit = try await builder.binder.text(of: [difference.limit])[0]
+        let margin = difference.sign.isLess ? "+ 1" : "- 1"
+        switch difference.measure {
+        case .subtraction: break
+        case .seconds: limit = "to_seconds(CAST(\(limit) AS DOUBLE) \(margin))"
+        case .boundaries:
+            guard let unit = difference.unit else { return [] }
+            limit = "TRY(to_\(unit)s(CAST(\(limit) AS INTEGER) \(margin)))"
         }
-        guard let left = try await side(comparison.left),
-            let right = try await side(comparison.right)
-        else { return nil }
-        return (left, right)
+        // A subtraction counts a month as 30 days, which no slack covers.
+        guard let offset = try await Offset(limit, for: other, by: builder),
+            offset.slack == nil || difference.measure != .subtraction
+        else { return [] }
+        return ([(one, other)] + (difference.isAbsolute ? [(other, one)] : [])).map {
+            (Side(column: $0), difference.sign, Side(column: $1, offsets: [(offset, true)]))
+        }
     }
 
     private func side(_ expression: Syntax) async throws -> Side? {
@@ -63,7 +79,7 @@ struct BoundsPlanner {
             return nil
         }
         if expression.function == "+", !operands[0].contains("COLUMN_REF") { operands.reverse() }
-        guard var side = try await side(operands[0]),
+        guard var side = try await side(operands[0]), side.offsets.count < 2,
             let offset = try await Offset(operands[1], for: side.column, by: builder)
         else { return nil }
         side.offsets.append((offset, expression.function != "-"))

@@ -75,7 +75,8 @@ struct FromPlanner {
         async throws -> Bool
     {
         let own = condition.references.filter { Clock(rawValue: $0) == nil }
-        guard parts.count > 1, !condition.parts(where: expressions.thresholds.isCandidate).isEmpty,
+        guard parts.count > 1,
+            expressions.thresholds.canMove(condition) || condition.readsClock && !own.isEmpty,
             try await query.columns(of: condition, in: expressions.scope) == own,
             let position = parts.firstIndex(where: {
                 own.allSatisfy(builder.plan[$0].columns.contains)

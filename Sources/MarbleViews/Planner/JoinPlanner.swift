@@ -161,7 +161,7 @@ struct JoinPlanner {
             covers([node], $0.column) && $0.operands.allSatisfy(plan[other].columns.contains)
         }
         func score(_ bounds: Bounds) -> Int {
-            (bounds.low != nil && bounds.high != nil ? 2 : 0) + (plan.isTime(bounds.column) ? 1 : 0)
+            (bounds.isNarrow ? 2 : 0) + (plan.isTime(bounds.column) ? 1 : 0)
         }
         return all.map(\.column).map { column in
             let own = all.filter { $0.column == column }

@@ -1,21 +1,32 @@
 internal import MarbleJSON
 
-/// A constant that is added to a time or an exact number, or subtracted from it.
+/// A constant that is added to a time or a number, or subtracted from it.
 struct Offset {
     let sql: String
     /// Nil if subtracting exactly undoes adding. Otherwise, as with months and with days in a time zone, an interval beyond the error.
     let slack: String?
+    /// Whether the arithmetic is that of floating-point numbers.
+    private(set) var isRounded: Bool = false
 
     /// Nil unless an expression is such a constant for a column.
     init?(_ expression: Syntax, for column: Column, by builder: PlanBuilder) async throws {
         guard !expression.contains("COLUMN_REF", "SUBQUERY") else { return nil }
-        let text = try await builder.binder.text(of: [expression])[0]
+        try await self.init(builder.binder.text(of: [expression])[0], for: column, by: builder)
+    }
+
+    /// The same for the text of a constant.
+    init?(_ text: String, for column: Column, by builder: PlanBuilder) async throws {
         let own = try await builder.newColumns(for: [text])[0]
         let plan = builder.plan
-        if plan.isExactNumber(column) && plan.isExactNumber(own)
-            || plan.type(of: column) == "DATE" && plan.isInteger(own)
-        {
+        isRounded =
+            plan.type(of: column) == "DOUBLE"
+            && (plan.isExactNumber(own) || plan.type(of: own) == "DOUBLE")
+        if isRounded || plan.isExactNumber(column) && plan.isExactNumber(own) {
             (sql, slack) = ("(\(text))", nil)
+            return
+        }
+        if plan.type(of: column) == "DATE", plan.isInteger(own) {
+            (sql, slack) = ("CAST(\(text) AS INTEGER)", nil)
             return
         }
         guard plan.isTime(column), ["INTERVAL", "VARCHAR"].contains(plan.type(of: own)) else {
@@ -35,6 +46,12 @@ struct Offset {
 
     /// A bound of the sum or the difference with a value, which is null if it overflows.
     func bound(_ value: String, adding: Bool, isUpper: Bool) -> String {
-        "TRY(\(value) \(adding ? "+" : "-") \(sql)\(slack.map { " \(isUpper ? "+" : "-") \($0)" } ?? ""))"
+        guard !isRounded else {
+            let bound =
+                "\(value) \(adding ? "+" : "-") \(sql) \(isUpper ? "+" : "-") (abs(\(value)) + abs(\(sql))) * 1e-14"
+            return "CASE WHEN isfinite(\(bound)) THEN \(bound) END"
+        }
+        return
+            "TRY(\(value) \(adding ? "+" : "-") \(sql)\(slack.map { " \(isUpper ? "+" : "-") \($0)" } ?? ""))"
     }
 }

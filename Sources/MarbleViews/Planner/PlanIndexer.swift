@@ -1,21 +1,7 @@
 /// Adds the stages that keep the lookups of a pruned plan from reading a key's history or a whole table. No result depends on them.
 package struct PlanIndexer {
-    /// What decides how a source's rows are found.
-    package struct Source: Sendable {
-        /// Its primary key, or the derived key of a view.
-        let key: [String]?
-        /// The column by which it is stored; nil if its rows are in the order of their writes.
-        let firstKeyColumn: String?
-        /// Whether it is a table with neither a key nor a retention period, which rarely loses rows.
-        let isLog: Bool
-
-        package init(key: [String]?, firstKeyColumn: String?, isLog: Bool) {
-            (self.key, self.firstKeyColumn, self.isLog) = (key, firstKeyColumn, isLog)
-        }
-    }
-
     private var plan: ViewPlan
-    private let sources: [String: Source]
+    private let sources: [String: SourceTraits]
     /// How many stages can still be added.
     private var room: Int
 
@@ -24,7 +10,7 @@ package struct PlanIndexer {
         KeyDerivation(plan, sourceKeys: sources.compactMapValues(\.key))
     }
 
-    package static func indexed(_ given: ViewPlan, sources: [String: Source]) -> ViewPlan {
+    package static func indexed(_ given: ViewPlan, sources: [String: SourceTraits]) -> ViewPlan {
         // A rollup finds its rows by their bucket, and a stage would keep the expired ones.
         guard given.freeze == nil else { return given }
         var indexer = PlanIndexer(
@@ -42,19 +28,21 @@ package struct PlanIndexer {
     }
 
     private mutating func indexed(_ own: Operator, isLog: Bool) -> Operator {
+        let isRare: Bool
         switch own.kind {
         case .join(let join):
             return Operator(kind: .join(join: indexed(join)), columns: own.columns)
-        case .aggregate(_, _, let states) where states.areRecomputed || states.readInput && !isLog:
-            break
-        case .window(let window) where window.reach == nil && (window.limit == nil || !isLog): break
+        case .aggregate(_, _, let states) where states.readInput: isRare = !states.areRecomputed
+        case .window(let window) where window.reach == nil: isRare = window.limit != nil
         default: return own
         }
+        guard !isRare || !isLog else { return own }
         let keys = (own.stageKeys ?? []).map {
             Lookup.Key(expression: $0, values: $0, matchesNulls: true)
         }
         let input = arranged(
-            for: Lookup(plan: plan, node: own.inputs[0], keys: keys), isNarrow: false)
+            for: Lookup(plan: plan, node: own.inputs[0], keys: keys), isNarrow: false,
+            isRare: isRare)
         return own.reading { _ in input }
     }
 
@@ -64,16 +52,17 @@ package struct PlanIndexer {
         let isRightUnique = keys.isUnique(join.right, by: rights)
         if keys.isUnique(join.left, by: lefts) { join.leftBounds = nil }
         if isRightUnique { join.rightBounds = nil }
-        func isNarrow(_ bounds: Bounds?) -> Bool { bounds?.low != nil && bounds?.high != nil }
+
         if access.changes(join.right) {
             join.left = arranged(
                 for: Lookup(leftOf: join, in: plan),
-                isNarrow: isNarrow(join.leftBounds) || join.asOf != nil || join.threshold != nil)
+                isNarrow: join.leftBounds?.isNarrow == true || join.asOf != nil
+                    || join.threshold != nil)
         }
         guard join.asOf == nil, join.threshold == nil else { return join }
         if access.changes(join.left) {
             join.right = arranged(
-                for: Lookup(rightOf: join, in: plan), isNarrow: isNarrow(join.rightBounds))
+                for: Lookup(rightOf: join, in: plan), isNarrow: join.rightBounds?.isNarrow == true)
         }
         if join.isOuter, !isRightUnique, !rights.isEmpty, room > 0, access.changes(join.right),
             join.keys.allSatisfy({ plan.isExact($0.left, $0.right) && plan.isGroupable($0.right) }),
@@ -94,8 +83,11 @@ package struct PlanIndexer {
 
     /// The operator of a lookup, or an arrangement of it if its tables can't find the rows.
     ///
-    /// - Parameter isNarrow: whether the bounds select few of a key's rows.
-    private mutating func arranged(for lookup: Lookup, isNarrow: Bool) -> Node {
+    /// - Parameters:
+    ///   - isNarrow: whether the bounds select few of a key's rows.
+    ///   - isRare: whether only some removals need the lookup.
+    private mutating func arranged(for lookup: Lookup, isNarrow: Bool, isRare: Bool = false) -> Node
+    {
         let (columns, reads) = (
             lookup.keys.map(\.expression), access.reads(by: lookup, followsJoins: false)
         )
@@ -107,7 +99,9 @@ package struct PlanIndexer {
             guard reads.contains(where: { !isClustered($0, isTime: plan.isTime(bounds.column)) })
             else { return lookup.node }
             order = [bounds.column]
-        } else if columns.allSatisfy(plan.isNested) || !reads.contains(where: needsKeys) {
+        } else if columns.allSatisfy(plan.isNested)
+            || !reads.contains(where: needsKeys) && (isRare || !readsBatchesOfStage(lookup))
+        {
             return lookup.node
         }
         return add(
@@ -121,12 +115,18 @@ package struct PlanIndexer {
         switch read.table {
         case .source(let name): return sources[name]?.firstKeyColumn.map { $0 == range } ?? isTime
         case .stage(let number):
-            let stage = plan[plan.stages[number]]
-            if case .window(let window) = stage.kind, window.reach != nil, window.keys.isEmpty {
-                return window.order.first == range
-            }
-            return stage.stageKeys?.first(where: plan.isTime) == range
+            let lookup = Lookup(
+                plan: plan, node: plan.stages[number], keys: [], bounds: Bounds(column: range))
+            return lookup.isOrdered && read.columns.isEmpty && !read.isDerived
         }
+    }
+
+    /// Whether a lookup by keys reads a range of a stage, as behind a dynamic filter. It would examine whole batches of that.
+    private func readsBatchesOfStage(_ lookup: Lookup) -> Bool {
+        guard lookup.bounds == nil, let read = access.reads(by: lookup).first,
+            case .stage = read.table
+        else { return false }
+        return read.range != nil
     }
 
     private func needsKeys(_ read: PlanAccess.Read) -> Bool {

@@ -55,7 +55,8 @@ struct PlanPruner {
         guard inputs.isEmpty || read.isSubset(of: inputs.flatMap { plan[$0].columns }) else {
             if let clock = read.sorted().compactMap(Clock.init(rawValue:)).first {
                 throw UnsupportedConstruct(
-                    "\(clock.function) outside a comparison such as time > now() - INTERVAL 1 HOUR")
+                    "\(clock.function) outside a comparison of the form time > now() - INTERVAL 1 HOUR"
+                )
             }
             throw UnsupportedConstruct(
                 "an outer column in an outer join or after grouping, or ORDER BY a column that DISTINCT omits"

@@ -44,6 +44,12 @@ extension Syntax {
             ? self["value"]?["value"]?.integerValue.map { Int($0) } : nil
     }
 
+    /// Nil unless it is a literal with a text.
+    var string: String? {
+        category == "CONSTANT"
+            ? (self["literal"]?["text"] ?? self["value"]?["value"])?.stringValue : nil
+    }
+
     /// What follows the expression in a term of `ORDER BY`.
     var direction: String {
         (type == "DESCENDING" ? " DESC" : "")

@@ -15,6 +15,21 @@ struct ThresholdPlanner {
             }
     }
 
+    /// Whether it is a candidate that can be evaluated for all rows, before a join or outside a `CASE`. A computed operand could fail for
+    /// some of those, which is accepted only if the comparison reads the clock, and so has no other plan.
+    func canMove(_ node: Syntax) -> Bool {
+        func isSafe(_ operand: Syntax) -> Bool {
+            operand.category == "SUBQUERY" || !operand.contains("SUBQUERY")
+                || ["+", "-", "*", "/"].contains(operand.function)
+                    && operand.arguments.allSatisfy(isSafe)
+        }
+        return isCandidate(node)
+            && (node.readsClock
+                || Comparison.all(in: node).allSatisfy { own in
+                    Self.oriented(own).map { $0.left.name != nil && isSafe($0.right) } ?? false
+                })
+    }
+
     /// Filters an operator's rows by a candidate. Returns false if its types rule that out.
     func filter(_ node: inout Node, by condition: Syntax) async throws -> Bool {
         guard let rest = try await plan(condition, on: &node, filters: true) else { return false }
@@ -25,17 +40,27 @@ struct ThresholdPlanner {
     /// Replaces the candidates within some expressions with columns.
     func lift(_ all: [Syntax], on node: inout Node) async throws -> [Syntax] {
         var (parts, columns): ([Syntax], [Column]) = ([], [])
-        // An operand that `CASE` protects from bad rows would lose that protection, so it is computed only if nothing else works.
-        for part in all.parts(where: isCandidate)
-        where part.readsClock
-            || Comparison.all(in: part).allSatisfy({ Self.oriented($0)?.left.name != nil })
-        {
+        for part in all.parts(where: canMove) {
             guard let terms = try await plan(part, on: &node, filters: false) else { continue }
             parts.append(part)
             columns += try await builder.define(
                 [terms.count == 1 ? terms[0] : terms.conjunction], on: &node)
         }
-        return all.map { $0.replacing(parts, with: columns) }
+        return try await joinClock(for: all.map { $0.replacing(parts, with: columns) }, on: &node)
+    }
+
+    /// Provides the clock for its other uses, each of which recomputes all rows: the date to any rows, and the time only to a few.
+    private func joinClock(for all: [Syntax], on node: inout Node) async throws -> [Syntax] {
+        let needed = all.flatMap(\.references).distinct.filter {
+            Clock(rawValue: $0) != nil && !builder.plan[node].columns.contains($0)
+        }
+        guard !needed.isEmpty,
+            needed == [Clock.date.rawValue] || PlanAccess(builder.plan).scans(node).isEmpty
+        else { return all }
+        var clock = try builder.add(.clock, columns: needed)
+        let columns = try builder.rename(needed, of: &clock)
+        node = try await query.joins.inner([node, clock], on: [])
+        return all.map { $0.replacing(needed.map { Syntax(column: $0) }, with: columns) }
     }
 
     /// Returns the conditions that are left to evaluate; nil if it has changed nothing.
@@ -132,34 +157,39 @@ struct ThresholdPlanner {
             && operand.parts(where: FunctionCatalog.expands).isEmpty
     }
 
-    /// The comparison in the form `now() - time < constant`, or with the operands of the difference exchanged.
-    private static func age(in comparison: Comparison) -> Comparison? {
-        [comparison, comparison.reversed].first {
-            let operands = $0.left.arguments
-            return $0.left.function == "-" && operands.count == 2
-                && !$0.right.contains("COLUMN_REF", "SUBQUERY") && !$0.left.contains("SUBQUERY")
-                && oriented(Comparison(left: operands[0], sign: .equal, right: operands[1])) != nil
-        }
+    /// Nil unless it compares the distance between the clock and a row's value with a constant.
+    private static func age(in comparison: Comparison) -> Difference? {
+        guard let difference = Difference(comparison), !difference.isAbsolute,
+            oriented(
+                Comparison(left: difference.minuend, sign: .equal, right: difference.subtrahend))
+                != nil
+        else { return nil }
+        return difference
     }
 
     /// Such a comparison, solved for the row's value; nil if the two could differ.
-    private func solved(_ given: Comparison) async throws -> Comparison? {
-        guard let comparison = Self.age(in: given) else { return nil }
-        let operands = comparison.left.arguments
-        let clock = operands[0].readsClock ? 0 : 1
-        let texts = try await builder.binder.text(of: operands)
-        let columns = try await builder.newColumns(for: texts)
-        guard
-            builder.isComparable(columns[1 - clock], with: columns[clock])
-                || builder.plan.isTime(columns[1 - clock]),
-            let offset = try await Offset(comparison.right, for: columns[clock], by: builder),
-            offset.slack == nil,
-            let value = try await builder.binder.parse(
-                "SELECT (\(texts[clock])) \(clock == 0 ? "-" : "+") \(offset.sql)"
-            ).list("select_list").first
-        else { return nil }
-        return Comparison(
-            left: operands[1 - clock],
-            sign: clock == 0 ? comparison.sign.reversed : comparison.sign, right: value)
+    private func solved(_ comparison: Comparison) async throws -> Comparison? {
+        guard let age = Self.age(in: comparison) else { return nil }
+        let isPast = age.minuend.readsClock
+        var texts = try await builder.binder.text(
+            of: isPast ? [age.subtrahend, age.minuend] : [age.minuend, age.subtrahend])
+        var limit = try await builder.binder.text(of: [age.limit])[0]
+        guard let type = try await builder.commonType(of: builder.newColumns(for: texts)) else {
+            return nil
+        }
+        if case .boundaries = age.measure {
+            guard let unit = age.unit else { return nil }
+            texts = texts.map { "date_diff('\(unit)', CAST('2000-01-01' AS \(type)), \($0))" }
+        } else {
+            if age.measure == .seconds { limit = "to_seconds(CAST(\(limit) AS DOUBLE))" }
+            guard let offset = try await Offset(limit, for: builder.newColumn(type), by: builder),
+                offset.slack == nil
+            else { return nil }
+            (texts[1], limit) = ("CAST(\(texts[1]) AS \(type))", offset.sql)
+        }
+        return try await Comparison(
+            left: builder.binder.parse(expression: texts[0]),
+            sign: isPast ? age.sign.reversed : age.sign,
+            right: builder.binder.parse(expression: "\(texts[1]) \(isPast ? "-" : "+") (\(limit))"))
     }
 }

@@ -117,8 +117,7 @@ package struct ViewPlanner {
 
     /// The longest that a bucket can be; nil for another expression.
     private func seconds(ofBucket sql: String, type: String) async throws -> Double? {
-        let call: Syntax =
-            try await binder.parse("SELECT \(sql)").list("select_list").first ?? .null
+        let call = try await binder.parse(expression: sql)
         let width: String
         if type == "DATE", (call.child("child") ?? call).name != nil {
             width = "INTERVAL 1 DAY"

@@ -35,9 +35,7 @@ struct OperatorSQL {
     }
 
     /// All current rows.
-    ///
-    /// - Parameter limits: for some joins, a condition that their matching left rows meet.
-    func rows(of node: Node, limits: [Node: String] = [:]) -> String {
+    func rows(of node: Node) -> String {
         switch plan[node].kind {
         case .clock: times(of: node) + " WHERE marble_w > 0"
         case .source(let table, _):
@@ -49,11 +47,9 @@ struct OperatorSQL {
             Self.select(plan[node].columns, weight: "1", from: relation(table(of: node)))
         case .join(let join):
             joining(
-                Self.filtering(
-                    rows(of: join.left, limits: limits), by: limits[node].map { [$0] } ?? []),
-                rows(of: join.right, limits: limits), by: join, as: node)
+                rows(of: join.left), rows(of: join.right), by: join, as: node)
         case .project, .union:
-            applying(node, to: plan[node].inputs.map { rows(of: $0, limits: limits) })
+            applying(node, to: plan[node].inputs.map(rows))
         }
     }
 
@@ -88,6 +84,12 @@ struct OperatorSQL {
                 defined[column].map { "\($0) AS \(column)" } ?? column
             }, from: "(\(inputs[0]))")
             + (filter.map { " WHERE \($0)" } ?? "")
+    }
+
+    /// Applies the projections between a table and a later operator.
+    func projecting(_ rows: String, of table: Node, to node: Node) -> String {
+        node == table
+            ? rows : applying(node, to: [projecting(rows, of: table, to: plan[node].inputs[0])])
     }
 
     static func filtering(_ rows: String, by conditions: [String]) -> String {

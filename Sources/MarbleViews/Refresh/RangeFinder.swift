@@ -38,6 +38,26 @@ struct RangeFinder {
         return OperatorSQL.select(plan[lookup.node].columns, weight: "1", from: found.name)
     }
 
+    /// The rows within one limit of a lookup without keys; nil unless its table is arranged by that column alone.
+    func rows(limitedBy lookup: Lookup) async throws -> String? {
+        guard lookup.keys.isEmpty, let table = lookup.table,
+            let limit = lookup.limits.first(where: { $0.ranges.allSatisfy { $0.low != nil } })
+                ?? lookup.limits.first, !limit.ranges.isEmpty,
+            let column = lookup.stored(limit.key)?.expression,
+            case let stored = Lookup(
+                plan: plan, node: table, keys: [],
+                bounds: Bounds(column: column, low: "marble_start", high: "marble_end")),
+            stored.isOrdered
+        else { return nil }
+        let null = plan.null(like: column)
+        let values = limit.ranges.map { "(\($0 ?? null), \($1 ?? null))" }
+        let ranges = try await workspace.store(
+            OperatorSQL.select(
+                ["*"], weight: "1",
+                from: "(VALUES \(values.list)) AS ranges(marble_start, marble_end)"))
+        return sql.projecting(try await rows(stored, keys: ranges), of: table, to: lookup.node)
+    }
+
     /// It admits at least the rows within the bounds of one of some others.
     func limit(_ bounds: Bounds, of rows: String, isFew: Bool) async throws -> Lookup.Limit {
         var ranges =
@@ -54,28 +74,13 @@ struct RangeFinder {
                 FROM (SELECT *, \(number) AS n FROM (\(ranges)))) GROUP BY part, marble_low IS NULL, marble_high IS NULL
                 """
         }
-        return Lookup.Limit(
-            bounds.column,
-            condition: try await conditions(on: bounds.column, like: bounds.column, in: ranges)
-                .disjunction)
+        return try await limit(bounds.column, to: ranges)
     }
 
     /// It admits the rows that currently pass a dynamic filter; nil for any other join.
     func limit(ofThreshold join: Join) async throws -> Lookup.Limit? {
         guard let bounds = join.passedBounds else { return nil }
         return try await limit(bounds, of: sql.rows(of: join.right), isFew: true)
-    }
-
-    /// The same for all dynamic filters in the query of an operator's rows.
-    func limits(within node: Node) async throws -> [Node: String] {
-        var (limits, open): ([Node: String], [Node]) = ([:], [node])
-        while let next = open.popLast() {
-            if plan[next].stageKeys == nil { open += plan[next].inputs }
-            if case .join(let join) = plan[next].kind, limits[next] == nil {
-                limits[next] = try await limit(ofThreshold: join)?.sql
-            }
-        }
-        return limits
     }
 
     /// A condition that admits the rows of some time buckets.
@@ -86,23 +91,20 @@ struct RangeFinder {
             """
         let nulls =
             keys.columnsWithNulls.contains(key.values) ? ["(\(key.expression)) IS NULL"] : []
-        return try await (conditions(on: key.expression, like: key.values, in: ranges) + nulls)
-            .disjunction
+        var limit = try await limit(key.values, to: ranges)
+        limit.key = key
+        return ([limit.sql] + nulls).disjunction
     }
 
-    private func conditions(on expression: String, like column: Column, in ranges: String)
-        async throws -> [String]
-    {
-        try await workspace.texts(
-            of: "SELECT CAST(marble_low AS VARCHAR), CAST(marble_high AS VARCHAR) FROM (\(ranges))"
-        ).map { bounds in
-            zip([">=", "<="], bounds).compactMap { sign, text in
-                // The text of a query ends at a zero byte.
-                guard let text, !text.utf8.contains(0) else { return nil }
-                return
-                    "(\(expression)) \(sign) CAST(\(text.quotedText) AS \(plan.type(of: column)))"
-            }.conjunction
+    private func limit(_ column: Column, to query: String) async throws -> Lookup.Limit {
+        func literal(_ text: String?) -> String? {
+            // The text of a query ends at a zero byte.
+            guard let text, !text.utf8.contains(0) else { return nil }
+            return "CAST(\(text.quotedText) AS \(plan.type(of: column)))"
         }
+        let rows = try await workspace.texts(
+            of: "SELECT CAST(marble_low AS VARCHAR), CAST(marble_high AS VARCHAR) FROM (\(query))")
+        return Lookup.Limit(column, ranges: rows.map { (literal($0[0]), literal($0[1])) })
     }
 
     /// A conversion may round a bound, but never past a value of the column's type.

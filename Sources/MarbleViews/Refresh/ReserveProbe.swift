@@ -20,13 +20,15 @@ struct ReserveProbe {
         guard skipsRows, run.workspace.skipsBatches else { return }
         var (groups, large) = (try await run.workspace.store(first.groups), first.large)
         for bound in try await bounds(of: range, for: groups, keys: lookup.keys) {
-            let condition =
-                "\(range.column) \(range.isDescending ? ">=" : "<=") CAST(\(bound.quotedText) AS \(plan.type(of: range.column)))"
-            lookup.limits = [.init(range.column, condition: condition)]
+            let end = "CAST(\(bound.quotedText) AS \(plan.type(of: range.column)))"
+            lookup.limits = [
+                .init(range.column, ranges: [range.isDescending ? (end, nil) : (nil, end)])
+            ]
             let rows = try await RowFinder(sql: run.sql, workspace: run.workspace).rows(
                 lookup, keys: groups, isExact: true)
             let query = run.stage.refilling(
-                state, from: OperatorSQL.filtering(rows, by: [condition]), large: large)
+                state, from: OperatorSQL.filtering(rows, by: lookup.limits.map(\.sql)), large: large
+            )
             guard let found = try await run.workspace.store(query).rows else { return }
             merged.refill(state, from: found)
             guard let rest = try merged.groups(lacking: state) else { return }

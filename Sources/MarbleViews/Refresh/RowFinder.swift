@@ -56,22 +56,40 @@ struct RowFinder {
                 withKeys: values, of: table,
                 columns: sql.plan[node].columns.compactMap { names[$0] }.distinct)
         else { return nil }
-        var projections: [Node] = [lookup.node]
-        while let last = projections.last, last != node {
-            projections.append(sql.plan[last].inputs[0])
-        }
         let source = try await workspace.store(
             WeightedBatch(rows, weight: 1, named: "marble:weight"))
-        return projections.dropLast().reversed().reduce(
-            OperatorSQL.select(sql.storedColumns(of: node), weight: "1", from: source.name)
-        ) { sql.applying($1, to: [$0]) }
+        return sql.projecting(
+            OperatorSQL.select(sql.storedColumns(of: node), weight: "1", from: source.name),
+            of: node, to: lookup.node)
+    }
+
+    /// All rows of an operator. Of the input of a dynamic filter, it reads only the range that passes.
+    private func rows(of node: Node, keys: ScratchTable) async throws -> String {
+        switch sql.plan[node].kind {
+        case .project, .union:
+            var inputs: [String] = []
+            for input in sql.plan[node].inputs {
+                inputs.append(try await rows(of: input, keys: keys))
+            }
+            return sql.applying(node, to: inputs)
+        case .join(let join):
+            var left = Lookup(plan: sql.plan, node: join.left, keys: [])
+            if let limit = try await ranges.limit(ofThreshold: join) { left.limits = [limit] }
+            return try await sql.joining(
+                rows(left, keys: keys), rows(of: join.right, keys: keys), by: join, as: node)
+        default: return sql.rows(of: node)
+        }
     }
 
     private func filtering(_ lookup: Lookup, keys: ScratchTable) async throws -> String {
-        var rows = try await OperatorSQL.filtering(
-            sql.rows(of: lookup.node, limits: ranges.limits(within: lookup.node)),
-            by: lookup.limits.map(\.sql))
-        guard keys.rowCount > 0 else { return "SELECT * FROM (\(rows)) WHERE false" }
+        guard keys.rowCount > 0 else {
+            return OperatorSQL.filtering(sql.rows(of: lookup.node), by: ["false"])
+        }
+        var rows =
+            if let found = try await ranges.rows(limitedBy: lookup) { found } else {
+                try await self.rows(of: lookup.node, keys: keys)
+            }
+        rows = OperatorSQL.filtering(rows, by: lookup.limits.map(\.sql))
         guard !lookup.keys.isEmpty else { return rows }
         for key in lookup.keys where lookup.stored(key).map(lookup.isBucket) == true {
             rows = "SELECT * FROM (\(rows)) WHERE \(try await ranges.buckets(of: key, in: keys))"

@@ -156,9 +156,22 @@ def test_rows_that_cross_the_clock_pass_through_other_operators(db, key):
     compare(db, "all rows have crossed")
 
 
+def test_a_range_between_an_instant_and_a_local_time_spans_the_change_of_the_clocks(db):
+    db.run("set timezone = 'Europe/Berlin'", "create table p (z timestamptz)", "create table q (t timestamp)")
+    db.run("insert into p values ('2024-03-31 00:30:00+00')")
+    db.create("v", "select count(*) from p join q on t between z and z + interval 1 hour", RARELY)
+    db.run("insert into q values ('2024-03-31 03:15:00')")
+    assert db.refreshed() == [(1,)]
+
+
 #: Both tables have one row per minute, and five keys.
 CONSTRUCTS = {
     "clock": "select id from p where t > now() - interval 1 hour",
+    "two_filters": "select id from p where t <= (select max(t) from q) and t > (select max(t) from q) - interval 1 hour",
+    "recent_median": "select k, median(v) from p where t > (select max(t) from p) - interval 1 hour group by k",
+    "moving_seconds": "select id, count(*) over (partition by k order by epoch(t) range 3600 preceding) as x from p",
+    "followed": "select id from p where exists (from q where q.k = p.k and q.t between p.t and p.t + interval 5 minute)",
+    "counted_minutes": "select p.id, q.v from p join q on p.k = q.k and date_diff('minute', p.t, q.t) between 0 and 9",
     "latest": "select id from p where t > (select max(t) from p) - interval 1 hour",
     "latest_of_key": "select id from p where t > (select max(t) from q where q.k = p.k) - interval 1 hour",
     "average": "select id from p where id > (select avg(id) from q)",
@@ -250,3 +263,23 @@ def test_a_refresh_over_time_can_exceed_its_memory(make_cluster, name):
             examined(db, *writes)
             compare_digests(db)
         assert db.status(name)["builds"] == 1
+
+
+@pytest.mark.parametrize(
+    ("query", "cause"),
+    [
+        ("select rank() over (order by v) from p", "rows that follow"),
+        ("select sum(v) over (order by t) from q", "first rows expire"),
+        ("select count(distinct v) over (partition by k order by t) from p", "each changed partition"),
+        ("select p.id from p left join q on p.k = q.k and q.t < p.t", "history of each changed key"),
+        ("select p.id from p join q on p.v + q.v = 3", "scans all of"),
+        ("select k, median(v) from p where v > (select avg(v) from q) group by k", "median"),
+        ("select p.id from p left join q on p.id = q.id and p.v > q.v", None),
+        *((CONSTRUCTS[name], None) for name in ("recent_median", "running", "ranged", "preceding_match", "computed")),
+    ],
+)
+def test_explain_names_what_grows_with_the_tables(db, query, cause):
+    create_readings(db, 0, [])
+    db.run("alter table q set (retention = '1 day', retention_column = 't')")
+    growth = db.sql(f"explain create materialized view v as {query}")[0][-1].partition("Grows with its tables")[2]
+    assert cause in growth if cause else not growth

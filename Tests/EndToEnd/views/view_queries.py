@@ -285,7 +285,14 @@ LISTED = {
         "select k, count(*) filter (t >= (select max(t) from a) - interval 1 minute) as recent, count(*) from c group by k",
         "select b.s, max(c.v), median(c.id) from c join b on c.k = b.k where c.t < (select max(t) from a) group by all",
         "select id from a where t::date + k > (select min(t) + to_hours(sum(k)::int) from b)",
+        # Only the rows that the join or the CASE leaves can be converted.
+        "select a.id from a join b on a.s = b.s and b.s = '1' where a.s::int > (select avg(k) from b)",
+        "select id, case when s = '1' then k > (select max(s) from a x where x.id = a.id)::int end as is_above from a",
         # No row is near the current time.
+        "select id from a where date_diff('minute', t + to_years(v * 100), now()) < 60 and current_date - t::date > 7::bigint",
+        "select id from c where extract(epoch from now() - (t + to_years(v * 100))) < 3600",
+        "select k, sign(current_date - max(t)::date) as age from c group by k",
+        "select count(h), count(id) from generate_series(now() - interval 2 hour, now(), interval 1 hour) s(h) left join a on t = h",
         "select id from c where t < now() - interval 1 hour and v > 0",
         "select k, min(t), count(*) from c where t + to_years(v * 100) > current_timestamp group by k",
         "select id from a where t::date + v * 40000 between current_date - 7 and today() + 100000",
@@ -342,6 +349,10 @@ LISTED = {
         "select id, l from a asof join (values (0, 'low'), (4, 'high')) r(v, l) using (v)",
     ],
     "ranges": [
+        "select a.id, c.v from a join c on a.k = c.k and date_diff('minute', a.t, c.t) between -1 and 2",
+        "select a.id, c.v from a left join c on abs(epoch(a.t - c.t)) <= 61",
+        "select a.id, b.v from a join b on a.f between b.f - 0.5 and b.f + 1.25",
+        "with x as (select id, t::date + k as day from a) select x.id from x join x y on x.day - y.day between 0 and 2::bigint",
         "select a.id, c.v from a join c on a.k = c.k and c.t between a.t - interval 2 minute and a.t",
         "select a.id, b.v from a, b where b.t > a.t and b.t - interval 59 second <= interval 1 second + a.t",
         "select x.id, y.v from c x join c y on x.k = y.k and x.t >= y.t and x.t - y.t < interval 2 minute",
