@@ -187,6 +187,13 @@ final class ViewRefresher: Sendable {
     }
 
     private func recordLateRows(of refresh: ViewRefresh, in next: inout ViewProgress.Position) {
+        // Each rebuild finds the same differences again, so only those outside the recorded range count, however old that is.
+        if refresh.changes == nil, let times = refresh.lateTimes?.clamped(to: RollupProgress.times)
+        {
+            let known = next.rollup?.lateRows(at: CommitTime(microseconds: 0))
+            let isKnown = known.map { $0.start <= times.lowerBound && times.upperBound < $0.end }
+            if isKnown != true { next.ignoredChangeCount &+= 1 }
+        }
         let warns = refresh.lateTimes.flatMap { next.rollup?.noteLateRows($0, at: started) }
         if let recomputation, recomputation.result == nil {
             next.rollup?.noteRecomputation(of: recomputation.times)

@@ -11,6 +11,7 @@ struct FrozenBuckets {
     private let plan: ViewPlan
     private let workspace: ViewBuildWorkspace
     private let run: FrozenRun
+    private let lateRows: RollupProgress.LateRows?
 
     /// Nil if there is nothing to do.
     init?(of refresh: ViewRefresh, sql: SQLService) throws {
@@ -27,6 +28,7 @@ struct FrozenBuckets {
         else { return nil }
         (self.refresh, self.work, self.plan) = (refresh, work, plan)
         (self.workspace, self.run) = (workspace, run)
+        lateRows = sql.host.database.catalog.progress(of: view)?.position.rollup?.lateRows(at: .now)
     }
 
     func maintain() async throws {
@@ -41,6 +43,7 @@ struct FrozenBuckets {
             try await checkRetention(for: request)
             change = try await run.change(
                 recomputing: request.times, frozenAt: work.frozenTime.microseconds,
+                expiry: BucketExpiry(of: refresh, sourceCutoff: work.cutoff),
                 isPartitioned: refresh.state.outline(of: table).partitionBy != nil)
         } catch var error as FlightError where !Task.isCancelled {
             error.message = plan.namingColumns(in: error.message)
@@ -51,7 +54,12 @@ struct FrozenBuckets {
 
     /// Throws if a bucket could lose rows that the source no longer has.
     private func checkRetention(for request: BucketRecomputation) async throws {
-        if let cutoff = work.cutoff,
+        // The reported range skips the buckets that retention has reached. A clamped report would soon be outdated.
+        let isReported =
+            lateRows.map {
+                request.times.lowerBound == $0.start && request.times.upperBound <= $0.end
+            } ?? false
+        if !isReported, let cutoff = work.cutoff,
             try await run.begins(request.times, before: cutoff.microseconds)
         {
             throw FlightError(
@@ -60,11 +68,22 @@ struct FrozenBuckets {
             )
         }
         guard !request.isForced, let cutoff = work.formerCutoff,
+            cutoff.microseconds > work.cutoff?.microseconds ?? .min,
             try await run.begins(request.times, before: cutoff.microseconds)
         else { return }
         throw FlightError(
             .failedPrecondition,
             "the source may lack rows before \(cutoff.text) that the frozen buckets include; start the range at a later bucket, or restore all rows of the range and add FORCE"
         )
+    }
+}
+
+extension BucketExpiry {
+    init(of refresh: ViewRefresh, sourceCutoff: CommitTime?) throws {
+        let table = try refresh.state.outline(of: refresh.history?.table ?? refresh.view.table)
+        let own = table.options.retention.map { CommitTime.now.rewound(by: $0.period) }
+        self.init(
+            source: sourceCutoff.map { max($0.microseconds, RollupProgress.times.lowerBound) },
+            own: own?.microseconds)
     }
 }

@@ -51,6 +51,12 @@ struct MaterializedViewRun: Sendable {
         } catch var error as FlightError where !Self.passingCodes.contains(error.code) {
             // A replacement can also be noticed after the commit.
             guard ![.objectInUse, .objectNotFound].contains(error.reason) else { throw error }
+            // A cutoff would reveal the retention of a table behind the source.
+            let tables = sql.host.database.catalog.views.withUpstream([view]).flatMap(\.sources)
+            if !tables.allSatisfy({ sql.host.access.allows(.reader, table: $0.table) }) {
+                error.message =
+                    "the cause is shown only to readers of all tables behind its source; if the source lacks old rows, start the range at a later bucket"
+            }
             error.message =
                 "the range of materialized view \"\(view.name)\" can't be recomputed, and keeps its rows: \(sql.host.access.shown(error: error.message, of: view))"
             throw error

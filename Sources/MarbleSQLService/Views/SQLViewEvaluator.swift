@@ -99,10 +99,14 @@ package final class SQLViewEvaluator: ViewEvaluator {
             return try await workspace.replace(
                 view.table, with: "SELECT * FROM \(view.name.sqlName)")
         }
-        try await PlanRun(plan, view: try table(view.table), stageTables: view.stageTables).build(
+        let cutoff = sql.host.database.catalog.sourceCutoff(of: view, at: .now)
+        refresh.lateTimes = try await PlanRun(
+            plan, view: try table(view.table), stageTables: view.stageTables
+        ).build(
             in: workspace, at: refresh.times.new.microseconds,
             keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) },
-            pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)
+            pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds,
+            expiry: BucketExpiry(of: refresh, sourceCutoff: cutoff))
     }
 
     /// Makes each star stand for the columns that the sources had when the view was created.

@@ -117,6 +117,14 @@ struct ViewCompiler {
             // `EXPLAIN` shows the key, and needs no role for the view's name.
             let inherits = isReplacing && sql.host.access.allows(.reader, table: name)
             program.frozenKey = inherits ? keys.frozenKey(ofNew: view) : []
+            if let old = catalog.views.owner(of: name),
+                let freeze = try? ViewProgram(old).plan?.freeze
+            {
+                // An ordinary view in the query may have been replaced.
+                let isSame = old.query == view.query && view.views.isEmpty
+                program.plan?.freeze?.inheritedMicroseconds =
+                    isSame ? freeze.inheritedMicroseconds : CommitTime.now.microseconds
+            }
         }
         if !view.isIncremental,
             let plan = try await keyPlan(of: all, program.views, by: planner, bound)

@@ -7,6 +7,7 @@ package struct Freeze: Codable, Sendable {
         case outputPosition = "outputPosition"
         case microseconds = "microseconds"
         case bucketSeconds = "bucketSeconds"
+        case inheritedMicroseconds = "inheritedMicroseconds"
     }
 
     /// Its name in the source.
@@ -19,6 +20,8 @@ package struct Freeze: Codable, Sendable {
     var microseconds: Int64
     /// The longest that a bucket can be.
     package var bucketSeconds: Double
+    /// Another query has computed the buckets that were frozen at this time, in microseconds since 1970.
+    package var inheritedMicroseconds: Int64?
 
     /// Whether the buckets that another view has frozen are frozen here too.
     package func keepsFrozenBuckets(of other: Freeze) -> Bool {

@@ -13,7 +13,7 @@ package struct ViewPlan: Codable, Sendable {
     var operators: [Operator] = []
     /// As `DESCRIBE` shows them.
     var types: [Column: String] = [:]
-    package internal(set) var freeze: Freeze?
+    package var freeze: Freeze?
 
     /// An index finds any number of values of these types at once.
     private static let indexedTypes: Set<String> = [

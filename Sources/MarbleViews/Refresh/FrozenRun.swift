@@ -47,15 +47,19 @@ package struct FrozenRun {
     /// Stores the change that makes the buckets of a range equal the query, and returns its name. It writes no table.
     ///
     /// - Parameter time: the buckets that were open at this time already equal the query, and must keep matching the stages.
-    package func change(recomputing times: Range<Int64>, frozenAt time: Int64, isPartitioned: Bool)
+    package func change(
+        recomputing times: Range<Int64>, frozenAt time: Int64, expiry: BucketExpiry,
+        isPartitioned: Bool
+    )
         async throws -> String
     {
         func isSelected(_ value: String) -> String {
-            [
+            let bounds = [
                 "(\(value)) >= \(bucket(of: times.lowerBound))",
                 "(\(value)) <= \(bucket(of: times.upperBound - 1))",
                 "(\(value)) < (\(freeze.firstOpenBucket(at: "\(time)", in: plan)))",
-            ].conjunction
+            ]
+            return (bounds + expiry.sparing(value, of: freeze, in: plan)).conjunction
         }
         var narrowed = sql
         for (table, names) in plan.sources {

@@ -18,15 +18,16 @@ package struct PlanRun {
         sql = OperatorSQL(plan, view: view, stageTables: stageTables, relations: relations)
     }
 
-    /// Computes all rows at a time.
+    /// Computes all rows at a time, and returns the times of the late rows that it finds.
     ///
     /// - Parameters:
     ///   - history: the table whose buckets stay, as far as they were frozen at a time.
     ///   - pruningMicroseconds: the stages omit the groups that were frozen at this time.
     package func build(
-        in workspace: any BuildWorkspace, at microseconds: Int64,
-        keeping history: (table: Table, microseconds: Int64)?, pruningMicroseconds: Int64?
-    ) async throws {
+        in workspace: any FrozenWorkspace, at microseconds: Int64,
+        keeping history: (table: Table, microseconds: Int64)?, pruningMicroseconds: Int64?,
+        expiry: BucketExpiry
+    ) async throws -> ClosedRange<Int64>? {
         var sql = sql
         sql.clock =
             "(SELECT CAST(\(microseconds) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
@@ -46,7 +47,15 @@ package struct PlanRun {
                 sql.table(of: stage.node), with: kept, key: stage.primaryKey)
         }
         var rows: String = sql.rows(of: plan.root)
-        if let history, let freeze = plan.freeze {
+        var late: [Int64] = []
+        if let history, let freeze = plan.freeze, let source = plan.sources.keys.first {
+            let query = FrozenComparison(sql: sql, freeze: freeze).lateTimes(
+                in: source, stored: stored(in: history.table), frozenAt: history.microseconds,
+                expiry: expiry)
+            // A row that the view ignores must not make it fail.
+            late = ((try? await workspace.texts(of: query)) ?? []).joined().compactMap {
+                Int64($0 ?? "")
+            }
             let isFrozen: String =
                 "\(columns[freeze.outputPosition]) < (\(freeze.firstOpenBucket(at: "\(history.microseconds)", in: plan)))"
             rows =
@@ -56,6 +65,8 @@ package struct PlanRun {
                 ].unionAll
         }
         try await workspace.replace(view.name, with: "SELECT \(columns.list) FROM (\(rows))")
+        guard let low = late.min(), let high = late.max() else { return nil }
+        return low...high
     }
 
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.

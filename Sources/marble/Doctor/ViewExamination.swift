@@ -62,7 +62,7 @@ struct ViewExamination {
         .warning(
             subject,
             "materialized view \"\(name)\" has ignored rows in the last 24 hours, because their bucket was frozen",
-            "to include them, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views"
+            "to include those in buckets that retention has not reached, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views"
         )
     }
 

@@ -331,6 +331,29 @@ def test_a_recomputation_requires_an_administrator_and_is_audited(tmp_path):
         wait_until(lambda: lines(cluster, "marble.audit", "action=refresh_range", "caller=owner"), 30, "it is audited")
 
 
+def test_a_refusal_hides_the_retention_of_an_unreadable_table(tmp_path):
+    cluster = SharedCluster(tmp_path / "cluster", size=1)
+    cluster.token("owner", "admin", "main.v", "main.copied")
+    with cluster:
+        root, owner = (cluster.caller(name, cluster.nodes[0]) for name in ("root", "owner"))
+        root.sql("create table t (taken timestamptz, n int) with (retention = '30 days', retention_column = 'taken')")
+        root.sql("create materialized view copied as from t")
+        root.sql(f"create materialized view v {FROZEN} as {DAILY.replace('from t', 'from copied')}")
+        for caller, message in ((root, "retention removes"), (owner, r"keeps its rows: the cause .* all tables behind")):
+            with pytest.raises(REFUSED, match=message):
+                caller.sql(recomputation(45, 0))
+
+
+def test_a_recomputation_revives_no_expired_bucket(db):
+    db.create("v", DAILY, FROZEN)
+    db.run(RETAIN)
+    db.wait_count("v", 3)
+    start = last_index(db.node)
+    add(db, 15)
+    db.run(recomputation(60, 0))
+    assert [row["top"] for row in changes(db.node, db.stored("v"), after=start).to_pylist() if row["_operation"] == "upsert"] == [15]
+
+
 # Late rows
 
 
@@ -354,3 +377,63 @@ def test_late_rows_are_reported_until_their_range_is_recomputed(cluster, db):
     assert counts(db) == {0: 1, 10: 2, 20: 2, 40: 1, 50: 1}
     assert (db.status()["ignored_changes"], findings()) == (3, [])
     assert len(lines(cluster, "has ignored rows", db.stored("v"), "REFRESH MATERIALIZED VIEW")) == 1
+
+
+def recompute_late_rows(db, suffix=""):
+    status = db.status()
+    db.run(f"refresh materialized view v from '{status['late_from']}' to '{status['late_to']}' {suffix}")
+    assert db.status()["late_from"] is None
+
+
+@pytest.mark.parametrize("value", ["count(*)", "sum(n / 7)"])
+def test_rebuilds_report_late_rows_and_count_them_once(db, value):
+    db.create("copied", "from t", "with (refresh = 'full')")
+    db.create("v", f"select taken::date, {value} from copied group by 1", FROZEN)
+    for age in (10, 0, 0):
+        add(db, age)
+        db.refreshed()
+        assert db.status()["ignored_changes"] == 1
+    recompute_late_rows(db, "force")
+    db.check()
+
+
+def test_late_rows_after_a_truncation_are_reported(db):
+    db.create("v", DAILY, "with (freeze_after = '2 days', refresh_interval = '30 days')")
+    db.hold("update t set n = 1 where n = 0")
+    db.run("truncate t")
+    add(db, 10, 10)
+    db.refreshed()
+    recompute_late_rows(db, "force")
+    assert counts(db) == {10: 2, 20: 1, 40: 1, 50: 1}
+
+
+@pytest.mark.parametrize("cause", ["order", "cleanup", "source retention", "own retention", "replacement"])
+def test_a_rebuild_reports_no_other_difference(db, cause):
+    db.run("insert into t select now() - to_minutes(range), range from range(50000)")
+    db.create("copied", "from t order by random()", "with (refresh = 'full')")
+    query = "select taken::date as day, count(*) as c, list(n) as l, first(n) as f, stddev(n / 7) as s from copied group by 1"
+    db.create("v", query, FROZEN)
+    if cause == "cleanup":
+        db.run("delete from t where taken < now() - interval 30 days")
+    elif cause == "source retention":
+        db.run("alter table t set (retention = '30 days', retention_column = 'taken')")
+        db.wait_count("t where taken < now() - interval 31 days", 0)
+    elif cause == "own retention":
+        db.run(RETAIN)
+        db.wait_count("v where day < now() - interval 32 days", 0)
+    elif cause == "replacement":
+        for _ in range(2):
+            db.replace("v", query.replace("count(*)", "2 * count(*)"), FROZEN)
+    add(db, 0)
+    db.refreshed()
+    assert (db.status()["ignored_changes"], db.status()["late_from"]) == (0, None)
+
+
+def test_the_reported_range_skips_buckets_with_expired_rows(db):
+    db.create("v", DAILY, FROZEN)
+    db.run("alter table t set (retention = '30 days', retention_column = 'taken')")
+    db.wait_count("t", 3)
+    add(db, 10, 45)
+    db.refreshed()
+    recompute_late_rows(db)
+    assert counts(db) == {0: 1, 10: 2, 20: 1, 40: 1, 50: 1}

@@ -1,0 +1,93 @@
+/// Finds the late rows of a rebuild, which reads no changes, by comparing the frozen buckets with the query's result.
+struct FrozenComparison {
+    let sql: OperatorSQL
+    let freeze: Freeze
+
+    /// Parts of the calls whose result can depend on the order in which the rows arrive.
+    private static let unorderedCalls: [String] = [
+        "first(", "last(", "_value(", "arbitrary(", "list(", "agg(", "group_concat(", "mode(",
+        "arg_", "argm", "_by(", "approx_", "reservoir_", "row_number(", "ntile(", "lag(", "lead(",
+        "rows ",
+    ]
+    /// The relative differences that count as rounding.
+    private static let tolerances: [String: String] = ["DOUBLE": "1e-9", "FLOAT": "1e-6"]
+
+    private var plan: ViewPlan { sql.plan }
+
+    /// The query for the first and the last time of the source's rows in the buckets that differ, in microseconds since 1970.
+    ///
+    /// Rows that only the view has don't count, because frozen buckets are meant to outlive their source. For the same reason,
+    /// neither does the bucket at which a cleanup has ended: it follows the emptied buckets, and precedes an intact one.
+    func lateTimes(in source: String, stored: String, frozenAt time: Int64, expiry: BucketExpiry)
+        -> String
+    {
+        let columns = plan[plan.root].columns
+        let bucket = columns[freeze.outputPosition]
+        var filters = expiry.sparing(bucket, of: freeze, in: plan)
+        filters.append("\(bucket) < (\(freeze.firstOpenBucket(at: "\(time)", in: plan)))")
+        if let inherited = freeze.inheritedMicroseconds {
+            filters.append("\(bucket) > (\(freeze.firstOpenBucket(at: "\(inherited)", in: plan)))")
+        }
+        let unstable = unstableColumns
+        var (keys, tests) = ([bucket], ["sum(marble_w) > 0"])
+        for column in columns where column != bucket && !unstable.contains(column) {
+            let type = plan.type(of: column)
+            if let tolerance = Self.tolerances[type] {
+                let value = "CASE WHEN isfinite(\(column)) THEN \(column) ELSE 0 END"
+                tests.append(
+                    "sum(marble_w) = 0 AND abs(sum(marble_w * \(value))) > \(tolerance) * sum(abs(\(value))) + 1e-12"
+                )
+            } else if plan.isGroupable(column),
+                !Self.tolerances.keys.contains(where: { type.contains($0) })
+            {
+                keys.append(column)
+            }
+        }
+        let rows = [
+            OperatorSQL.select(columns, weight: "-1", from: "(\(stored))"), sql.rows(of: plan.root),
+        ].unionAll
+        let groups = """
+            SELECT \(bucket), \(tests.joined(separator: " OR ")) AS marble_differs, \
+            max(marble_w) > 0 AS marble_computed, min(marble_w) < 0 AS marble_stored \
+            FROM (\(rows)) WHERE \(filters.conjunction) GROUP BY \(keys.list)
+            """
+        let buckets = """
+            SELECT \(bucket) FROM (\(groups)) GROUP BY \(bucket) \
+            QUALIFY bool_or(marble_differs) AND NOT (bool_or(marble_stored) \
+            AND \(bucket) > min(\(bucket)) OVER () \
+            AND \(bucket) = min(CASE WHEN bool_or(marble_computed) THEN \(bucket) END) OVER () \
+            AND bool_or(bool_or(marble_computed) AND NOT bool_or(marble_differs)) OVER ())
+            """
+        let own = "TRY(epoch_us(\(freeze.timeColumn.quotedName)))"
+        return """
+            SELECT CAST(min(\(own)) AS VARCHAR) AS marble_low, CAST(max(\(own)) AS VARCHAR) AS marble_high \
+            FROM \(sql.relation(source)) WHERE (\(freeze.sourceBucket)) IN (\(buckets))
+            """
+    }
+
+    /// The columns that can differ between two evaluations on the same rows.
+    private var unstableColumns: Set<Column> {
+        var found: Set<Column> = []
+        func inherits(_ expression: String) -> Bool { !found.isDisjoint(with: expression.columns) }
+        func isUnstable(_ call: String) -> Bool {
+            let text = call.lowercased().filter { $0 != "\"" }
+            return inherits(call) || Self.unorderedCalls.contains { text.contains($0) }
+        }
+        for own in plan.operators {
+            var added: [Column] = []
+            switch own.kind {
+            case .project(_, let definitions, _):
+                added = definitions.filter { inherits($0.sql) }.map(\.column)
+            case .aggregate(_, _, let states):
+                added = states.filter { isUnstable($0.call) }.map(\.column)
+            case .window(let window) where window.definitions.map(\.sql).contains(where: isUnstable):
+                // A filter on its result can choose any of the rows that tie.
+                let fixed = window.keys + window.order.flatMap(\.columns)
+                added = own.columns.filter { !fixed.contains($0) }
+            default: break
+            }
+            found.formUnion(added)
+        }
+        return found
+    }
+}
