@@ -1,4 +1,4 @@
-/// A query as a graph of relational operators, whose expressions are SQL text. The catalog stores it (`docs/formats/views.md`).
+/// A query as a graph of relational operators, whose expressions are SQL text. The catalog stores it (`docs/formats/view-plans.md`).
 ///
 /// The raw values of the coding keys in this file are the stored format. They stay when a property or case is renamed.
 package struct ViewPlan: Codable, Sendable {

@@ -8,7 +8,11 @@ enum ShortBucket {
         for key in keys where plan.isTime(key) {
             let bucket = expression(of: key, in: plan)
             guard let time = bucket.columns.first, plan.type(of: time) != "DATE" else { continue }
-            guard !bucket.isColumn else { return true }
+            if bucket.isColumn {
+                // The width of a bucket that is computed from a number or a string is unknown.
+                guard isComputed(time, in: plan) else { return true }
+                continue
+            }
             let day = "TIMESTAMP '2001-01-09 12:00:00' + to_days(CAST(range AS INTEGER))"
             let days =
                 "SELECT CAST(\(day) AS \(plan.type(of: time))) AS \(time) FROM range(\(sampledDayCount))"
@@ -18,6 +22,15 @@ enum ShortBucket {
             if joinsDays != "true" { return true }
         }
         return false
+    }
+
+    private static func isComputed(_ column: Column, in plan: ViewPlan) -> Bool {
+        plan.operators.contains { step in
+            guard case .project(_, let definitions, _) = step.kind else { return false }
+            return definitions.contains {
+                $0.column == column && !$0.sql.columns.contains(where: plan.isTime)
+            }
+        }
     }
 
     /// A key in terms of the first time column from which it is computed.

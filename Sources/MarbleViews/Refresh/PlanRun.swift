@@ -52,8 +52,7 @@ package struct PlanRun {
             let query = FrozenComparison(sql: sql, freeze: freeze).lateTimes(
                 in: source, stored: stored(in: history.table), frozenAt: history.microseconds,
                 expiry: expiry)
-            // A row that the view ignores must not make it fail.
-            late = ((try? await workspace.texts(of: query)) ?? []).joined().compactMap {
+            late = try await workspace.texts(of: query).joined().compactMap {
                 Int64($0 ?? "")
             }
             let isFrozen: String =

@@ -1,4 +1,4 @@
-/// A sum of floating-point numbers without rounding, so a removed term leaves no trace (`docs/formats/views.md`).
+/// A sum of floating-point numbers without rounding, so a removed term leaves no trace (`docs/formats/view-states.md`).
 package struct FloatSum {
     var finite: ExactNumber = ExactNumber()
     private var nanCount: Int64 = 0

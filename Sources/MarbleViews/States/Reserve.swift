@@ -1,4 +1,4 @@
-/// Reads the best values of a group with their counts, of which the next replaces a removed extreme (`docs/formats/views.md`).
+/// Reads the best values of a group with their counts, of which the next replaces a removed extreme (`docs/formats/view-states.md`).
 ///
 /// A reserve counts every row up to its last entry. Unless it is truncated, the group has no other rows.
 package struct Reserve {
