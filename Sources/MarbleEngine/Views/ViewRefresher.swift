@@ -192,7 +192,10 @@ final class ViewRefresher: Sendable {
         {
             let known = next.rollup?.lateRows(at: CommitTime(microseconds: 0))
             let isKnown = known.map { $0.start <= times.lowerBound && times.upperBound < $0.end }
-            if isKnown != true { next.ignoredChangeCount &+= 1 }
+            // The predecessor of a replacement has counted the rows that it reports.
+            if !(view.isPublished ? isKnown == true : known != nil) {
+                next.ignoredChangeCount &+= 1
+            }
         }
         let warns = refresh.lateTimes.flatMap { next.rollup?.noteLateRows($0, at: started) }
         if let recomputation, recomputation.result == nil {

@@ -411,7 +411,7 @@ def test_late_rows_after_a_truncation_are_reported(db):
 def test_a_rebuild_reports_no_other_difference(db, cause):
     db.run("insert into t select now() - to_minutes(range), range from range(50000)")
     db.create("copied", "from t order by random()", "with (refresh = 'full')")
-    query = "select taken::date as day, count(*) as c, list(n) as l, first(n) as f, stddev(n / 7) as s from copied group by 1"
+    query = "select taken::date as day, count(*) as c, list(n) as l, arbitrary(n) as f, stddev(n / 7) as s from copied group by 1"
     db.create("v", query, FROZEN)
     if cause == "cleanup":
         db.run("delete from t where taken < now() - interval 30 days")
