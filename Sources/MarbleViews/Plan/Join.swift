@@ -9,6 +9,8 @@ struct Join: Codable, Sendable {
         case leftBounds = "leftBounds"
         case rightBounds = "rightBounds"
         case counts = "counts"
+        case leftKeyMap = "leftKeyMap"
+        case rightKeyMap = "rightKeyMap"
         case asOf = "asOf"
         case threshold = "threshold"
     }
@@ -38,6 +40,10 @@ struct Join: Codable, Sendable {
     var rightBounds: Bounds?
     /// For a left join: the aggregate that counts the right rows by key, and so shows when a left row gains or loses all matches.
     var counts: Node?
+    /// An aggregate by the left side's only key, and by the column from which that is computed. An index of that column finds the rows.
+    var leftKeyMap: Node?
+    /// The same for the right side.
+    var rightKeyMap: Node?
     var asOf: AsOf?
     var threshold: Threshold?
 
@@ -46,7 +52,9 @@ struct Join: Codable, Sendable {
         threshold != nil && threshold?.result == nil && keys.isEmpty ? leftBounds : nil
     }
 
-    var requiresVersion2: Bool { counts != nil || asOf != nil || threshold != nil }
+    var requiresVersion2: Bool {
+        counts ?? leftKeyMap ?? rightKeyMap != nil || asOf != nil || threshold != nil
+    }
 }
 
 /// An inclusive range of a column, as expressions of other rows. A bound that is missing or evaluates to null is no limit.

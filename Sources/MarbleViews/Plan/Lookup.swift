@@ -50,6 +50,8 @@ struct Lookup {
     var limits: [Limit] = []
     /// Set if only the nearest rows are needed.
     var asOf: AsOf?
+    /// See `Join.leftKeyMap`.
+    var keyMap: Node?
 
     private static let expressionByteCountMax: Int = 4096
 
@@ -92,6 +94,17 @@ struct Lookup {
             return .join(join, first: right, second: Lookup(leftOf: join, in: plan))
         default: return .filter
         }
+    }
+
+    /// With a key map: the search of that, and then the search for the values that it returns.
+    var mapped: (first: Lookup, second: Lookup)? {
+        guard let keyMap, let column = plan[keyMap].stageKeys?.last else { return nil }
+        return (
+            Lookup(plan: plan, node: keyMap, keys: keys),
+            Lookup(
+                plan: plan, node: node,
+                keys: [Key(expression: column, values: column, matchesNulls: true)])
+        )
     }
 
     var isEmpty: Bool { keys.isEmpty && limits.isEmpty }
@@ -170,7 +183,7 @@ extension Lookup {
             plan: plan, node: join.left,
             keys: join.keys.map {
                 Key(expression: $0.left, values: $0.right, matchesNulls: $0.matchesNulls)
-            }, bounds: join.leftBounds)
+            }, bounds: join.leftBounds, keyMap: join.leftKeyMap)
     }
 
     /// The matches of some left rows.
@@ -179,7 +192,7 @@ extension Lookup {
             plan: plan, node: join.right,
             keys: join.keys.map {
                 Key(expression: $0.right, values: $0.left, matchesNulls: $0.matchesNulls)
-            }, bounds: join.rightBounds, asOf: join.asOf)
+            }, bounds: join.rightBounds, asOf: join.asOf, keyMap: join.rightKeyMap)
     }
 
     /// The input of some groups or partitions.

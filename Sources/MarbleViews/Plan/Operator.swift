@@ -116,6 +116,9 @@ struct Operator: Codable, Sendable {
             (join.left, join.right, join.counts) = (
                 place(join.left), place(join.right), join.counts.map(place)
             )
+            (join.leftKeyMap, join.rightKeyMap) = (
+                join.leftKeyMap.map(place), join.rightKeyMap.map(place)
+            )
             own.kind = .join(join: join)
         case .window(var window):
             window.input = place(window.input)

@@ -81,6 +81,7 @@ package struct PlanAccess {
 
     /// - Parameter followsJoins: whether to include the lookups of the rows that those with the keys are joined with.
     func reads(by given: Lookup, followsJoins: Bool = true) -> [Read] {
+        if let (first, second) = given.mapped { return reads(by: first) + reads(by: second) }
         var lookup = given.withNulls(in: [])
         if let column = lookup.bounds?.column ?? lookup.asOf?.right {
             lookup.limits.append(.init(column))

@@ -54,6 +54,7 @@ package struct PlanIndexer {
         if isRightUnique { join.rightBounds = nil }
 
         if access.changes(join.right) {
+            join.leftKeyMap = keyMap(for: Lookup(leftOf: join, in: plan))
             join.left = arranged(
                 for: Lookup(leftOf: join, in: plan),
                 isNarrow: join.leftBounds?.isNarrow == true || join.asOf != nil
@@ -61,6 +62,8 @@ package struct PlanIndexer {
         }
         guard join.asOf == nil, join.threshold == nil else { return join }
         if access.changes(join.left) {
+            join.rightKeyMap = keyMap(for: Lookup(rightOf: join, in: plan))
+
             join.right = arranged(
                 for: Lookup(rightOf: join, in: plan), isNarrow: join.rightBounds?.isNarrow == true)
         }
@@ -68,17 +71,35 @@ package struct PlanIndexer {
             join.keys.allSatisfy({ plan.isExact($0.left, $0.right) && plan.isGroupable($0.right) }),
             join.conditions.flatMap(\.columns).allSatisfy(plan[join.left].columns.contains)
         {
-            let count =
-                (0...).lazy.map { "\(String.columnPrefix)\($0)" }.first { plan.types[$0] == nil }
-                ?? ""
-            plan.types[count] = "BIGINT"
-            join.counts = add(
-                .aggregate(
-                    input: join.right, keys: rights.distinct,
-                    states: [AggregateState(column: count, call: "count(*)", merge: .exactSum)]),
-                columns: rights.distinct + [count])
+            join.counts = count(join.right, by: rights.distinct)
         }
         return join
+    }
+
+    private mutating func count(_ input: Node, by keys: [Column]) -> Node {
+        let count =
+            (0...).lazy.map { "\(String.columnPrefix)\($0)" }.first { plan.types[$0] == nil } ?? ""
+        plan.types[count] = "BIGINT"
+        return add(
+            .aggregate(
+                input: input, keys: keys,
+                states: [AggregateState(column: count, call: "count(*)", merge: .exactSum)]),
+            columns: keys + [count])
+    }
+
+    /// Nil unless the only key is computed from an integer of a table, which the operator also returns. Such values tend to repeat, so
+    /// their map is much smaller than an arrangement.
+    private mutating func keyMap(for lookup: Lookup) -> Node? {
+        guard room > 0, lookup.keys.count == 1, lookup.bounds == nil, lookup.table != nil,
+            plan.isInteger(lookup.keys[0].expression),
+            let key = lookup.stored(lookup.keys[0])?.expression, !key.isColumn,
+            let column = plan[lookup.node].columns.first(where: {
+                lookup.stored(.init(expression: $0, values: $0, matchesNulls: true))?.expression
+                    == key.columns[0]
+            }),
+            plan.isInteger(column)
+        else { return nil }
+        return count(lookup.node, by: [lookup.keys[0].expression, column])
     }
 
     /// The operator of a lookup, or an arrangement of it if its tables can't find the rows.
@@ -135,7 +156,9 @@ package struct PlanIndexer {
         {
             return false
         }
-        return read.needsIndex && (read.columns.isEmpty || read.lacksKey)
+        // A time among the indexed columns of a stage keeps the lookup from reading a history.
+        return read.needsIndex
+            && (read.columns.isEmpty || read.lacksKey && !read.columns.contains(where: plan.isTime))
     }
 
     private mutating func add(_ kind: Operator.Kind, columns: [Column]) -> Node {

@@ -9,6 +9,8 @@ struct DeltaRun {
         var stored: ScratchTable?
         /// Set if it only selects and renames the columns of a scratch table.
         var selection: ScratchUnion.Part?
+        /// Whether it is known that none of its rows cancel each other.
+        var isNet: Bool = false
 
         init(sql: String, hasRemovals: Bool) { (self.sql, self.hasRemovals) = (sql, hasRemovals) }
 
@@ -21,7 +23,7 @@ struct DeltaRun {
         init?(_ stored: ScratchTable) {
             guard stored.rowCount > 0 else { return nil }
             (sql, hasRemovals, self.stored) = (stored.sql, stored.removedCount > 0, stored)
-            selection = .init(table: stored)
+            (selection, isNet) = (.init(table: stored), true)
         }
     }
 
@@ -69,7 +71,8 @@ struct DeltaRun {
         guard let part = change.selection else {
             return Change(try await union.net(change.sql, columns: columns))
         }
-        return Change(try await union.of([part], as: columns, cancels: change.hasRemovals))
+        return Change(
+            try await union.of([part], as: columns, cancels: change.hasRemovals && !change.isNet))
     }
 
     private mutating func change(of node: Node) async throws -> Change? {
@@ -89,7 +92,9 @@ struct DeltaRun {
             part.names = plan[node].columns.compactMap { names[defined[$0] ?? $0] }
             precondition(
                 part.names?.count == plan[node].columns.count, "a projection reads only its input")
-            return Change(part, as: plan[node].columns)
+            var renamed = Change(part, as: plan[node].columns)
+            renamed.isNet = inputs[0].isNet && Set(part.names ?? []).isSuperset(of: names.values)
+            return renamed
         case .project, .union:
             return Change(
                 sql: sql.applying(node, to: inputs.map(\.sql)),

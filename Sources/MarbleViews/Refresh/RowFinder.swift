@@ -10,6 +10,10 @@ struct RowFinder {
     ///
     /// - Parameter isExact: otherwise, rows with other keys may be among them. Rows outside the bounds always may.
     func rows(_ lookup: Lookup, keys: ScratchTable, isExact: Bool = false) async throws -> String {
+        if let (first, second) = lookup.mapped {
+            let values = try await workspace.store(rows(first, keys: keys, isExact: true))
+            return try await rows(second, keys: values, isExact: isExact)
+        }
         var lookup = lookup.withNulls(in: keys.columnsWithNulls)
         guard !lookup.isOrdered else { return try await ranges.rows(lookup, keys: keys) }
         if let bounds = lookup.bounds {

@@ -129,10 +129,12 @@ package struct StageSQL {
         _ change: String, states: [AggregateState], hasRemovals: Bool, large: [Column] = []
     ) -> String {
         let isWeighted = hasRemovals || keys.isEmpty
+        // With a Boolean instead of the weight, keys of a small range need no hash table, which is costly to set up.
         return OperatorSQL.select(
             [key] + keys + states.map { "\(call(of: $0, large: large)) AS \($0.column)" },
-            weight: isWeighted ? "marble_w" : "1", from: "(\(change))")
-            + (keys + (isWeighted ? ["marble_w"] : [])).clause("GROUP BY")
+            weight: isWeighted ? "CASE WHEN marble_is_new THEN 1 ELSE -1 END" : "1",
+            from: "(SELECT *, marble_w > 0 AS marble_is_new FROM (\(change)))")
+            + (keys + (isWeighted ? ["marble_is_new"] : [])).clause("GROUP BY")
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.

@@ -190,6 +190,7 @@ CONSTRUCTS = {
     "outer_ranged": "select p.id, q.v from p left join q on q.t > p.t and q.t <= p.t + interval 2 minute",
     "outer_keyed": "select r.k, q.id from (select distinct k from p) r left join q using (k)",
     "computed": "select p.id, q.v from p join q on md5(p.id::varchar) = md5(q.id::varchar)",
+    "mapped": "select p.id, q.id as other from p join q on p.id // 2 = q.id // 2",
     "computed_time": "select to_timestamp(epoch_ms(t) // 600000 * 600) as b, median(v) from p group by b",
     "deviation": "select k, round(stddev(v), 4) as x, round(corr(v, id % 7) + 2, 4) as y from p group by k",
     "approximate": "select k, approx_count_distinct(v) from p group by k",

@@ -369,6 +369,7 @@ LISTED = {
         "select b.id, count(c.id), sum(c.v) from c right join b on c.k::bigint = b.id group by all",
     ],
     "computed": [
+        "select c.k, a.v from c left join a on coalesce(c.k, 1) % 3 = a.v // 2",
         "select a.id, c.v from a join c on lower(a.s) = lower(c.s)",
         "select a.id, b.v from a left join b on a.k = b.k and (a.v + a.id) % 2 = b.v % 2",
         "select x.id, b.s from (select id, to_json({'k': k}) as j from c) x join b on (j ->> 'k')::int = b.id",
