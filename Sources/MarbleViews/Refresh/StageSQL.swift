@@ -129,12 +129,14 @@ package struct StageSQL {
         _ change: String, states: [AggregateState], hasRemovals: Bool, large: [Column] = []
     ) -> String {
         let isWeighted = hasRemovals || keys.isEmpty
-        // With a Boolean instead of the weight, keys of a small range need no hash table, which is costly to set up.
+        // DuckDB knows the range of the sign, unlike that of the weight. Keys of a small range then need no hash table.
         return OperatorSQL.select(
             [key] + keys + states.map { "\(call(of: $0, large: large)) AS \($0.column)" },
-            weight: isWeighted ? "CASE WHEN marble_is_new THEN 1 ELSE -1 END" : "1",
-            from: "(SELECT *, marble_w > 0 AS marble_is_new FROM (\(change)))")
-            + (keys + (isWeighted ? ["marble_is_new"] : [])).clause("GROUP BY")
+            weight: isWeighted ? "marble_sign" : "1",
+            from:
+                "(SELECT *, CASE WHEN marble_w > 0 THEN 1 ELSE -1 END AS marble_sign FROM (\(change)))"
+        )
+            + (keys + (isWeighted ? ["marble_sign"] : [])).clause("GROUP BY")
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.
