@@ -63,9 +63,9 @@ struct BoundsPlanner {
             guard let unit = difference.unit else { return [] }
             limit = "TRY(to_\(unit)s(CAST(\(limit) AS INTEGER) \(margin)))"
         }
-        // A subtraction counts a month as 30 days, which no slack covers.
+        // A subtraction counts a month as 30 days, which no slack covers, and subtracting NaN gives the greatest number.
         guard let offset = try await Offset(limit, for: other, by: builder),
-            offset.slack == nil || difference.measure != .subtraction
+            !offset.isRounded, offset.slack == nil || difference.measure != .subtraction
         else { return [] }
         return ([(one, other)] + (difference.isAbsolute ? [(other, one)] : [])).map {
             (Side(column: $0), difference.sign, Side(column: $1, offsets: [(offset, true)]))

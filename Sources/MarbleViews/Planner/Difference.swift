@@ -51,7 +51,8 @@ struct Difference {
         }
     }
 
-    private static func operand(ofEpoch call: Syntax) -> Syntax? {
+    /// Nil unless a call converts its operand to seconds.
+    static func operand(ofEpoch call: Syntax) -> Syntax? {
         call.function == "epoch"
             || call.function == "date_part" && call.arguments.first?.string?.lowercased() == "epoch"
             ? call.arguments.last : nil

@@ -182,8 +182,11 @@ struct ThresholdPlanner {
             texts = texts.map { "date_diff('\(unit)', CAST('2000-01-01' AS \(type)), \($0))" }
         } else {
             if age.measure == .seconds { limit = "to_seconds(CAST(\(limit) AS DOUBLE))" }
+            // Subtracting NaN gives the greatest number, but no epoch is NaN.
             guard let offset = try await Offset(limit, for: builder.newColumn(type), by: builder),
-                offset.slack == nil
+                offset.slack == nil,
+                !offset.isRounded
+                    || Difference.operand(ofEpoch: isPast ? age.subtrahend : age.minuend) != nil
             else { return nil }
             (texts[1], limit) = ("CAST(\(texts[1]) AS \(type))", offset.sql)
         }

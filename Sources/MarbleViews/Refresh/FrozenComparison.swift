@@ -58,10 +58,19 @@ struct FrozenComparison {
             AND \(bucket) = min(CASE WHEN bool_or(marble_computed) THEN \(bucket) END) OVER () \
             AND bool_or(bool_or(marble_computed) AND NOT bool_or(marble_differs)) OVER ())
             """
+        return times(in: source, whereBucket: "IN (\(buckets))")
+    }
+
+    /// The same for all frozen buckets.
+    func frozenTimes(in source: String, at time: Int64) -> String {
+        times(in: source, whereBucket: "< (\(freeze.firstOpenBucket(at: "\(time)", in: plan)))")
+    }
+
+    private func times(in source: String, whereBucket test: String) -> String {
         let own = "TRY(epoch_us(\(freeze.timeColumn.quotedName)))"
         return """
             SELECT CAST(min(\(own)) AS VARCHAR) AS marble_low, CAST(max(\(own)) AS VARCHAR) AS marble_high \
-            FROM \(sql.relation(source)) WHERE (\(freeze.sourceBucket)) IN (\(buckets))
+            FROM \(sql.relation(source)) WHERE (\(freeze.sourceBucket)) \(test)
             """
     }
 

@@ -49,10 +49,17 @@ package struct PlanRun {
         var rows: String = sql.rows(of: plan.root)
         var late: [Int64] = []
         if let history, let freeze = plan.freeze, let source = plan.sources.keys.first {
-            let query = FrozenComparison(sql: sql, freeze: freeze).lateTimes(
+            let comparison = FrozenComparison(sql: sql, freeze: freeze)
+            let query = comparison.lateTimes(
                 in: source, stored: stored(in: history.table), frozenAt: history.microseconds,
                 expiry: expiry)
-            late = try await workspace.texts(of: query).joined().compactMap {
+            let times: [[String?]]
+            do { times = try await workspace.texts(of: query) } catch {
+                // A late row can make an expression fail, which must not stall the open buckets. Any frozen bucket may have that row.
+                times = try await workspace.texts(
+                    of: comparison.frozenTimes(in: source, at: history.microseconds))
+            }
+            late = times.joined().compactMap {
                 Int64($0 ?? "")
             }
             let isFrozen: String =

@@ -429,6 +429,14 @@ def test_a_rebuild_reports_no_other_difference(db, cause):
     assert (db.status()["ignored_changes"], db.status()["late_from"]) == (0, None)
 
 
+def test_a_late_row_that_makes_the_query_fail_does_not_stall_a_rebuild(db):
+    db.create("copied", "from t", "with (refresh = 'full')")
+    db.create("v", "select taken::date, sum(n)::tinyint from copied group by 1", FROZEN)
+    add(db, 1, 200)
+    assert sorted(row[1] for row in db.refreshed()) == [0, 1, 10, 20, 40, 50]
+    assert db.status()["late_from"]
+
+
 def test_the_reported_range_skips_buckets_with_expired_rows(db):
     db.create("v", DAILY, FROZEN)
     db.run("alter table t set (retention = '30 days', retention_column = 'taken')")

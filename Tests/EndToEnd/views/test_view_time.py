@@ -164,6 +164,14 @@ def test_a_range_between_an_instant_and_a_local_time_spans_the_change_of_the_clo
     assert db.refreshed() == [(1,)]
 
 
+def test_a_difference_with_nan_exceeds_any_limit(db):
+    db.run("create table p (x double, y double)", "create table q as select 'nan'::double as z")
+    db.create("v", "select count(*) from p join q on x - z > 5 and z > y", RARELY)
+    db.run("insert into p values (10, 0)")
+    assert db.refreshed() == [(1,)]
+    db.refuses("create materialized view w as from q where epoch(now()) - z < 3600", "outside a comparison")
+
+
 #: Both tables have one row per minute, and five keys.
 CONSTRUCTS = {
     "clock": "select id from p where t > now() - interval 1 hour",
