@@ -25,14 +25,10 @@ final class ViewRefresher: Sendable {
     /// Where the refresh starts.
     let progress: ViewProgress
     private let node: NodeContext
-    private let viewClock: ViewClock
     /// When this node last knew that the view had all changes of its sources.
     private let currentAt: CommitTime?
     private let started: CommitTime
-    private let history: RollupHistory?
-    private let recomputation: BucketRecomputation?
-    /// The late rows that are logged once the refresh has committed.
-    private let lateRows: NIOLockedValueBox<RollupProgress.LateRows?> = NIOLockedValueBox(nil)
+    private let rollup: RollupTracker?
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
     /// Those of the sources that are views, by name.
@@ -60,8 +56,9 @@ final class ViewRefresher: Sendable {
         guard let progress = catalog.progress(of: view) else { return nil }
         (self.view, self.progress, self.node) = (view, progress, node)
         (self.currentAt, started) = (currentAt, now)
-        (self.recomputation, viewClock) = (recomputation, clock)
-        history = RollupHistory(of: view, in: catalog, at: now)
+        rollup = RollupTracker(
+            view, after: progress.position, on: node, clock: clock, at: now,
+            recomputation: recomputation)
         backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
         watermarks = catalog.views.sourceViews(of: view).map {
             ($0.table, catalog.watermark(of: $0) ?? now)
@@ -71,7 +68,7 @@ final class ViewRefresher: Sendable {
 
     /// The tables that the snapshot must have.
     var tables: [String] {
-        view.sources.map(\.table) + view.ownTables + (history.map { [$0.view.name] } ?? [])
+        view.sources.map(\.table) + view.ownTables + (rollup?.history.map { [$0.view.name] } ?? [])
     }
 
     /// Whether another refresh has committed, or the view was published or dropped.
@@ -134,7 +131,7 @@ final class ViewRefresher: Sendable {
             || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
         var snapshot = try takeSnapshot(after: outputs, builds: builds)
         while true {
-            var next = inheritedPosition
+            var next = rollup?.inheritedPosition ?? progress.position
             next.clockMicroseconds = time?.microseconds
             let (refresh, origin) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
@@ -153,7 +150,7 @@ final class ViewRefresher: Sendable {
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(refresh.examinedRowCount)
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
-            recordLateRows(of: refresh, in: &next)
+            rollup?.recordLateRows(of: refresh, in: &next)
             return Evaluation(
                 commit: try await refresh.commit(within: budget), position: next,
                 output: hasReaders ? try refresh.output(origin: origin) : nil)
@@ -161,88 +158,7 @@ final class ViewRefresher: Sendable {
     }
 
     /// Called once the evaluation has committed.
-    func noteCommit() {
-        recomputation?.finish(with: .success(()))
-        guard let rows = lateRows.withLockedValue({ $0 }) else { return }
-        node.logger.warning(
-            "a materialized view has ignored rows whose bucket is frozen; to include them, run REFRESH MATERIALIZED VIEW with their range",
-            metadata: ["view": "\(view.name)", "range": "\(rows.rangeText)"])
-    }
-
-    /// Nil unless this is the first build of a replacement.
-    private var predecessor: ViewProgress.Position? {
-        !view.isPublished && progress.position.index == 0 ? history?.position : nil
-    }
-
-    /// A replacement takes the frozen buckets of its predecessor, and so lacks the same rows.
-    private var inheritedPosition: ViewProgress.Position {
-        var position = progress.position
-        if let known = predecessor {
-            (position.ignoredChangeCount, position.rollup) = (
-                known.ignoredChangeCount, known.rollup
-            )
-        }
-        if view.freeze != nil, position.rollup == nil { position.rollup = RollupProgress() }
-        return position
-    }
-
-    private func recordLateRows(of refresh: ViewRefresh, in next: inout ViewProgress.Position) {
-        // Each rebuild finds the same differences again, so only those outside the recorded range count, however old that is.
-        if refresh.changes == nil, let times = refresh.lateTimes?.clamped(to: RollupProgress.times)
-        {
-            let known = next.rollup?.lateRows(at: CommitTime(microseconds: 0))
-            let isKnown = known.map { $0.start <= times.lowerBound && times.upperBound < $0.end }
-            // The predecessor of a replacement has counted the rows that it reports.
-            if !(view.isPublished ? isKnown == true : known != nil) {
-                next.ignoredChangeCount &+= 1
-            }
-        }
-        let warns = refresh.lateTimes.flatMap { next.rollup?.noteLateRows($0, at: started) }
-        if let recomputation, recomputation.result == nil {
-            next.rollup?.noteRecomputation(of: recomputation.times)
-        }
-        if warns == true { lateRows.withLockedValue { $0 = next.rollup?.lateRows(at: started) } }
-    }
-
-    /// Nil if there is nothing to prune or recompute.
-    ///
-    /// - Parameter origin: that of an incremental refresh; nil for a build.
-    private func rollupWork(
-        advancing next: inout ViewProgress.Position, watermark: CommitTime, origin: CommitTime?
-    ) async throws -> RollupWork? {
-        guard view.freeze != nil else { return nil }
-        let cutoff = catalog.sourceCutoff(of: view, at: node.runtime.wallTime)
-        // Only a complete journal of the table itself shows whether rows have expired.
-        if history != nil, origin == nil || !watermarks.isEmpty {
-            next.rollup?.noteExpiry(before: cutoff)
-        }
-        func work(_ position: inout ViewProgress.Position, at time: CommitTime) -> RollupWork {
-            RollupWork(
-                advancing: &position, watermark: time, origin: origin, cutoff: cutoff,
-                recomputation: recomputation)
-        }
-        var trial = next
-        guard work(&trial, at: watermark).pruningTime != nil else { return nil }
-        // One fast clock would prune the groups of open buckets.
-        do {
-            return work(&next, at: try await viewClock.confirm(watermark))
-        } catch {
-            guard recomputation == nil else { throw error }
-            return nil
-        }
-    }
-
-    /// A time after the rows that the frozen buckets count, and that the source may have lost since the position.
-    ///
-    /// - Parameter changes: nil if they are unknown.
-    private func cutoff(
-        of history: RollupHistory, after changes: SourceChanges?, by evaluator: any ViewEvaluator
-    ) async throws -> CommitTime? {
-        guard let changes, changes.isComplete else { return history.time }
-        guard changes.rows.removedCount > 0, let evaluator = evaluator as? any RollupEvaluator
-        else { return nil }
-        return try await evaluator.cutoff(after: changes.rows, for: view)
-    }
+    func noteCommit() { rollup?.noteCommit() }
 
     private func takeSnapshot(after outputs: [String: ViewOutput], builds: Bool) throws
         -> RefreshSnapshot
@@ -261,7 +177,7 @@ final class ViewRefresher: Sendable {
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
         by evaluator: any ViewEvaluator, next: inout ViewProgress.Position
     ) async throws -> (refresh: ViewRefresh, origin: CommitTime) {
-        var history = history
+        var history = rollup?.history
         let upstream = watermarks.reduce(unconsumedOrigin) {
             min($0, outputs[$1.table]?.origin ?? $1.time)
         }
@@ -285,22 +201,13 @@ final class ViewRefresher: Sendable {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
-            var pending: SourceChanges? = own
-            if let predecessor, history?.knowsCutoff(for: view) == true {
-                // A view whose changes can't be read can still be replaced.
-                pending = try? await read(
-                    source, after: predecessor, through: snapshot.state, and: outputs[source.table],
+            try await rollup?.recordCutoff(of: history, after: own, by: evaluator, in: &next) {
+                try await read(
+                    source, after: $0, through: snapshot.state, and: outputs[source.table],
                     clock: nil)
             }
-            next.rollup?.noteExpiry(before: pending?.cutoff)
-            if let history {
-                let cutoff = try await cutoff(of: history, after: pending, by: evaluator)
-                next.rollup?.noteExpiry(before: cutoff)
-            }
         }
-        if let history, !history.knowsCutoff(for: view) {
-            next.rollup?.noteExpiry(before: history.time)
-        }
+        rollup?.recordUnknownCutoff(of: history, in: &next)
         // Only the journal has the exact time of the first change.
         let first: CommitTime =
             firstTimes.count == view.sources.count
@@ -313,7 +220,7 @@ final class ViewRefresher: Sendable {
             changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
         }
         let watermark = watermarks.reduce(started) { min($0, outputs[$1.table]?.origin ?? $1.time) }
-        let rollup = try await rollupWork(
+        let work = try await rollup?.work(
             advancing: &next, watermark: watermark, origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended,
@@ -321,7 +228,7 @@ final class ViewRefresher: Sendable {
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             times: (progress.position.clock ?? started, next.clock ?? started),
-            rollup: rollup,
+            rollup: work,
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
