@@ -186,6 +186,15 @@ def frozen_buckets_are_never_lost(project):
     assert project.rows("daily", "n") == [(1,), (2,)]
 
 
+def a_rollup_has_the_retention_of_its_model(project):
+    daily = "select taken::date as day, count(*) as n from {{ ref('base') }} group by all"
+    project.model("base", "table", "select timestamp '2200-01-01' as taken")
+    for period in "30 days", "60 days":
+        project.model("daily", VIEW, daily, freeze_after="7 days", retention=period)
+        project.run()
+        assert project.options("daily")["retention"] == period
+
+
 def views_read_every_kind_of_model_also_in_an_empty_run(project):
     project.model("base", "incremental", "select 1 as n")
     project.model("middle", "ephemeral", "select b.n from {{ ref('base') }} as b")
@@ -204,4 +213,5 @@ SCENARIOS = [
     a_table_with_a_contract_is_replaced_if_its_constraints_change,
     seeds_are_reloaded,
     frozen_buckets_are_never_lost,
+    a_rollup_has_the_retention_of_its_model,
 ]

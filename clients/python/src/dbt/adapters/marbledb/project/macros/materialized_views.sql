@@ -48,7 +48,8 @@
 
 {% macro marbledb_view_options() %}
   {% set options = [] %}
-  {% for name in ['refresh', 'refresh_interval', 'freeze_after', 'keep_changes', 'keep_changes_bytes', 'compression', 'partition_by'] %}
+  {% for name in ['refresh', 'refresh_interval', 'freeze_after', 'retention', 'retention_column',
+                  'keep_changes', 'keep_changes_bytes', 'compression', 'partition_by'] %}
     {% do options.append(name ~ ' = ' ~ adapter.quote_text(config.get(name) | string)) if config.get(name) is not none %}
   {% endfor %}
   {{ return('with (' ~ options | join(', ') ~ ')' if options else '') }}
