@@ -28,7 +28,8 @@ struct FrozenBuckets {
         else { return nil }
         (self.refresh, self.work, self.plan) = (refresh, work, plan)
         (self.workspace, self.run) = (workspace, run)
-        lateRows = sql.host.database.catalog.progress(of: view)?.position.rollup?.lateRows(at: .now)
+        lateRows = sql.host.database.catalog.progress(of: view)?.position.rollup?.lateRows(
+            at: refresh.times.new)
     }
 
     func maintain() async throws {
@@ -81,7 +82,11 @@ struct FrozenBuckets {
 extension BucketExpiry {
     init(of refresh: ViewRefresh, sourceCutoff: CommitTime?) throws {
         let table = try refresh.state.outline(of: refresh.history?.table ?? refresh.view.table)
-        let own = table.options.retention.map { CommitTime.now.rewound(by: $0.period) }
+        self.init(of: table, sourceCutoff: sourceCutoff, at: refresh.times.new)
+    }
+
+    init(of table: DatabaseState.TableOutline, sourceCutoff: CommitTime?, at time: CommitTime) {
+        let own = table.options.retention.map { time.rewound(by: $0.period) }
         self.init(
             source: sourceCutoff.map { max($0.microseconds, RollupProgress.times.lowerBound) },
             own: own?.microseconds)

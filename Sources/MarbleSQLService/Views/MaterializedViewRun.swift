@@ -37,7 +37,8 @@ struct MaterializedViewRun: Sendable {
         try sql.host.access.require(
             .admin, table: view.name, writtenAs: name, for: "this statement")
         try sql.host.require(.viewPlans, for: "refreshing a range")
-        guard let plan = try ViewProgram(view).plan, let freeze = plan.freeze else {
+        let program = try ViewProgram(view)
+        guard let plan = program.plan, let freeze = plan.freeze else {
             throw FlightError(
                 .failedPrecondition,
                 "materialized view \"\(view.name)\" has no freeze_after, so each refresh includes all rows; omit FROM and TO"
@@ -60,6 +61,26 @@ struct MaterializedViewRun: Sendable {
             error.message =
                 "the range of materialized view \"\(view.name)\" can't be recomputed, and keeps its rows: \(sql.host.access.shown(error: error.message, of: view))"
             throw error
+        }
+        // The recomputation has committed, so a failed check must not fail the statement.
+        if (try? await hasExpired(times.lowerBound, in: view, program)) != false {
+            sql.notices?.add(
+                "the refresh of materialized view \"\(view.name)\" has skipped the oldest buckets of the range, because its retention or that of its source has reached them; their late rows stay ignored"
+            )
+        }
+    }
+
+    /// Whether a retention has reached the bucket of a time. Cutoffs advance, so this includes all that a refresh has just skipped.
+    private func hasExpired(_ time: Int64, in view: MaterializedView, _ program: ViewProgram)
+        async throws -> Bool
+    {
+        guard let plan = program.plan else { return false }
+        let now = CommitTime.now
+        let expiry = BucketExpiry(
+            of: try sql.table(view.name), sourceCutoff: catalog.sourceCutoff(of: view, at: now),
+            at: now)
+        return try await expiry.reaches(time, in: plan) {
+            try await sql.process.texts(of: $0, timeZone: program.timeZone)
         }
     }
 
@@ -173,7 +194,7 @@ struct MaterializedViewRun: Sendable {
         } catch {
             let isGone: Bool = await Task { [view] in await abandon(view) }.value
             guard catalog.views[id: view.id]?.isPublished != true else {
-                return notify(of: compiled)
+                return await notify(of: compiled)
             }
             guard var named = error as? FlightError else { throw error }
             if ifExists == .keep, named.code == .alreadyExists, try await exists(view.name) {
@@ -187,11 +208,11 @@ struct MaterializedViewRun: Sendable {
                 reason: .outcomeUnknown, cause: named)
         }
         if let old { try? await tables.reconcileIndexes(of: old.sources) }
-        notify(of: compiled)
+        await notify(of: compiled)
     }
 
-    private func notify(of created: ViewCompiler.Compiled) {
-        for cause in created.program.growthCauses(in: catalog) {
+    private func notify(of created: ViewCompiler.Compiled) async {
+        for cause in await created.program.growthCauses(by: sql) {
             let message =
                 "the refreshes of materialized view \"\(created.view.name)\" take longer as its tables grow, because \(cause)"
             sql.notices?.add(message)

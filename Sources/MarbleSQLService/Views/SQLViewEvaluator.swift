@@ -55,8 +55,9 @@ package final class SQLViewEvaluator: ViewEvaluator {
     {
         let (program, name) = (try ViewProgram(view), "marble_changes")
         guard let plan = program.plan, let freeze = plan.freeze else { return nil }
+        let readsView = !sql.host.database.catalog.views.sourceViews(of: view).isEmpty
         let times = try await sql.process.texts(
-            of: freeze.lastLostTime(among: name, in: plan),
+            of: freeze.lastLostTime(among: name, areOfView: readsView, in: plan),
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
         ).joined().compactMap { Int64($0 ?? "") }
         return times.first.map { CommitTime(microseconds: $0 + 1) }

@@ -224,12 +224,13 @@ struct ViewCompiler {
             $0.isEmpty ? "empty (at most one row)" : $0.map(\.sqlName).joined(separator: ", ")
         }
         let program: ViewProgram = try ViewProgram(view)
+        let causes = await program.growthCauses(by: sql)
         return """
             Strategy: \(program.strategy)
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
             Key: \(keyText ?? "none")
             \(program.plan.map { PlanDescription($0).text } ?? "Result: runs the whole query, and replaces all rows")
-            \(program.growthCauses(in: catalog).map { "Grows with its tables: \($0)\n" }.joined())
+            \(causes.map { "Grows with its tables: \($0)\n" }.joined())
             """
     }
 

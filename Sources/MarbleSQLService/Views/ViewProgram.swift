@@ -25,8 +25,12 @@ extension ViewProgram {
     var strategy: String { plan.map { "incremental: \(PlanDescription($0).strategy)" } ?? "full" }
 
     /// See `PlanGrowth`. A full refresh has none, because its creator has asked for it.
-    func growthCauses(in catalog: SharedCatalog) -> [String] {
-        plan.map { PlanGrowth($0, sources: $0.sourceTraits(in: catalog)).causes } ?? []
+    func growthCauses(by sql: SQLService) async -> [String] {
+        guard let plan else { return [] }
+        let growth = PlanGrowth(plan, sources: plan.sourceTraits(in: sql.host.database.catalog)) {
+            try await sql.process.texts(of: $0, timeZone: timeZone)
+        }
+        return await growth.causes()
     }
 
     /// The column lists by which refreshes look up the rows of a table.

@@ -52,13 +52,16 @@ extension Freeze {
         ])
     }
 
-    /// The query for the latest time, in microseconds since 1970, among the changes that leave a frozen bucket with fewer rows.
-    package func lastLostTime(among changes: String, in plan: ViewPlan) -> String {
+    /// The query for the latest time, in microseconds since 1970, among the changes that may take rows from a frozen bucket.
+    ///
+    /// - Parameter areOfView: each removal then counts. A view's changes can't tell a correction from a delete, because it may
+    ///   aggregate rows, and one refresh combines several commits.
+    package func lastLostTime(among changes: String, areOfView: Bool, in plan: ViewPlan) -> String {
         """
         SELECT CAST(max(marble_last) AS VARCHAR) AS marble_text \
         FROM (SELECT max(TRY(epoch_us(\(timeColumn.quotedName)))) AS marble_last FROM \(changes) \
         WHERE (\(sourceBucket)) < (\(firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan))) \
-        GROUP BY (\(sourceBucket)), "marble:time" HAVING sum("marble:weight") < 0)
+        GROUP BY (\(sourceBucket)), "marble:time" HAVING \(areOfView ? "min" : "sum")("marble:weight") < 0)
         """
     }
 

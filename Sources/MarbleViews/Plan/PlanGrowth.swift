@@ -3,23 +3,30 @@ package struct PlanGrowth {
     private let plan: ViewPlan
     private let sources: [String: SourceTraits]
     private let keys: KeyDerivation
+    private let binder: Binder
 
     private var access: PlanAccess { PlanAccess(plan) }
 
-    package init(_ plan: ViewPlan, sources: [String: SourceTraits]) {
-        (self.plan, self.sources) = (plan, sources)
+    package init(_ plan: ViewPlan, sources: [String: SourceTraits], run: @escaping TextQuery) {
+        (self.plan, self.sources, binder) = (plan, sources, Binder(run: run))
         keys = KeyDerivation(plan, sourceKeys: sources.compactMapValues(\.key))
     }
 
     /// A clause for each construct.
-    package var causes: [String] { plan.operators.indices.compactMap(cause).distinct }
-
-    private func cause(of node: Node) -> String? {
-        guard !isRecent(node), plan[node].stageKeys?.contains(where: plan.isTime) != true else {
-            return nil
+    package func causes() async -> [String] {
+        var causes: [String] = []
+        for node in plan.operators.indices where !isRecent(node) {
+            guard let cause = await cause(of: node),
+                await !ShortBucket.isAmong(plan[node].stageKeys ?? [], in: plan, binder: binder)
+            else { continue }
+            causes.append(cause)
         }
+        return causes.distinct
+    }
+
+    private func cause(of node: Node) async -> String? {
         switch plan[node].kind {
-        case .join(let join): return cause(of: join, at: node)
+        case .join(let join): return await cause(of: join, at: node)
         case .aggregate(_, _, let states) where states.areRecomputed:
             return "\(states.recomputedFunctions.list) reads all rows of each changed group"
         case .window(let window) where window.limit == nil && !window.isArrangement:
@@ -30,14 +37,14 @@ package struct PlanGrowth {
         }
     }
 
-    private func cause(of join: Join, at node: Node) -> String? {
+    private func cause(of join: Join, at node: Node) async -> String? {
         if let scan = access.reads(of: node).first(where: \.isScan) {
             let cause = join.keys.isEmpty ? "without an equality or a range" : "by a computed key"
             return
                 "a join or subquery \(cause) scans all of \(PlanDescription.name(of: scan.table))"
         }
         guard join.threshold == nil, join.counts == nil, !join.conditions.isEmpty,
-            !join.keys.contains(where: { plan.isTime($0.left) })
+            await !ShortBucket.isAmong(join.keys.map(\.left), in: plan, binder: binder)
         else { return nil }
         let sides = [
             (join.left, join.keys.map(\.left), join.leftBounds),
@@ -60,7 +67,7 @@ package struct PlanGrowth {
         guard let reach = window.reach, let term = OrderTerm(parsing: window.order[0]) else {
             return "reads all rows of each changed partition"
         }
-        guard !reach.carries.isEmpty, !isGrouped(window.input) else { return nil }
+        guard !reach.carries.isEmpty else { return nil }
         if term.isDescending
             || !plan.isTime(term.sql) && !keys.isUnique(window.input, by: window.keys + [term.sql])
         {
@@ -83,13 +90,5 @@ package struct PlanGrowth {
             }
         }
         return recent[node]
-    }
-
-    /// Whether an operator's rows are groups, whose number need not grow with the tables.
-    private func isGrouped(_ node: Node) -> Bool {
-        guard let table = Lookup(plan: plan, node: node, keys: []).table,
-            case .aggregate = plan[table].kind
-        else { return false }
-        return true
     }
 }

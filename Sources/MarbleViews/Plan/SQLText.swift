@@ -58,6 +58,19 @@ extension String {
         return terms
     }
 
+    /// Whether an expression calls one of some functions, whose names are in lower case.
+    func calls(anyOf functions: Set<String>) -> Bool {
+        let words = words
+        return zip(words, words.dropFirst()).contains { name, next in
+            next == "(" && functions.contains(name.lowercased().filter { $0 != "\"" })
+        }
+    }
+
+    /// Whether a window function's frame counts rows, and so can separate peers.
+    var hasRowsFrame: Bool {
+        words.map { $0.uppercased() }.drop { $0 != "OVER" }.contains("ROWS")
+    }
+
     /// The names, literals and symbols of an expression, as they are written.
     private var words: [String] {
         let bytes = Array(utf8)

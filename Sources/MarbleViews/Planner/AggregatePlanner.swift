@@ -150,7 +150,7 @@ struct AggregatePlanner {
         }
         // A short bucket bounds its groups, and a rollup's ingestion matters more than its corrections.
         if query.functions.usesVersion2, !extremes.isEmpty,
-            await !ShortBucket.isAmong(keys, in: builder)
+            await !ShortBucket.isAmong(keys, in: builder.plan, binder: builder.binder)
         {
             for position in extremes.prefix(Self.reserveCountMax) {
                 calls[position].hasReserve = true

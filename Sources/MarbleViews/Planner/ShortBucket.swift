@@ -3,8 +3,7 @@ enum ShortBucket {
     private static let sampledDayCount: Int = 4
 
     /// A stored timestamp counts as one, but a stored date is often an attribute, such as the day of a signup.
-    static func isAmong(_ keys: [Column], in builder: PlanBuilder) async -> Bool {
-        let plan = builder.plan
+    static func isAmong(_ keys: [Column], in plan: ViewPlan, binder: Binder) async -> Bool {
         for key in keys where plan.isTime(key) {
             let bucket = expression(of: key, in: plan)
             guard let time = bucket.columns.first, plan.type(of: time) != "DATE" else { continue }
@@ -17,7 +16,7 @@ enum ShortBucket {
             let days =
                 "SELECT CAST(\(day) AS \(plan.type(of: time))) AS \(time) FROM range(\(sampledDayCount))"
             // An expression may fail for times that its table doesn't have.
-            let joinsDays = try? await builder.binder.value(
+            let joinsDays = try? await binder.value(
                 of: "SELECT count(DISTINCT \(bucket)) < count(\(bucket)) FROM (\(days))")
             if joinsDays != "true" { return true }
         }

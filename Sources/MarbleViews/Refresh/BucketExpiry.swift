@@ -7,6 +7,17 @@ package struct BucketExpiry {
 
     package init(source: Int64?, own: Int64?) { (self.source, self.own) = (source, own) }
 
+    /// Whether a retention has reached the bucket of a time.
+    ///
+    /// - Parameter run: evaluates in the plan's time zone.
+    package func reaches(_ time: Int64, in plan: ViewPlan, run: @escaping TextQuery) async throws
+        -> Bool
+    {
+        guard let freeze = plan.freeze, source != nil || own != nil else { return false }
+        let conditions = sparing(freeze.bucket(of: "\(time)", in: plan), of: freeze, in: plan)
+        return try await Binder(run: run).value(of: conditions.conjunction) != "true"
+    }
+
     /// The conditions that neither retention has reached a bucket.
     func sparing(_ bucket: String, of freeze: Freeze, in plan: ViewPlan) -> [String] {
         [

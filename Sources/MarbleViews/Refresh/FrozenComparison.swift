@@ -3,11 +3,14 @@ struct FrozenComparison {
     let sql: OperatorSQL
     let freeze: Freeze
 
-    /// Parts of the calls whose result can depend on the order in which the rows arrive.
-    private static let unorderedCalls: [String] = [
-        "first(", "last(", "_value(", "arbitrary(", "list(", "agg(", "group_concat(", "mode(",
-        "arg_", "argm", "_by(", "approx_", "reservoir_", "row_number(", "ntile(", "lag(", "lead(",
-        "rows ",
+    /// The functions whose result can depend on the order in which the rows arrive.
+    private static let orderDependentFunctions: Set<String> = [
+        "any_value", "approx_count_distinct", "approx_quantile", "approx_top_k", "arbitrary",
+        "arg_max", "arg_max_null", "arg_max_nulls_last", "arg_min", "arg_min_null",
+        "arg_min_nulls_last", "argmax", "argmin", "array_agg", "first", "first_value",
+        "group_concat", "json_group_array", "json_group_object", "lag", "last", "last_value",
+        "lead", "list", "listagg", "max_by", "min_by", "mode", "nth_value", "ntile",
+        "reservoir_quantile", "row_number", "string_agg",
     ]
     /// The relative differences that count as rounding.
     private static let tolerances: [String: String] = ["DOUBLE": "1e-9", "FLOAT": "1e-6"]
@@ -79,8 +82,7 @@ struct FrozenComparison {
         var found: Set<Column> = []
         func inherits(_ expression: String) -> Bool { !found.isDisjoint(with: expression.columns) }
         func isUnstable(_ call: String) -> Bool {
-            let text = call.lowercased().filter { $0 != "\"" }
-            return inherits(call) || Self.unorderedCalls.contains { text.contains($0) }
+            inherits(call) || call.calls(anyOf: Self.orderDependentFunctions) || call.hasRowsFrame
         }
         for own in plan.operators {
             var added: [Column] = []

@@ -50,6 +50,10 @@ def counts(db):
     return dict(db.sql("select top, c from v"))
 
 
+def notices(db, statement):
+    return json.loads((db.query(statement).schema.metadata or {}).get(b"marble.notices", "[]"))
+
+
 # Retention
 
 
@@ -224,6 +228,18 @@ def test_a_range_with_removed_rows_requires_force(db, source, cleanup, replaces)
     db.check()
 
 
+def test_a_delete_behind_an_aggregating_view_requires_force(db):
+    db.run("insert into t select taken, 1 from t where n = 40")
+    db.create("grouped", "select taken, count(*) as c, max(n) as n from t group by 1")
+    db.create("v", "select taken::date as day, sum(c)::int as c, max(n) as top from grouped group by 1", FROZEN)
+    db.run("delete from t where n = 1")
+    db.refuses(recomputation(45, 0), "may lack rows.*FORCE")
+    db.run(recomputation(35, 0))
+    assert counts(db)[40] == 2
+    db.run(recomputation(45, 0) + " force")
+    db.check()
+
+
 def test_corrections_and_removals_outside_a_range_require_no_force(db):
     db.create("v", DAILY, FROZEN)
     db.run("update t set n = 11 where n = 10", "delete from t where n in (0, 50)", recomputation(45, 0))
@@ -350,7 +366,8 @@ def test_a_recomputation_revives_no_expired_bucket(db):
     db.wait_count("v", 3)
     start = last_index(db.node)
     add(db, 15)
-    db.run(recomputation(60, 0))
+    (notice,) = notices(db, recomputation(60, 0))
+    assert "skipped" in notice and not notices(db, recomputation(25, 0))
     assert [row["top"] for row in changes(db.node, db.stored("v"), after=start).to_pylist() if row["_operation"] == "upsert"] == [15]
 
 
@@ -381,11 +398,12 @@ def test_late_rows_are_reported_until_their_range_is_recomputed(cluster, db):
 
 def recompute_late_rows(db, suffix=""):
     status = db.status()
-    db.run(f"refresh materialized view v from '{status['late_from']}' to '{status['late_to']}' {suffix}")
+    found = notices(db, f"refresh materialized view v from '{status['late_from']}' to '{status['late_to']}' {suffix}")
     assert db.status()["late_from"] is None
+    return found
 
 
-@pytest.mark.parametrize("value", ["count(*)", "sum(n / 7)"])
+@pytest.mark.parametrize("value", ["count(*)", "sum(n / 7)", "product(n + length('first('))"])
 def test_rebuilds_report_late_rows_and_count_them_once(db, value):
     db.create("copied", "from t", "with (refresh = 'full')")
     db.create("v", f"select taken::date, {value} from copied group by 1", FROZEN)
@@ -443,5 +461,6 @@ def test_the_reported_range_skips_buckets_with_expired_rows(db):
     db.wait_count("t", 3)
     add(db, 10, 45)
     db.refreshed()
-    recompute_late_rows(db)
+    (notice,) = recompute_late_rows(db)
+    assert "skipped" in notice
     assert counts(db) == {0: 1, 10: 2, 20: 1, 40: 1, 50: 1}

@@ -39,6 +39,12 @@ def test_the_result_and_the_log_name_the_construct(cluster, db):
         assert last.startswith("Grows with its tables: ") and CAUSE in last
 
 
+def test_a_stored_date_does_not_bound_a_group(db):
+    db.run("create table visits (signup date, n int)")
+    result = db.query("create materialized view v as select signup, median(n) from visits group by 1")
+    assert CAUSE in result.schema.metadata[b"marble.notices"].decode()
+
+
 def test_other_statements_have_no_notice(db):
     assert not db.query(f"create materialized view v as {COUNTS}").schema.metadata
     assert "Grows" not in str(db.sql("explain refresh materialized view v"))
