@@ -104,7 +104,7 @@ struct OperatorSQL {
         var conditions =
             join.keys.map {
                 "\($0.left) \($0.matchesNulls ? "IS NOT DISTINCT FROM" : "=") \($0.right)"
-            } + join.conditions
+            } + timeLimits(of: join) + join.conditions
         var (right, kind) = (right, join.isOuter ? "LEFT JOIN" : "JOIN")
         if let asOf = join.asOf {
             // Of tied rows, the last of the arrangement matches, so that each refresh finds the same one.
@@ -130,6 +130,18 @@ struct OperatorSQL {
             weight: "\(isNegated ? "-" : "")marble_l.marble_w * coalesce(marble_r.marble_w, 1)",
             from:
                 "(\(left)) AS marble_l \(kind) (\(right)) AS marble_r ON \(conditions.conjunction)")
+    }
+
+    /// The range of times that a join's conditions imply. DuckDB computes it once per row, but a difference of two times once per pair.
+    private func timeLimits(of join: Join) -> [String] {
+        guard join.asOf == nil, join.threshold == nil, let bounds = join.rightBounds,
+            plan.isTime(bounds.column), let low = bounds.low, let high = bounds.high,
+            bounds.operands != [low, high]
+        else { return [] }
+        return [
+            "\(bounds.column) >= coalesce(\(low), '-infinity')",
+            "\(bounds.column) <= coalesce(\(high), 'infinity')",
+        ]
     }
 
     /// The rows that have, or don't have, the keys of some others.
