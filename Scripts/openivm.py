@@ -103,6 +103,9 @@ class Run:
             self._rows(f"drop materialized view {match[1]}")
         elif not IGNORED.search(statement):
             self._rows(FOREIGN_KEY.sub("", statement))
+            if (match := DROP.match(statement)) and statement.lower().endswith("cascade"):
+                source = re.compile(rf"(?i)\b{match[1]}\b")
+                self._named = {name: view for name, view in self._named.items() if not source.search(view.query)}
 
     def _create(self, head: str, name: str, view: View) -> None:
         self.views.append(view)

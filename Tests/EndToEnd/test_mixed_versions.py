@@ -536,7 +536,7 @@ def test_the_retention_of_a_rollup_waits_for_the_upgrade(make_cluster, earlier):
     new, *others = cluster.nodes
     rollup = "materialized view daily with (freeze_after = '1 day') as select day, count(*) from readings group by all"
     retain = "alter table daily set (retention = '30 days', retention_column = 'day')"
-    recompute = "refresh materialized view daily from '2001-01-01' to '2002-01-01'"
+    recompute = "refresh materialized view daily from '2001-01-01' to '2002-01-01' force"
     sql(new, "create table readings as select date '2001-01-01' as day")
     sql(new, f"create {rollup}")
     restart_with(new, None)
@@ -554,7 +554,9 @@ def test_the_retention_of_a_rollup_waits_for_the_upgrade(make_cluster, earlier):
     def is_recomputed():
         try:
             return all(sql(node, recompute) for node in cluster.nodes)
-        except pa.ArrowException:
+        except pa.ArrowException as error:
+            if "upgrade" not in str(error):
+                raise
             return False
 
     wait_until(is_recomputed, 60, "all nodes know of the upgrade")
