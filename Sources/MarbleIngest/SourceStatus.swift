@@ -6,6 +6,28 @@ package struct SourceStatus: Codable, Sendable, Equatable {
         case copying, following, retrying, failed, stopped
     }
 
+    /// Something that needs attention while the source continues.
+    package struct Problem: Codable, Sendable, Equatable {
+        package enum Kind: String, Codable, Sendable, CaseIterable {
+            /// A table is not followed.
+            case stoppedTable = "stopped_table"
+            /// A lock or an open transaction upstream delays a copy.
+            case waiting
+            /// Nearly all recent messages were rejected.
+            case rejecting
+        }
+
+        package var kind: Kind
+        /// The target table that it concerns.
+        package var table: String?
+        /// The cause and the remedy.
+        package var message: String
+
+        package init(_ kind: Kind, table: String? = nil, _ message: String) {
+            (self.kind, self.table, self.message) = (kind, table, message)
+        }
+    }
+
     /// `postgres` or `kafka`.
     package var kind: String
     package var state: State
@@ -21,6 +43,8 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     package var rejectedRows: UInt64 = 0
     /// The last error, which may have passed.
     package var error: String?
+    /// Nil if there are none.
+    package var problems: [Problem]?
     /// Since 1970, by the command's clock.
     package var reportedMilliseconds: Int64 = 0
 
