@@ -5,7 +5,8 @@
 #   Scripts/setup.sh python   the virtual environment .venv with Scripts/requirements-*.txt
 #   Scripts/setup.sh check    the build tools, rsync, and a check of Python's version; downloads no Python package
 #   Scripts/setup.sh demo     the build tools, the Python packages of the manual's examples, and DuckDB's library
-#   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium, PostgreSQL
+#   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium, PostgreSQL, PgBouncer
+#   Scripts/setup.sh postgresql-18 [DIR]   PostgreSQL 18 from conda-forge, by default in .build/postgresql-18; requires micromamba
 #   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java, dbt, dlt, Ibis, Superset;
 #                             also matplotlib, for the test of the plots
 #   Scripts/setup.sh eslint   ESLint
@@ -80,11 +81,23 @@ postgresql_programs() (
     install_missing
 )
 
+# newest_postgresql DIR
+newest_postgresql() {
+    [ ! -e "$1/complete" ] || return 0
+    command -v micromamba >/dev/null || fail "PostgreSQL 18 comes from conda-forge; install micromamba and run this again"
+    say "installing PostgreSQL 18 into $1"
+    # micromamba writes a list of its environments into the home directory.
+    HOME=$PWD/.build/conda micromamba create --quiet --yes --root-prefix "$PWD/.build/conda" --prefix "$1" \
+        --override-channels --channel conda-forge postgresql=18
+    touch "$1/complete"
+}
+
 # Programs that the tests run against the server.
 test_peers() {
     [ "$(uname)" = Linux ] || return 0
     postgresql_programs
     need curl command -v curl
+    need pgbouncer test -x "$(command -v pgbouncer || echo /usr/sbin/pgbouncer)"
     need nghttp2-client command -v h2load
     need prometheus command -v promtool
     need iproute2 command -v ip
@@ -238,6 +251,7 @@ engines)
     [ "$(uname)" != Linux ] || need default-jre-headless command -v java
     install_missing
     ;;
+postgresql-18) newest_postgresql "${2:-$PWD/.build/postgresql-18}" ;;
 eslint)
     need eslint command -v eslint
     install_missing
@@ -278,7 +292,7 @@ bench)
     ;;
 figures) python_environment demo test bench ;;
 *)
-    sed -n '2,16s/^# \{0,1\}//p' "$0"
+    sed -n '2,17s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac

@@ -17,6 +17,7 @@ RUNNERS = {
     "end-to-end.xml": "end-to-end tests",
     "oldest-duckdb.xml": "end-to-end tests with the oldest DuckDB",
     "oldest-duckdb-values.xml": "tests of values with the oldest DuckDB",
+    "newest-postgresql.xml": "end-to-end tests with PostgreSQL 18",
     "plaintext.xml": "end-to-end tests of the trait Plaintext",
 }
 

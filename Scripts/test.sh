@@ -3,7 +3,7 @@
 # summary, and fails if anything did. It prints a step's output only if the step fails; .build/test-results has all of it.
 #
 #   Scripts/test.sh usual [AREA]     linters, unit tests, simulator, end-to-end tests; or those of an area of Tests/areas.toml
-#   Scripts/test.sh all [AREA]       also the slow tests, the trait Plaintext, and SQL with the oldest supported DuckDB
+#   Scripts/test.sh all [AREA]       also the slow tests, the trait Plaintext, the oldest supported DuckDB, and PostgreSQL 18
 #   Scripts/test.sh unit FILTER      the unit tests whose names match
 #   Scripts/test.sh e2e ARGUMENT…    pytest in Tests/EndToEnd
 set -uo pipefail
@@ -131,6 +131,19 @@ with_oldest_duckdb() {
     return $status
 }
 
+with_newest_postgresql() (
+    prefix=$PWD/.build/postgresql-18
+    # Root runs the server as the user postgres, which cannot reach a checkout in a private directory.
+    if [ "$(id -u)" -eq 0 ] && ! setpriv --reuid=postgres --regid=postgres --clear-groups test -x "$PWD/.build"; then
+        shared=$(mktemp -d) && chmod 755 "$shared" || exit
+        trap 'rm -rf "$shared"' EXIT
+        prefix=$shared/postgresql-18
+    fi
+    Scripts/setup.sh postgresql-18 "$prefix" || exit
+    MARBLE_POSTGRES_BIN=$prefix/bin end_to_end_tests -m "" sources -k 'postgres or alembic' --numprocesses 3 --dist loadfile \
+        --junitxml "$results/newest-postgresql.xml"
+)
+
 # The demo compiles the same code, which test_project.py checks.
 plaintext_build() {
     quick_build "$PWD/.build/plaintext" --product marble --traits Plaintext || return
@@ -196,6 +209,7 @@ step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 4 --di
 join
 if [ "$mode" = all ]; then
     ! includes sql || step "SQL with the oldest DuckDB" with_oldest_duckdb
+    ! includes sources || step "sources with PostgreSQL 18" with_newest_postgresql
     ! includes project || step "the trait Plaintext" plaintext_build
 fi
 summary

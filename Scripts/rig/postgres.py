@@ -1,12 +1,15 @@
-"""A real PostgreSQL server on loopback, configured for logical replication."""
+"""Real PostgreSQL servers on loopback, configured for logical replication, with standbys and PgBouncer."""
 
 import contextlib
+import functools
 import os
+import re
 import shutil
 import signal
 import subprocess
 import tempfile
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Self
 
@@ -27,6 +30,13 @@ def program(name: str) -> str:
     if not servers:
         raise FileNotFoundError("PostgreSQL is missing: run `Scripts/setup.sh test`, or set MARBLE_POSTGRES_BIN")
     return str(max(servers, key=lambda path: float(path.parts[-3])).with_name(name))
+
+
+@functools.cache
+def major_version() -> int:
+    """The version of the servers that this module starts, such as 18."""
+    output = subprocess.check_output([program("postgres"), "--version"], text=True)
+    return int(re.findall(r"\d+", output)[0])
 
 
 @dataclass(frozen=True)
@@ -105,8 +115,7 @@ class Postgres:
         """Replaces the data of a stopped server with an empty cluster, which has a new system identifier."""
         self._run("rm", "-rf", "data")
         self._run(program("initdb"), "-Ddata", "-Upostgres", "--auth=trust", "-EUTF8", "--locale=C", "--no-sync")
-        with open(self.data_directory / "postgresql.conf", "a") as configuration:
-            configuration.writelines(f"{name} = '{value}'\n" for name, value in self.settings.items())
+        self._write_settings()
         rules = "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
         (self.data_directory / "pg_hba.conf").write_text(rules)
 
@@ -143,6 +152,18 @@ class Postgres:
         self.database.sql(f"create database {name} {options}")
         return Database(self.port, name)
 
+    def move_to(self, port: int) -> None:
+        """Restarts the server on another port, such as that of a failed primary."""
+        self.stop()
+        self.settings["port"] = self.port = port
+        self.database = Database(port)
+        self._write_settings()
+        self.start()
+
+    def _write_settings(self) -> None:
+        with open(self.data_directory / "postgresql.conf", "a") as configuration:
+            configuration.writelines(f"{name} = '{value}'\n" for name, value in self.settings.items())
+
     def _run(self, *command: str) -> None:
         home = self.data_directory.parent
         subprocess.run([*_AS_OWNER, *command], cwd=home, check=True, stdout=subprocess.DEVNULL, timeout=300)
@@ -150,4 +171,70 @@ class Postgres:
     def _is_ready(self) -> bool:
         if not self.process.alive:
             raise RuntimeError(f"PostgreSQL exited:\n{self.process.output()}")
-        return "ready to accept connections" in self.process.output()
+        return bool(re.search("ready to accept (read.only )?connections", self.process.output()))
+
+
+class Standby(Postgres):
+    """A physical standby of a running server, with the primary's settings. It streams through the physical slot `slot`."""
+
+    def __init__(self, primary: Postgres, **settings: object) -> None:
+        super().__init__(primary.log.parent, **settings)
+        self.primary, self.slot = primary, f"standby_{self.port}"
+        # The synchronization of failover slots requires all three.
+        self.settings = {
+            "primary_conninfo": primary.database.url,
+            "primary_slot_name": self.slot,
+            "hot_standby_feedback": "on",
+            **self.settings,
+        }
+
+    def initialize(self) -> None:
+        options = ["--checkpoint=fast", "--no-sync", "--create-slot", f"--slot={self.slot}"]
+        self._run(program("pg_basebackup"), "-Ddata", f"--dbname={self.primary.database.url}", *options)
+        self._run("touch", "data/standby.signal")
+        self._write_settings()
+
+    def catch_up(self) -> None:
+        """Waits until the standby has replayed all that the primary has flushed."""
+        end = self.primary.database.value("select pg_current_wal_flush_lsn()::text")
+        wait_until(lambda: self.database.value(f"select pg_last_wal_replay_lsn() >= '{end}'"), 60, "the standby has caught up")
+
+    def copy_slot(self, name: str) -> None:
+        """Gives a stopped standby the primary's logical slot, as failover tools do before PostgreSQL 17."""
+        self._run("cp", "-a", str(self.primary.data_directory / "pg_replslot" / name), "data/pg_replslot")
+
+    def promote(self) -> None:
+        self._run(program("pg_ctl"), "-Ddata", "promote")
+
+
+@contextlib.contextmanager
+def pgbouncer(server: Postgres, database: Database, **settings: object) -> Iterator[Database]:
+    """Yields the database as the user `postgres` reaches it through PgBouncer, by default with transaction pooling.
+
+    `Database.connect` works there, but without its session settings.
+    """
+    port, home = free_ports(1)[0], server.data_directory.parent
+    users, configuration = home / "pgbouncer-users", home / f"pgbouncer-{port}.ini"
+    users.write_text('"postgres" ""\n')
+    settings = {
+        "listen_addr": "127.0.0.1",
+        "listen_port": port,
+        "unix_socket_dir": "",
+        "auth_type": "trust",
+        "auth_file": users,
+        "pool_mode": "transaction",
+        # Versions before 1.23 would refuse a replication connection, which later ones accept.
+        "ignore_startup_parameters": "replication,options",
+        **settings,
+    }
+    lines = "".join(f"{name} = {value}\n" for name, value in settings.items())
+    configuration.write_text(f"[databases]\n* = host=127.0.0.1 port={server.port}\n[pgbouncer]\n{lines}")
+    command = [*_AS_OWNER, shutil.which("pgbouncer") or "/usr/sbin/pgbouncer", configuration]
+    process = Process(command, server.log.with_name(f"pgbouncer-{port}.log"), directory=home)
+    try:
+        wait_until(lambda: not process.alive or "process up" in process.output(), 60, "PgBouncer accepts connections")
+        if not process.alive:
+            raise RuntimeError(f"PgBouncer exited:\n{process.output()}")
+        yield replace(database, port=port, user="postgres")
+    finally:
+        process.kill()
