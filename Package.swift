@@ -380,7 +380,7 @@ let package = Package(
             swiftSettings: testSettings),
         .testTarget(
             name: "MarblePostgresTests",
-            dependencies: ["MarbleArrow", "MarbleEnvironment", "MarblePostgres"],
+            dependencies: ["MarbleArrow", "MarbleEnvironment", "MarbleIngest", "MarblePostgres"],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleJSONTests", dependencies: ["MarbleJSON", nioCore],

@@ -7,14 +7,15 @@ package final class SourceProgress: Sendable {
         var status: SourceStatus
         var isActive: Bool = false
         var notices: Set<String> = []
+        /// The number of times that a change of the problems was logged.
+        var problemChangeCount: Int = 0
+        var waitStart: ContinuousClock.Instant?
     }
 
     /// Prints a line.
     package let log: @Sendable (String) -> Void
     private let name: String
     private let state: Mutex<State>
-
-    private static let textLengthMax: Int = 2000
 
     package init(name: String, kind: String, log: @escaping @Sendable (String) -> Void) {
         (self.name, self.log) = (name, log)
@@ -30,8 +31,19 @@ package final class SourceProgress: Sendable {
         set { state.withLock { $0.isActive = newValue } }
     }
 
+    /// Changes the status, and logs the changes of its problems.
     package func update(_ body: (inout SourceStatus) -> Void) {
-        state.withLock { body(&$0.status) }
+        let lines: [String] = state.withLock { state in
+            let old = state.status.problems ?? []
+            body(&state.status)
+            let new = state.status.problems ?? []
+            let lines = ProblemLog.lines(from: old, to: new)
+            guard !lines.isEmpty else { return [] }
+            state.problemChangeCount += 1
+            state.waitStart = new.contains { $0.kind == .waiting } ? state.waitStart ?? .now : nil
+            return lines
+        }
+        lines.forEach(log)
     }
 
     /// Prints a line, unless it has been printed before.
@@ -39,16 +51,25 @@ package final class SourceProgress: Sendable {
         if state.withLock({ $0.notices.insert(text).inserted }) { log(text) }
     }
 
-    /// Reports regularly, and soon after the state changes.
+    /// The status to store. A table that awaits its copy is behind by at least the duration of the wait.
+    func stored(at now: ContinuousClock.Instant) -> SourceStatus {
+        var (status, waitStart) = state.withLock { ($0.status, $0.waitStart) }
+        if let waitStart {
+            status.lagSeconds = max(status.lagSeconds ?? 0, (now - waitStart) / .seconds(1))
+        }
+        return StoredStatus.of(status)
+    }
+
+    /// Reports regularly, and soon after the state or the problems change.
     func keepReporting(to target: IngestTarget) async {
-        var last: (state: SourceStatus.State, time: ContinuousClock.Instant)?
+        var last: (version: (SourceStatus.State, Int), time: ContinuousClock.Instant)?
         while (try? await Task.sleep(for: .milliseconds(250))) != nil {
             guard isActive else { continue }
-            if let last, last.state == status.state, .now - last.time < SourceStatus.reportInterval
-            {
+            let version = state.withLock { ($0.status.state, $0.problemChangeCount) }
+            if let last, last.version == version, .now - last.time < SourceStatus.reportInterval {
                 continue
             }
-            last = (status.state, .now)
+            last = (version, .now)
             await report(to: target)
         }
     }
@@ -56,13 +77,8 @@ package final class SourceProgress: Sendable {
     /// The next report makes up for a lost one.
     func report(to target: IngestTarget) async {
         guard isActive else { return }
-        var status: SourceStatus = status
+        var status = stored(at: .now)
         status.reportedMilliseconds = Int64(Date().timeIntervalSince1970 * 1000)
-        for text in [\SourceStatus.error, \.position] {
-            status[keyPath: text] = status[keyPath: text].map {
-                String($0.unicodeScalars.prefix(Self.textLengthMax))
-            }
-        }
         // An earlier, cancelled report may commit in between.
         for _ in 0..<2 {
             guard var position = try? await target.position(name + SourceStatus.suffix),

@@ -7,7 +7,7 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     }
 
     /// Something that needs attention while the source continues.
-    package struct Problem: Codable, Sendable, Equatable {
+    package struct Problem: Codable, Sendable, Hashable {
         package enum Kind: String, Codable, Sendable, CaseIterable {
             /// A table is not followed.
             case stoppedTable = "stopped_table"
@@ -25,6 +25,14 @@ package struct SourceStatus: Codable, Sendable, Equatable {
 
         package init(_ kind: Kind, table: String? = nil, _ message: String) {
             (self.kind, self.table, self.message) = (kind, table, message)
+        }
+
+        /// The problem as the log prints it.
+        package var line: String { "\(heading): \(oneLine(message))" }
+
+        var heading: String {
+            (kind == .stoppedTable ? "stopped" : kind.rawValue)
+                + (table.map { " (table \"\(oneLine($0))\")" } ?? "")
         }
     }
 
@@ -45,6 +53,8 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     package var error: String?
     /// Nil if there are none.
     package var problems: [Problem]?
+    /// The number of problems by kind. Only a stored status has it, because its list can be incomplete.
+    var problemCounts: [String: Int]?
     /// Since 1970, by the command's clock.
     package var reportedMilliseconds: Int64 = 0
 

@@ -282,6 +282,13 @@ tests:
       - {series: 'source_lag_seconds{job="marble", instance="a:1", source="fine"}', values: "2x40"}
       - {series: 'source_state{job="marble", instance="behind:1", source="fine", state="silent"}', values: "1x40"}
       - {series: 'source_state{job="marble", instance="cut:1", source="removed", state="silent"}', values: "1x40"}
+      - {series: 'source_problems{job="marble", instance="a:1", source="partial", kind="stopped_table"}', values: "2x40"}
+      - {series: 'source_problems{job="marble", instance="a:1", source="slow", kind="waiting"}', values: "1x40"}
+      - {series: 'source_problems{job="marble", instance="a:1", source="dirty", kind="rejecting"}', values: "1x10 0x30"}
+      - {series: 'source_problems{job="marble", instance="a:1", source="fine", kind="waiting"}', values: "0x3 1x3 0x30"}
+      - {series: 'source_problems{job="marble", instance="cut:1", source="fine", kind="stopped_table"}', values: "1x40"}
+      - {series: 'source_state{job="marble", instance="a:1", source="partial", state="degraded"}', values: "1x40"}
+      - {series: 'source_lag_seconds{job="marble", instance="a:1", source="partial"}', values: "900x40"}
       - {series: 'source_rejected_rows_total{job="marble", instance="a:1", source="dirty"}', values: "0 0 3x38"}
     promql_expr_test:
       - expr: 'count by (source, alertname) (ALERTS{alertname=~"MarbleSource.*", alertstate="firing"})'
@@ -290,6 +297,10 @@ tests:
           - {labels: '{source="broken", alertname="MarbleSourceFailing"}', value: 1}
           - {labels: '{source="killed", alertname="MarbleSourceFailing"}', value: 1}
           - {labels: '{source="slow", alertname="MarbleSourceLagging"}', value: 1}
+          - {labels: '{source="slow", alertname="MarbleSourceWaiting"}', value: 1}
+          - {labels: '{source="partial", alertname="MarbleSourceTableStopped"}', value: 1}
+          - {labels: '{source="partial", alertname="MarbleSourceLagging"}', value: 1}
+          - {labels: '{source="dirty", alertname="MarbleSourceRejectingMost"}', value: 1}
           - {labels: '{source="dirty", alertname="MarbleSourceRejecting"}', value: 1}
       - expr: 'count by (source, alertname) (ALERTS{source=~"paused|dirty", alertstate="firing"})'
         eval_time: 31m

@@ -226,7 +226,7 @@ groups:
         expr: |
           max by (job, source) (
             source_state{state=~"failed|silent|retrying"} and on (job, instance) raft_has_leader{group="1"} == 1
-          ) unless on (job, source) source_state{state=~"copying|following"}
+          ) unless on (job, source) source_state{state=~"copying|following|degraded|rejecting"}
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -242,13 +242,37 @@ groups:
       - alert: MarbleSourceLagging
         expr: |
           min by (job, source) (
-            source_lag_seconds and on (job, instance, source) source_state{state=~"copying|following"}
+            source_lag_seconds and on (job, instance, source) source_state{state=~"copying|following|degraded|rejecting"}
           ) > 60
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The source {{ $labels.source }} is {{ $value | humanizeDuration }} behind"
-          description: "Check whether source_backlog falls. If not, the command or the cluster is slower than the upstream."
+          description: "Check whether source_backlog falls. If not, the source waits, or it is slower than the upstream."
+      - alert: MarbleSourceTableStopped
+        expr: |
+          max by (job, source) (source_problems{kind="stopped_table"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The source {{ $labels.source }} does not follow {{ $value }} of its tables"
+          description: "These tables and their views are outdated. Run marble doctor to see the remedy."
+      - alert: MarbleSourceWaiting
+        expr: |
+          max by (job, source) (source_problems{kind="waiting"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source {{ $labels.source }} waits for a lock or a transaction upstream"
+          description: "Run marble doctor to see what it waits for."
+      - alert: MarbleSourceRejectingMost
+        expr: |
+          max by (job, source) (source_problems{kind="rejecting"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The source {{ $labels.source }} rejects over 90% of its messages"
+          description: "Run marble doctor to see the reason. After a repair, load the messages with --replay."
       - alert: MarbleSourceRejecting
         expr: max by (job, source) (increase(source_rejected_rows_total[15m])) > 0
         labels: {severity: warning}

@@ -79,7 +79,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the sources that marble ingest follows, with their state.",
                 result:
-                    #"`{"sources": [{"source", "kind", "state", "position", "lag_seconds", "backlog", "rows", "rejected_rows", "error", "reported_at_ms"}]}`, as in the [system flight](system-flights.md#sources)"#
+                    #"`{"sources": [{"source", "kind", "state", "position", "lag_seconds", "backlog", "rows", "rejected_rows", "error", "reported_at_ms", "stopped_tables", "problems": [{"kind", "table", "message"}], "omitted_problems"}]}`, as in the [system flight](system-flights.md#sources); `omitted_problems` counts the [problems](../operations/monitoring.md#problems-of-a-running-source) that are not listed"#
             )
         case .status:
             Declaration(

@@ -24,6 +24,13 @@ struct SourceListAction: Sendable {
                 writer.member("rejected_rows", status.rejectedRows)
                 writer.member("error", status.error.map(JSONValue.string) ?? .null)
                 writer.member("reported_at_ms", status.reportedMilliseconds)
+                writer.member("stopped_tables", report.problems.count(of: .stoppedTable))
+                writer.objects("problems", report.problems.listed) { writer, problem in
+                    writer.member("kind", problem.kind.rawValue)
+                    writer.member("table", problem.table.map(JSONValue.string) ?? .null)
+                    writer.member("message", problem.message)
+                }
+                writer.member("omitted_problems", report.problems.omittedCount)
             }
         }
     }

@@ -252,18 +252,22 @@ extension MetricCatalog {
         gauge(
             "sources", by: "state", meaning: "Number of sources that `marble ingest` follows.",
             details:
-                "The states are `copying`, `following`, `retrying`, `failed`, `stopped` and `silent`"
+                "The states are `copying`, `following`, `degraded`, `rejecting`, `retrying`, `failed`, `stopped` and `silent`"
         ),
         gauge(
             "source_state", by: "source", "state", meaning: "1 for the current state of a source.",
             details:
-                "Every data node reports the `source_` metrics for at most 100 sources: first the failed, silent and retrying ones, then those stopped or far behind, then by name"
+                "Every data node reports the `source_` metrics for at most 100 sources: first the failed, silent, retrying, degraded and rejecting ones, then those stopped, waiting or far behind, then by name"
         ),
+        gauge(
+            "source_problems", by: "source", "kind",
+            meaning: "Number of a source's current problems.",
+            details: "As last reported. The kinds are `stopped_table`, `waiting` and `rejecting`"),
         gauge(
             "source_lag_seconds", by: "source",
             meaning:
                 "Age of a source's last committed change while there are further ones, otherwise 0.",
-            details: "As last reported; absent if unknown"),
+            details: "As last reported; absent if unknown. At least the duration of a current wait"),
         gauge(
             "source_backlog", by: "source",
             meaning:

@@ -21,9 +21,10 @@ package enum SourceObservations {
 
     private static func urgency(of report: SourceReport) -> Int {
         switch report.state {
-        case .failed, .silent, .retrying: 2
+        case .failed, .silent, .retrying, .degraded, .rejecting: 2
         case .stopped: 1
-        case .copying, .following: report.status.lagSeconds ?? 0 > lagSecondsMax ? 1 : 0
+        case .copying, .following:
+            !report.problems.listed.isEmpty || report.status.lagSeconds ?? 0 > lagSecondsMax ? 1 : 0
         }
     }
 
@@ -35,6 +36,11 @@ package enum SourceObservations {
         ].map { MetricObservation($0, Double($1), dimensions: [label], isCounter: true) }
         series.add("source_state", 1, by: label, ("state", report.state.rawValue))
         series.add("source_backlog", status.backlog, by: label)
+        for kind in SourceStatus.Problem.Kind.allCases {
+            series.add(
+                "source_problems", report.problems.count(of: kind), by: label,
+                ("kind", kind.rawValue))
+        }
         if let lag: Double = status.lagSeconds {
             series.append(MetricObservation("source_lag_seconds", lag, dimensions: [label]))
         }

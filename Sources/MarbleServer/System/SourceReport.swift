@@ -8,6 +8,7 @@ internal import NIOCore
 struct SourceReport: Sendable {
     let name: String
     let status: SourceStatus
+    let problems: SourceProblems
     /// Whether a command that should be running has ceased to report.
     private let isSilent: Bool
 
@@ -16,7 +17,13 @@ struct SourceReport: Sendable {
     private static let times: Range<Int64> = 0..<221_845_392_000_000
     private static let lagSecondsMax: Double = 1e10
 
-    var state: SourceState { isSilent ? .silent : SourceState(status.state) }
+    /// The command cannot store the states that derive from problems, because nodes of 0.4.0 ignore a status with an unknown state.
+    var state: SourceState {
+        if isSilent { return .silent }
+        guard status.state == .following else { return SourceState(status.state) }
+        if problems.count(of: .rejecting) > 0 { return .rejecting }
+        return problems.count(of: .stoppedTable) > 0 ? .degraded : .following
+    }
 
     /// Nil unless the position has the name and the value of a status. Any writer can store any text there.
     init?(_ position: NamedPositions.Position, now: Date) {
@@ -24,17 +31,19 @@ struct SourceReport: Sendable {
             position.name.utf8, SourceStatus.suffix.utf8
         )
         guard bytes.count > suffix.count, bytes.suffix(suffix.count).elementsEqual(suffix),
-            let status: SourceStatus = try? Self.status(in: position.value)
+            let json = try? JSONValue(
+                parsing: ByteBuffer(string: position.value), subject: "a status"),
+            let status: SourceStatus = try? Self.status(in: json)
         else { return nil }
         self.status = status
+        problems = SourceProblems(status: json)
         name = String(decoding: bytes.dropLast(suffix.count), as: UTF8.self)
         let age: Int64 = Int64(now.timeIntervalSince1970 * 1000) - status.reportedMilliseconds
         isSilent = age > Self.silenceMilliseconds && ![.failed, .stopped].contains(status.state)
     }
 
-    /// Uses the node's parser for untrusted JSON. Ignores the keys that a later version may add.
-    private static func status(in text: String) throws(JSONError) -> SourceStatus? {
-        let json: JSONValue = try JSONValue(parsing: ByteBuffer(string: text), subject: "a status")
+    /// Ignores the keys that a later version may add.
+    private static func status(in json: JSONValue) throws(JSONError) -> SourceStatus? {
         var reader: JSONObjectReader = try JSONObjectReader(json, subject: "a status")
         guard let kind: String = try reader.string("kind"),
             let state = try reader.string("state").flatMap(SourceStatus.State.init),
@@ -60,7 +69,7 @@ struct SourceReport: Sendable {
 
 /// The state of a source, as a node sees it.
 package enum SourceState: String, CaseIterable, Sendable {
-    case copying, following, retrying, failed, stopped, silent
+    case copying, following, retrying, failed, stopped, silent, degraded, rejecting
 
     fileprivate init(_ reported: SourceStatus.State) {
         self =

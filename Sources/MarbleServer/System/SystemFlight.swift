@@ -77,6 +77,8 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("error", .utf8),
                 ArrowField(
                     "reported_at", .timestamp(.millisecond, timezone: "UTC"), nullable: false),
+                ArrowField("stopped_tables", .uint64, nullable: false),
+                ArrowField("problems", .utf8),
             ])
         case .sstables:
             ArrowSchema([

@@ -215,6 +215,8 @@ struct SystemFlightRows {
                 status.position.map(ArrowValue.text), status.lagSeconds.map(ArrowValue.double),
                 status.backlog.map(ArrowValue.uint), .uint(status.rows), .uint(status.rejectedRows),
                 status.error.map(ArrowValue.text), .int(status.reportedMilliseconds),
+                .uint(UInt64(report.problems.count(of: .stoppedTable))),
+                report.problems.text.map(ArrowValue.text),
             ]
         }
     }

@@ -1,13 +1,17 @@
 import MarbleFlight
+import MarbleIngest
 import MarbleJSON
 import MarbleServer
 import NIOCore
 
-/// Reports the sources that aren't running, are far behind, or reject messages.
+/// Reports the sources that aren't running, are far behind, have stopped tables, wait, or reject messages.
 enum SourceExamination {
     private static let subject: String = "sources"
     private static let timeLimit: Duration = .seconds(10)
     private static let textLengthMax: Int = 500
+    /// A problem's message ends with its remedy, so it is printed in full.
+    private static let messageLengthMax: Int = 2000
+    private static let problemsPerKindMax: Int = 10
 
     /// Queries a node, because metrics contain neither positions nor errors.
     static func findings(at endpoint: String, _ configuration: FlightClientConfiguration) async
@@ -22,8 +26,9 @@ enum SourceExamination {
                     "repair any problem of nodes first; then run marble doctor again")
             ]
         }
-        let found: [Finding] = sources.flatMap { [state(of: $0), rejections(of: $0)] }
-            .compactMap { $0 }
+        let found: [Finding] = sources.flatMap { source in
+            [state(of: source), rejections(of: source)].compactMap { $0 } + problems(of: source)
+        }
         guard found.isEmpty else { return found }
         let total: String = "\(sources.count) source\(sources.count == 1 ? "" : "s")"
         return [.good(subject, "\(total); none is failing or far behind")]
@@ -56,13 +61,64 @@ enum SourceExamination {
                 subject, "\(name) was stopped\(position)",
                 "start marble ingest again, or remove the source with --remove; until then, \(risk)"
             )
-        case .copying, .following, nil:
+        case .copying, .following, .degraded, .rejecting, nil:
             guard lag > SourceObservations.lagSecondsMax else { return nil }
             let time: String = durationText(milliseconds: Int64(min(lag, 1e12) * 1000))
+            let isWaiting = !problems(.waiting, of: source).isEmpty
             return .warning(
                 subject, "\(name) is \(time) behind\(position)",
-                "check whether backlog falls in the system flight sources; if not, check the load of the command's machine and of the cluster"
+                isWaiting
+                    ? "end the wait that is reported below"
+                    : "check whether backlog falls in the system flight sources; if not, check the load of the command's machine and of the cluster"
             )
+        }
+    }
+
+    private static func problems(_ kind: SourceStatus.Problem.Kind, of source: JSONValue)
+        -> [JSONValue]
+    {
+        (source["problems"]?.arrayValue ?? []).filter { $0["kind"]?.stringValue == kind.rawValue }
+    }
+
+    private static func problems(of source: JSONValue) -> [Finding] {
+        let name = name(of: source)
+        let findings = SourceStatus.Problem.Kind.allCases.flatMap { kind in
+            problems(kind, of: source).prefix(problemsPerKindMax).map {
+                finding(kind, $0, of: name)
+            }
+        }
+        var rest = (source["problems"]?.arrayValue?.count ?? 0) - findings.count
+        if case .integer(let count) = source["omitted_problems"] {
+            rest += Int(Int32(clamping: count))
+        }
+        guard rest > 0 else { return findings }
+        return findings + [
+            .warning(
+                subject, "\(name) has \(rest) more problem\(rest == 1 ? "" : "s")",
+                "read the log of marble ingest, which lists all of them")
+        ]
+    }
+
+    private static func finding(
+        _ kind: SourceStatus.Problem.Kind, _ problem: JSONValue, of name: String
+    ) -> Finding {
+        let table = text(problem["table"]).map { "table \"\($0)\"" }
+        let message = text(problem["message"], lengthMax: messageLengthMax) ?? ""
+        switch kind {
+        case .stoppedTable:
+            return .problem(
+                subject, "\(name) does not follow \(table ?? "a table"): \(message)",
+                "apply the remedy in this message; until then, the table and its views are outdated"
+            )
+        case .waiting:
+            return .warning(
+                subject, "\(name) is waiting\(table.map { " with \($0)" } ?? ""): \(message)",
+                "let the upstream's transaction finish, or end it; the source resumes automatically"
+            )
+        case .rejecting:
+            return .problem(
+                subject, "\(name) rejects nearly all messages: \(message)",
+                "fix the cause, and load the rejected messages with --replay")
         }
     }
 
@@ -79,9 +135,9 @@ enum SourceExamination {
     }
 
     /// One line without control characters, because any writer can choose the text.
-    private static func text(_ value: JSONValue?) -> String? {
+    private static func text(_ value: JSONValue?, lengthMax: Int = textLengthMax) -> String? {
         guard let scalars = value?.stringValue?.unicodeScalars else { return nil }
-        let shown: [Unicode.Scalar] = scalars.prefix(textLengthMax).map {
+        let shown: [Unicode.Scalar] = scalars.prefix(lengthMax).map {
             $0.properties.generalCategory == .control ? " " : $0
         }
         return String(String.UnicodeScalarView(shown)) + (shown.count < scalars.count ? "…" : "")

@@ -153,6 +153,22 @@ def test_a_view_is_healthy_only_while_it_keeps_up(cluster, db, open_page):
         wait_for(page, f"#view-list {selector}", facts["state"])
 
 
+def test_a_source_with_problems_is_not_shown_as_healthy(cluster, open_page):
+    node = cluster.leader()
+    stopped = [{"kind": "stopped_table", "table": "t", "message": HOSTILE}]
+    waiting = report(problems=[{"kind": "waiting", "message": "a lock"}], error="waiting: a lock")
+    store(node, {"a": report(problems=stopped, problemCounts={"stopped_table": 3}), "b": waiting})
+    page = open_page(node)
+    page.wait(lambda: page.table("#ingest-list"), "the sources")
+    assert [(row["State"], row["Problems and last error"]) for row in page.table("#ingest-list")] == [
+        ("degraded", f"t: {HOSTILE}\nand 2 more in the command's log"),
+        ("following", "a lock"),
+    ]
+    assert {"3 tables stopped", "waiting"} <= set(page.texts("#ingest-list small"))
+    assert not page.browser.find_elements("css selector", "img, #ingest-list .good")
+    store(node, {})
+
+
 def test_sources_are_listed_and_text_stays_text(cluster, open_page):
     node = cluster.leader()
     failed = report("failed", kind="kafka", backlog=3, rejectedRows=2, position=HOSTILE, error=HOSTILE)

@@ -13,7 +13,10 @@ from rig.page import HOSTILE
 from rig.source_reports import FUTURE, FUTURE_MS, report, store
 from rig.sql import sql
 
-NO_SOURCES = dict.fromkeys(("copying", "following", "retrying", "failed", "stopped", "silent"), 0)
+NO_SOURCES = dict.fromkeys(("copying", "following", "retrying", "failed", "stopped", "silent", "degraded", "rejecting"), 0)
+STOPPED = {"kind": "stopped_table", "table": "t", "message": "a long cause " * 60 + "and its remedy"}
+WAITING = {"kind": "waiting", "table": None, "message": "process 7"}
+REJECTING = {"kind": "rejecting", "table": None, "message": "bad\x1bJSON"}
 
 
 @pytest.fixture
@@ -49,11 +52,11 @@ def test_every_node_reports_a_source_until_it_is_removed(cluster, follower):
     store(follower, {"shop": report(position="0/16B3748", lagSeconds=1.5, backlog=4096, rows=70, rejectedRows=2, error="e")})
     row = {
         "source": "shop", "kind": "postgres", "state": "following", "position": "0/16B3748", "lag_seconds": 1.5,
-        "backlog": 4096, "rows": 70, "rejected_rows": 2, "error": "e",
+        "backlog": 4096, "rows": 70, "rejected_rows": 2, "error": "e", "stopped_tables": 0,
     }  # fmt: skip
     for node in cluster.nodes:
-        assert rows(node) == {"shop": row | {"reported_at": FUTURE}}
-        assert act(node, "sources") == {"sources": [row | {"reported_at_ms": FUTURE_MS}]}
+        assert rows(node) == {"shop": row | {"reported_at": FUTURE, "problems": None}}
+        assert act(node, "sources") == {"sources": [row | {"reported_at_ms": FUTURE_MS, "problems": [], "omitted_problems": 0}]}
         assert series(node, "sources", "state") == NO_SOURCES | {"following": 1}
         for name in ("lag_seconds", "backlog", "rows_total", "rejected_rows_total"):
             assert series(node, f"source_{name}") == {"shop": row[name.removesuffix("_total")]}
@@ -94,16 +97,54 @@ def test_the_doctor_reports_each_state_with_its_position_and_error(cluster, foll
     assert [(each["severity"], each["text"]) for each in diagnose(cluster)] == [("good", "2 sources; none is failing or far behind")]
 
 
+@pytest.mark.parametrize(
+    ("problem", "state", "line", "severity", "text"),
+    [
+        (STOPPED, "degraded", 'stopped (table "t")', "problem", 'does not follow table "t"'),
+        (WAITING, "following", "waiting", "warning", "is waiting"),
+        (REJECTING, "rejecting", "rejecting", "problem", "rejects nearly all messages"),
+    ],
+)
+def test_a_problem_reaches_every_output(cluster, follower, problem, state, line, severity, text):
+    store(follower, {"shop": report(problems=[problem])})
+    row, message = rows(follower)["shop"], problem["message"].replace("\x1b", " ")
+    assert (row["state"], row["stopped_tables"], row["problems"]) == (state, problem is STOPPED, f"{line}: {message}")
+    assert act(follower, "sources")["sources"][0]["problems"] == [problem]
+    assert series(follower, "source_problems", "kind") == {"stopped_table": 0, "waiting": 0, "rejecting": 0, problem["kind"]: 1}
+    assert [(each["severity"], each["text"]) for each in diagnose(cluster)] == [(severity, f'source "shop" {text}: {message}')]
+
+
+def test_problems_that_are_not_listed_are_counted(cluster, follower):
+    store(follower, {"shop": report(problems=[STOPPED] * 12 + [WAITING], problemCounts={"stopped_table": 5000})})
+    row = rows(follower)["shop"]
+    assert row["stopped_tables"] == series(follower, "source_problems", "kind")["stopped_table"] == 5000
+    assert row["problems"].endswith("\nand 4988 more in the command's log")
+    texts = [each["text"] for each in diagnose(cluster)]
+    assert texts[10:] == ['source "shop" is waiting: process 7', 'source "shop" has 4990 more problems']
+
+
+def test_problems_hide_neither_a_source_nor_its_failure(follower):
+    huge = dict.fromkeys(("stopped_table", "waiting"), 2**63 - 1)
+    reports = {
+        "following": report(problems=1, problemCounts=[]),
+        "degraded": report(problems=[None, {"kind": "later", "message": ""}, STOPPED], problemCounts={"stopped_table": -1}),
+        "failed": report("failed", problems=[STOPPED, WAITING], problemCounts=huge),
+        "silent": report(problems=[REJECTING], reportedMilliseconds=1),
+    }
+    store(follower, reports)
+    assert {name: row["state"] for name, row in rows(follower).items()} == {name: name for name in reports}
+
+
 def test_grants_limit_the_sources_that_a_caller_sees(tmp_path):
     shared = SharedCluster(tmp_path, size=1)
     shared.token("viewer", "reader", "shop.*")
     shared.token("stranger", "reader", "main.shop", "shop.orders")
     with shared:
         sql(shared.leader(), "create schema shop")
-        store(shared.leader(), {"shop": report(), "payroll": report("failed", error="classified")})
+        store(shared.leader(), {"shop": report(), "payroll": report("failed", error="classified", problems=[STOPPED])})
         for name, visible in (("viewer", ["shop"]), ("stranger", [])):
             caller = shared.caller(name, shared.leader())
-            assert list(rows(caller)) == list(series(caller, "source_state")) == visible
+            assert list(rows(caller)) == list(series(caller, "source_state")) == list(series(caller, "source_problems")) == visible
             assert [each["source"] for each in act(caller, "sources")["sources"]] == visible
             assert series(caller, "sources", "state") == NO_SOURCES | {"following": len(visible)}
 
