@@ -1,6 +1,6 @@
 internal import MarbleIngest
 
-/// The position of a Kafka source (`docs/formats/sources.md`), and the checks that it belongs to a topic. It does no I/O.
+/// The position of a Kafka source (`docs/formats/kafka.md`), and the checks that it belongs to a topic. It does no I/O.
 struct KafkaCheckpoint: Codable, Sendable, Equatable {
     struct Partition: Codable, Sendable, Equatable {
         /// The first offset that has not been read.
@@ -21,6 +21,16 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
     /// Whether the table has existed.
     var hasTable: Bool = false
     var partitions: [Partition]
+    var rejections: RejectionWindow?
+    /// The number of commits of replays. They advance no offset, but must change the position.
+    var replays: UInt64?
+
+    mutating func countReplay() { replays = (replays ?? 0) &+ 1 }
+
+    func hasRead(_ place: MessagePlace) -> Bool {
+        partitions.indices.contains(place.partition) && place.offset >= 0
+            && place.offset < partitions[place.partition].next
+    }
 
     var summary: String {
         partitions.enumerated().map { "\($0):\($1.next)" }.joined(separator: " ")
@@ -88,6 +98,13 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
         if !repeats.isEmpty {
             batch.messages.removeAll { $0.offset < partitions[$0.partition].next }
         }
+    }
+
+    /// Throws if a partition's last message has changed since it was read.
+    func verifyLastMessages(in batch: MessageBatch) throws {
+        var last = batch
+        last.messages.removeAll { $0.offset != partitions[$0.partition].last }
+        try removeRepeats(from: &last)
     }
 
     mutating func advance(over batch: MessageBatch) {

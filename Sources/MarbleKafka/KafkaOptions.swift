@@ -28,6 +28,8 @@ package struct KafkaOptions: Sendable {
     let topic: String
     let table: String
     let converter: JSONRowConverter
+    /// Reads only the columns that it is given.
+    let keyConverter: JSONRowConverter
     let ignoresUnknownFields: Bool
     package var errorTable: String
     /// The URL of the schema registry for Avro; nil for JSON.
@@ -37,6 +39,9 @@ package struct KafkaOptions: Sendable {
     package var metadata: [MetadataColumn] = []
     package var start: Start = .earliest
     package var skipsExpired: Bool = false
+    package var stopsOnRejections: Bool = false
+    /// Whether the command loads the error table's messages and exits.
+    package var replays: Bool = false
     package var propertiesPath: String?
 
     package init(
@@ -45,6 +50,7 @@ package struct KafkaOptions: Sendable {
     ) {
         (self.name, self.brokers, self.topic, self.table) = (name, brokers, topic, table)
         (errorTable, self.ignoresUnknownFields) = (table + "_errors", ignoresUnknownFields)
+        keyConverter = JSONRowConverter(options: values, ignoresUnknownFields: true)
         converter = JSONRowConverter(options: values, ignoresUnknownFields: ignoresUnknownFields)
     }
 

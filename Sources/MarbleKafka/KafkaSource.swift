@@ -37,7 +37,9 @@ package final class KafkaSource: IngestSource {
         do { try await attempt(target, progress) } catch
             where error is Overtaken || (error as? FlightError)?.reason == .positionMismatch
         {
-            try await standBy(target, progress)
+            await target.rollBack()
+            // A replay takes over again at once.
+            if !options.replays { try await standBy(target, progress) }
         }
     }
 
@@ -53,8 +55,16 @@ package final class KafkaSource: IngestSource {
         var position: StoredPosition = try await position(in: target, progress)
         let stored: KafkaCheckpoint? = try position.decoded()
         try stored?.check(options)
-        progress.update { $0.position = stored?.summary }
-        progress.isActive = stored != nil
+        guard stored != nil || !options.replays else {
+            throw IngestError("there is no source \"\(options.name)\" to replay; check --name")
+        }
+        progress.update {
+            $0.position = stored?.summary
+            $0.problems =
+                stored?.rejections?.isRejecting == true
+                ? $0.problems ?? [RejectionWindow.problem(options, reason: nil)] : nil
+        }
+        progress.isActive = stored != nil && !options.replays
         let consumer: KafkaConsumer = try KafkaConsumer(
             brokers: options.brokers, topic: options.topic, properties: properties)
         guard let topic = try await blocking({ try TopicState(consumer) }) else {
@@ -65,9 +75,18 @@ package final class KafkaSource: IngestSource {
         }
         let tables: TargetTables = TargetTables(target: target, options: options)
         try await tables.check(mustExist: stored?.hasTable ?? false)
+        let payloads = PayloadDecoder(options, properties: properties)
+        guard !options.replays else {
+            return try await replay(tables, payloads, consumer, progress)
+        }
         let checkpoint: KafkaCheckpoint = try await checkpoint(
             from: stored, topic, consumer, progress)
-        try await target.set(&position, to: PositionJSON.text(of: checkpoint))
+        if checkpoint != stored {
+            let commit = IngestCommit(target)
+            commit.set(&position, to: try PositionJSON.text(of: checkpoint))
+            if stored == nil { try await tables.errors.supersedeRows(from: checkpoint, in: commit) }
+            try await commit.finish()
+        }
         hasStarted.withLock { $0 = true }
         for (index, partition) in checkpoint.partitions.enumerated() {
             try consumer.start(
@@ -78,7 +97,7 @@ package final class KafkaSource: IngestSource {
             "following topic \"\(options.topic)\" from the \(stored == nil ? "initial" : "stored") offsets \(checkpoint.summary)"
         )
         let writer: BatchWriter = BatchWriter(
-            tables, payloads: PayloadDecoder(options, properties: properties), position: position,
+            tables, payloads: payloads, position: position,
             checkpoint: checkpoint, progress: progress)
         do {
             try await pump(
@@ -86,6 +105,50 @@ package final class KafkaSource: IngestSource {
         } catch {
             await writer.abandon()
             throw error
+        }
+    }
+
+    private func replay(
+        _ tables: TargetTables, _ payloads: PayloadDecoder, _ consumer: KafkaConsumer,
+        _ progress: SourceProgress
+    ) async throws {
+        let (position, checkpoint) = try await takeOver(tables.target)
+        progress.isActive = true
+        progress.update { ($0.state, $0.position) = (.following, checkpoint.summary) }
+        guard let topic = try await blocking({ try TopicState(consumer) }) else { return }
+        // This only checks that the topic is the same. A replay skips no unread message.
+        var reconciled = checkpoint
+        _ = try reconciled.reconcile(with: topic, skipsExpired: true)
+        let writer = BatchWriter(
+            tables, payloads: payloads, position: position, checkpoint: checkpoint,
+            progress: progress)
+        let replay = Replay(
+            tables: tables, payloads: payloads, consumer: consumer, topic: topic,
+            checkpoint: checkpoint)
+        do { progress.log(try await replay.run(writer, progress: progress)) } catch {
+            await writer.abandon()
+            throw error
+        }
+        // As after a signal, the runner reports that the command has stopped, so a standby resumes.
+        withUnsafeCurrentTask { $0?.cancel() }
+    }
+
+    /// Changes the position, which makes a running copy of the command stand by.
+    private func takeOver(_ target: IngestTarget) async throws -> (StoredPosition, KafkaCheckpoint)
+    {
+        while true {
+            var position = try await target.position(options.positionName)
+            guard var checkpoint: KafkaCheckpoint = try position.decoded() else {
+                throw Overtaken()
+            }
+            try checkpoint.check(options)
+            checkpoint.countReplay()
+            do {
+                try await target.set(&position, to: PositionJSON.text(of: checkpoint))
+                return (position, checkpoint)
+            } catch let error as FlightError where error.reason == .positionMismatch {
+                try Task.checkCancellation()
+            }
         }
     }
 
@@ -133,9 +196,11 @@ package final class KafkaSource: IngestSource {
     ) async throws {
         var (read, surveyed): (KafkaCheckpoint, ContinuousClock.Instant) = (writer.checkpoint, .now)
         var batch: MessageBatch = MessageBatch()
+        var linker = TombstoneLinker()
         while let ends = try monitor.ends() {
             // Once its queue is full, librdkafka pauses for up to a second, unless a request wakes its threads.
             if batch.isFull { monitor.refresh() }
+            if options.envelope == .debezium { linker.link(&batch) }
             try read.removeRepeats(from: &batch)
             read.advance(over: batch)
             // Without a backlog, polling early would only make the next batch smaller.

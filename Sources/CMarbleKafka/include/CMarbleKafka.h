@@ -78,6 +78,8 @@ typedef struct {
   X(int, consume_stop, (marble_kafka_ref, int32_t)) \
   X(marble_kafka_message *, consume_queue, (marble_kafka_ref, int)) \
   X(int64_t, message_timestamp, (const marble_kafka_message *, int *)) \
+  X(int, message_headers, (const marble_kafka_message *, marble_kafka_ref *)) \
+  X(int, header_get_last, (marble_kafka_ref, const char *, const void **, size_t *)) \
   X(void, message_destroy, (marble_kafka_message *))
 
 typedef struct {

@@ -27,12 +27,17 @@ package struct JSONRowConverter: Sendable {
     private static let columnCountMax: Int = 1000
     private static let nameByteCountMax: Int = 255
     private static let depthMax: Int = 16
+    /// These limit the memory of a conversion to wider types.
+    private static let trialRowCount: Int = 16
+    private static let trialValueCountMax: Int = 2_000_000
 
     private let options: ValueOptions
     private let ignoresUnknownFields: Bool
 
     package init(options: ImportOptions, ignoresUnknownFields: Bool) {
-        (self.options, self.ignoresUnknownFields) = (options.values, ignoresUnknownFields)
+        var values = options.values
+        values.droppedMembers = ignoresUnknownFields ? .all : .nulls
+        (self.options, self.ignoresUnknownFields) = (values, ignoresUnknownFields)
     }
 
     /// The columns that `known` lacks: declared ones, and those with a value other than null. Invalid rows are skipped.
@@ -55,7 +60,7 @@ package struct JSONRowConverter: Sendable {
             }
         }
         let found: [ArrowField] = whole.fields.compactMap { name, profile in
-            declared.first { $0.name == name }
+            declared.position(matching: name).map { declared[$0] }
                 ?? (profile.isEmpty ? nil : ArrowField(name, infer(profile)))
         }
         var names: Set<String> = Set(known.map { $0.name.lowercased() })
@@ -63,6 +68,56 @@ package struct JSONRowConverter: Sendable {
             .filter { Self.isUsable($0.name) && names.insert($0.name.lowercased()).inserted }
             .prefix(max(Self.columnCountMax - known.count, 0))
             .map { Self.isUsable($0.type, depth: 0) ? $0 : ArrowField($0.name, .utf8) }
+    }
+
+    /// The columns that need a wider type, because a schema declares one, or because it lets a flawed row be stored.
+    package func widenedFields(
+        in rows: [Row], flawed: [Int], declared: [ArrowField], known: [ArrowField], key: [Int]
+    ) throws -> [ArrowField] {
+        let widening = StreamWidening(addsFields: !ignoresUnknownFields)
+        var (fields, fixed) = (known, Set(key))
+        for field in declared {
+            guard let position = known.position(matching: field.name) else { continue }
+            fields[position].type = widening.widen(known[position].type, for: field.type)
+            // A union of several types is declared as text, which says nothing about a column of another type.
+            if field.type != .utf8 { fixed.insert(position) }
+        }
+        func widened(for rows: [Row]) -> [ArrowField] {
+            var wider = fields
+            for (name, values) in StreamWidening.members(of: rows.map(\.text)) {
+                guard let position = known.position(matching: name), !fixed.contains(position)
+                else { continue }
+                let type = widening.widen(wider[position].type, for: values, infer: infer)
+                // Each item of a list takes the space of all its fields.
+                let width = ArrowSchema(type.children).nestedColumnCount
+                let itemCount = values.map { $0.count { $0 == UInt8(ascii: ",") } }.max() ?? 0
+                if width <= Self.columnCountMax, width * itemCount <= Self.trialValueCountMax {
+                    wider[position].type = type
+                }
+            }
+            return wider
+        }
+        let trial = widened(for: flawed.map { rows[$0] })
+        if trial != fields {
+            // A row that is rejected anyway must not change the table. The rows that fit must continue to do so.
+            var hopeless: Set<Int> = []
+            for start in stride(from: 0, to: flawed.count, by: Self.trialRowCount) {
+                let part = flawed[start...].prefix(Self.trialRowCount).map { rows[$0] }
+                for flaw in try convert(part, to: trial, key: key).flaws {
+                    hopeless.insert(flawed[start + flaw.row])
+                }
+            }
+            fields = widened(for: rows.indices.filter { !hopeless.contains($0) }.map { rows[$0] })
+        }
+        return zip(fields, known).filter { $0 != $1 && Self.isUsable($0.type, depth: 0) }.map(\.0)
+    }
+
+    private func infer(_ values: [Bytes]) -> ArrowType {
+        let profile = ValueProfile()
+        for value in values {
+            try? profile.add(json: value, at: Place(file: 0, offset: 0), options.datePatterns)
+        }
+        return infer(profile)
     }
 
     private func infer(_ profile: ValueProfile) -> ArrowType {

@@ -9,6 +9,7 @@ struct ValueOptions: Sendable {
     var timeZone: TimeZone?
     var epochUnit: ArrowTimeUnit?
     var roundsFloats = false
+    var droppedMembers: DroppedMembers = .none
 }
 
 /// Decides the type of each column and how its values are written, and records every guess in `notes`.
@@ -223,7 +224,8 @@ final class ColumnPlanner {
         let profile = profile ?? ValueProfile()
         var conventions = ValueConventions(
             datePatterns: options.datePatterns, timeZone: options.timeZone,
-            epochUnit: options.epochUnit, roundsFloats: options.roundsFloats || isCast)
+            epochUnit: options.epochUnit, roundsFloats: options.roundsFloats || isCast,
+            droppedMembers: options.droppedMembers)
         switch type {
         case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float16, .float32,
             .float64, .decimal32, .decimal64, .decimal128, .decimal256:

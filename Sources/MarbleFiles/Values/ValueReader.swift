@@ -1,6 +1,9 @@
 internal import Foundation
 internal import MarbleArrow
 
+/// The members of an object that may lack a field in its struct.
+enum DroppedMembers: Sendable { case none, nulls, all }
+
 /// How the values of one column are written, as far as the text of a single value doesn't show it.
 struct ValueConventions: Sendable {
     var decimalMark = DecimalMark.point
@@ -14,6 +17,7 @@ struct ValueConventions: Sendable {
     /// The unit of numbers in a timestamp column.
     var epochUnit: ArrowTimeUnit?
     var roundsFloats = false
+    var droppedMembers: DroppedMembers = .none
 }
 
 /// Converts text to values of one type without changing them. CSV and JSON share it, so both get the same checks.
@@ -420,6 +424,8 @@ final class ValueReader: Sendable {
         for (key, value) in try JSONValues.members(json) {
             let name = String(decoding: key, as: UTF8.self)
             guard let position = fieldPositions[key] ?? fields.position(matching: name) else {
+                let dropped = conventions.droppedMembers
+                if dropped == .all || dropped == .nulls && value[0] == 0x6E { continue }
                 throw flaw(json, "the type has no field \(name.quoted)")
             }
             guard values[position] == nil else { throw JSONValues.duplicate(key) }

@@ -8,23 +8,20 @@ internal import MarbleIngest
 ///
 /// If the table refuses a batch, its halves are committed in turn, until a single message remains for the error table.
 final class BatchWriter {
-    private struct Plan: Sendable {
-        var table: TableDefinition?
-        var truncates: Bool = false
-        var writes: [TableDefinition.Write] = []
-        var rejections: [Int: String] = [:]
-    }
-
     private struct Pending {
         var batch: MessageBatch
-        var plan: Plan
+        var plan: BatchPlan
+        /// Includes the held messages.
+        var messageCount: Int
+        var rejections: [Int: String]
+        /// The reason of a message that brings the rejections beyond their limit.
+        var excess: String?
         var checkpoint: KafkaCheckpoint
         var task: Task<StoredPosition, any Error>
     }
 
-    /// Limits the memory of a batch, in which absent fields take space too.
-    private static let valueCountMax: Int = 2_000_000
-    private static let writeCountMax: Int = 256
+    /// How long `--stop-on-rejections` delays rejected messages, to see whether more follow.
+    private static let holdingTime: Duration = .seconds(5)
 
     /// What has been committed.
     private(set) var position: StoredPosition
@@ -34,7 +31,13 @@ final class BatchWriter {
     private let options: KafkaOptions
     private let payloads: PayloadDecoder
     private let progress: SourceProgress
+    private let widener: ColumnWidener
     private var pending: Pending?
+    /// Rejected messages that await the next commit.
+    private var held: (batch: MessageBatch, rejections: [Int: String]) = (MessageBatch(), [:])
+    /// Mostly rejected messages after the held ones. They are planned again with the next batch.
+    private var deferred: MessageBatch?
+    private var holdingStart: ContinuousClock.Instant?
     /// For the next batch. It is read before a large commit begins, because a read would wait for that commit.
     private var nextTable: TableDefinition?
 
@@ -46,19 +49,31 @@ final class BatchWriter {
             tables, tables.options, payloads, progress
         )
         (self.position, self.checkpoint) = (position, checkpoint)
+        widener = ColumnWidener(tables, progress: progress)
     }
 
-    /// Returns once the batch's last commit has begun.
+    /// Returns once the batch's last commit has begun. Delayed messages need further calls, with or without messages.
     func write(_ batch: MessageBatch) async throws {
+        var joined = deferred.take()
+        joined?.append(batch)
+        if joined != nil, batch.messages.isEmpty, mayHold { return deferred = joined }
+        try await store(joined ?? batch, mayDefer: true)
+    }
+
+    private var mayHold: Bool {
+        options.stopsOnRejections && .now - (holdingStart ?? .now) < Self.holdingTime
+    }
+
+    private func store(_ batch: MessageBatch, mayDefer: Bool = false) async throws {
         var table: TableDefinition? = nextTable.take()
-        guard !batch.messages.isEmpty else { return try await begin(Plan(), batch) }
+        guard !batch.messages.isEmpty else { return try await begin(BatchPlan(), batch) }
         if table == nil { table = try await tables.definition(mustExist: checkpoint.hasTable) }
-        let plan: Plan?
+        let plan: BatchPlan?
         do { plan = try await self.plan(batch, table) } catch {
             return try await recover(from: error, batch, table)
         }
-        if let plan { return try await begin(plan, batch) }
-        for half in batch.halves { try await write(half) }
+        if let plan { return try await begin(plan, batch, mayDefer: mayDefer) }
+        for half in batch.halves { try await store(half) }
     }
 
     /// Waits until all batches are committed. After an error, the writer must not be used.
@@ -80,17 +95,27 @@ final class BatchWriter {
             }
             checkpoint = commit.checkpoint
             lastTimestamp = commit.batch.messages.last?.timestamp ?? lastTimestamp
-            if progress.status.rejectedRows == 0,
-                let first = commit.plan.rejections.min(by: { $0.key < $1.key })
-            {
-                progress.log(
-                    "rejected messages go to table \"\(options.errorTable)\"; the first reason: \(first.value)"
-                )
-            }
-            progress.update {
-                $0.rows += UInt64(commit.batch.messages.count)
-                $0.rejectedRows += UInt64(commit.plan.rejections.count)
-            }
+            (held, holdingStart) = ((MessageBatch(), [:]), nil)
+            report(commit)
+        }
+    }
+
+    private func report(_ commit: Pending) {
+        if progress.status.rejectedRows == 0,
+            let first = commit.rejections.min(by: { $0.key < $1.key })
+        {
+            progress.log(
+                "rejected messages go to table \"\(options.errorTable)\"; the first reason: \(first.value)"
+            )
+        }
+        // A separate update logs even a problem that ends within the batch.
+        if let reason = commit.excess {
+            progress.update { $0.problems = [RejectionWindow.problem(options, reason: reason)] }
+        }
+        progress.update {
+            $0.rows += UInt64(commit.messageCount)
+            $0.rejectedRows += UInt64(commit.rejections.count)
+            if checkpoint.rejections?.isRejecting != true { $0.problems = nil }
         }
     }
 
@@ -118,67 +143,44 @@ final class BatchWriter {
         guard let reason = Self.refusal(error) else { throw error }
         nextTable = nil
         if batch.messages.count > 1 {
-            for half in batch.halves { try await write(half) }
+            for half in batch.halves { try await store(half) }
         } else if try await tables.definition(mustExist: checkpoint.hasTable) != table {
-            try await write(batch)
+            try await store(batch)
         } else {
-            try await begin(Plan(rejections: [0: reason]), batch)
+            try await begin(BatchPlan(rejections: [0: reason]), batch)
         }
     }
 
     /// Nil if the batch must be divided.
-    private func plan(_ batch: MessageBatch, _ table: TableDefinition?) async throws -> Plan? {
-        guard
-            batch.messages.count == 1
-                || batch.messages.count * (table?.schema.nestedColumnCount ?? 0)
-                    <= Self.valueCountMax,
-            var set = try await blocking({
-                [payloads, options, count = checkpoint.partitions.count] in
-                try ChangeReader(
-                    batch, payloads: payloads, options: options, table: table, partitionCount: count
-                ).read()
-            })
-        else { return nil }
-        guard table?.repeatedFieldCount(in: set.text.bytes) ?? 0 <= Self.valueCountMax else {
-            return batch.messages.count > 1
-                ? nil : Plan(rejections: [0: "the message has too many nested values"])
-        }
-        let known: [ArrowField] = table?.schema.fields ?? []
-        func convert() throws -> JSONRowConverter.Conversion {
-            try set.withRows { try options.converter.convert($0, to: known, key: table?.key ?? []) }
-        }
-        if table == nil { set.changes.removeAll(where: \.isDelete) }
-        let first: JSONRowConverter.Conversion? = table == nil ? nil : try convert()
-        if table.map({ $0.addsColumns && !options.ignoresUnknownFields }) ?? !set.changes.isEmpty {
-            let infers: Bool = first?.hasUnknownFields ?? true
-            let fields: [ArrowField] = set.withRows {
-                options.converter.newFields(
-                    in: infers ? $0 : [], declared: set.declared, known: known)
+    private func plan(_ batch: MessageBatch, _ table: TableDefinition?) async throws -> BatchPlan? {
+        widener.forgetOldRefusals()
+        var (table, addsColumns) = (table, true)
+        let count = batch.messages.count
+        while count == 1
+            || count * (table?.schema.nestedColumnCount ?? 0) <= BatchPlanner.valueCountMax,
+            let set = try await ChangeReader.read(
+                batch, payloads, options, table, partitionCount: checkpoint.partitions.count)
+        {
+            if payloads.hasTruncatedTimes {
+                progress.notice(
+                    "warning: times are truncated to microseconds; to keep all digits, use a VARCHAR or nanosecond column"
+                )
             }
-            if !fields.isEmpty,
-                case let extended = try await extend(table, by: fields, key: set.key),
-                extended != table
-            {
-                return try await plan(batch, extended)
+            let planner = BatchPlanner(
+                options: options, table: table, addsColumns: addsColumns, refusal: widener.refusal)
+            switch try planner.step(for: set, messageCount: count) {
+            case .commit(let plan): return plan
+            case .divide: return nil
+            case .add(let fields):
+                let extended = try await extend(table, by: fields, key: set.key)
+                (table, addsColumns) = (extended, extended != table)
+            case .widen(let field, let old):
+                try await settle()
+                try await widener.widen(to: field, in: old)
+                table = try await tables.definition(mustExist: true)
             }
         }
-        var converted: JSONRowConverter.Conversion = try first ?? convert()
-        while !converted.flaws.isEmpty {
-            set.reject(converted.flaws)
-            converted = try convert()
-        }
-        guard let table else {
-            set.reject(
-                set.changes.indices.map {
-                    ($0, "the message has no field from which to create the table")
-                })
-            return Plan(rejections: set.rejections)
-        }
-        let writes: [TableDefinition.Write] =
-            set.changes.isEmpty ? [] : try table.writes(set.changes, converted)
-        guard writes.count <= Self.writeCountMax else { return nil }
-        return Plan(
-            table: table, truncates: set.truncates, writes: writes, rejections: set.rejections)
+        return nil
     }
 
     private func extend(_ table: TableDefinition?, by fields: [ArrowField], key: [String])
@@ -195,28 +197,98 @@ final class BatchWriter {
         return try await tables.definition(mustExist: true)
     }
 
-    private func begin(_ plan: Plan, _ batch: MessageBatch) async throws {
+    private func begin(_ plan: BatchPlan, _ batch: MessageBatch, mayDefer: Bool = false)
+        async throws
+    {
         try await settle()
-        var next: KafkaCheckpoint = checkpoint
-        next.advance(over: batch)
+        let heldCount = held.batch.messages.count
+        var (all, rejections) = heldCount == 0 ? (batch, plan.rejections) : held
+        if heldCount > 0 {
+            all.append(batch)
+            for (index, reason) in plan.rejections { rejections[heldCount + index] = reason }
+        }
+        let count = all.messages.count
+        var next = checkpoint
+        var excess: Int?
+        if count > 0, options.replays {
+            next.countReplay()
+            if rejections.count < count { next.rejections = nil }
+        } else if count > 0 {
+            next.rejections = next.rejections ?? RejectionWindow()
+            excess = next.rejections?.add(rejections, messageCount: count)
+        }
+        if options.stopsOnRejections, let excess {
+            try await stop(before: excess - heldCount, in: batch, reason: rejections[excess])
+        }
+        if mayHold, count > 0, rejections.count == count {
+            return (held, holdingStart) = ((all, rejections), holdingStart ?? .now)
+        }
+        if mayHold, mayDefer,
+            let start = RejectionWindow.suspectStart(rejections, messageCount: count)
+        {
+            return try await deferMessages(from: max(start - heldCount, 0), of: batch)
+        }
+        next.advance(over: all)
         next.hasTable = next.hasTable || plan.table != nil
         guard next != checkpoint else { return }
         if batch.isFull { nextTable = try await tables.definition(mustExist: next.hasTable) }
-        let task: Task<StoredPosition, any Error> = Task { [tables, options, position, next] in
-            if !plan.rejections.isEmpty { try await tables.createErrorTable() }
-            let commit: IngestCommit = IngestCommit(tables.target)
+        pending = Pending(
+            batch: batch, plan: plan, messageCount: count, rejections: rejections,
+            excess: excess.flatMap { rejections[$0] }, checkpoint: next,
+            task: commit(plan, rejections, of: all, next))
+    }
+
+    private func deferMessages(from start: Int, of batch: MessageBatch) async throws {
+        let parts = batch.divided(at: start)
+        if start > 0 { try await store(parts[0]) }
+        try await settle()
+        var rest = MessageBatch()
+        rest.append(parts[1])
+        (deferred, holdingStart) = (rest, holdingStart ?? .now)
+    }
+
+    private func stop(before end: Int, in batch: MessageBatch, reason: String?) async throws
+        -> Never
+    {
+        if end > 0 { try await store(batch.divided(at: end)[0]) }
+        try await settle()
+        let message =
+            RejectionWindow.summary(reason: reason)
+            + "; the source has stopped before them, so repair the cause and start it again, or omit --stop-on-rejections"
+        progress.update {
+            ($0.position, $0.problems) = (
+                checkpoint.summary,
+                [SourceStatus.Problem(.rejecting, table: options.table, message)]
+            )
+        }
+        throw IngestError(message)
+    }
+
+    private func commit(
+        _ plan: BatchPlan, _ rejections: [Int: String], of batch: MessageBatch,
+        _ next: KafkaCheckpoint
+    ) -> Task<StoredPosition, any Error> {
+        Task { [tables, options, position] in
+            let errors = tables.errors
+            var rejected = try errors.rows(rejections, of: batch)
+            if !rejections.isEmpty {
+                rejected = try await rejected.select(
+                    errors.columns(of: tables.createErrorTable(), for: batch))
+            }
+            let commit = IngestCommit(tables.target)
             if plan.truncates { commit.truncate(options.table) }
             for write in plan.writes {
                 try await commit.write(write.rows, write.operation, to: options.table)
             }
-            try await commit.write(
-                ErrorTable.rows(plan.rejections, of: batch, options: options),
-                to: options.errorTable)
-            var position: StoredPosition = position
+            var position = position
             commit.set(&position, to: try PositionJSON.text(of: next))
+            if options.replays {
+                try await commit.flush()
+                try await errors.delete(batch)
+            }
+            try await commit.write(rejected, to: options.errorTable)
             try await commit.finish()
             return position
         }
-        pending = Pending(batch: batch, plan: plan, checkpoint: next, task: task)
     }
 }

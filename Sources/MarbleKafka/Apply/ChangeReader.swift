@@ -14,6 +14,9 @@ final class ChangeReader {
         #""{\"__debezium_unavailable_value\":\"__debezium_unavailable_value\"}""#,
     ].map { Array($0.utf8) }
 
+    /// A table has no room for more columns.
+    private static let mapKeyCountMax: Int = 1000
+
     private let batch: MessageBatch
     private let payloads: PayloadDecoder
     private let isDebezium: Bool
@@ -23,9 +26,27 @@ final class ChangeReader {
     private var adoptsKey: Bool
     private var result: ChangeSet = ChangeSet()
     private var current: Int = 0
-    private var lastReader: (any TypedReader)?
+    private let row: Destination
+    /// The destination of a message's value.
+    private let whole: Destination
+    /// Those whose types are in the result. They are retained, so that their identifiers stay unique.
+    private var readers: [ObjectIdentifier: any TypedReader] = [:]
+    private var keyFields: [ArrowField] = []
 
-    init(
+    /// Nil if the batch must be divided, because its rows are too large.
+    static func read(
+        _ batch: MessageBatch, _ payloads: PayloadDecoder, _ options: KafkaOptions,
+        _ table: TableDefinition?, partitionCount: Int
+    ) async throws -> ChangeSet? {
+        try await blocking {
+            try ChangeReader(
+                batch, payloads: payloads, options: options, table: table,
+                partitionCount: partitionCount
+            ).read()
+        }
+    }
+
+    private init(
         _ batch: MessageBatch, payloads: PayloadDecoder, options: KafkaOptions,
         table: TableDefinition?, partitionCount: Int
     ) {
@@ -33,13 +54,20 @@ final class ChangeReader {
         isDebezium = options.envelope == .debezium
         metadata =
             MetadataColumn.allCases.filter(options.metadata.contains)
+        row = Destination(row: table)
+        // Only the key of the old row is used, so its other values need not fit.
+        let old = Dictionary(
+            (table?.keyNames ?? []).map { [row] in ($0.lowercased(), row[$0]) }
+        ) { first, _ in first }
+        whole =
+            isDebezium
+            ? Destination(members: ["before": Destination(members: old), "after": row]) : row
         adoptsKey = table == nil && options.key.isEmpty
         result.key = table?.keyNames ?? options.key
         result.declared = metadata.map { ArrowField($0.name, $0.type) }
     }
 
-    /// Nil if the batch must be divided, because its rows are too large.
-    func read() throws -> ChangeSet? {
+    private func read() throws -> ChangeSet? {
         try batch.bytes.withUnsafeBytes { bytes in
             for (index, message) in batch.messages.enumerated() {
                 guard result.text.bytes.count < RowText.byteCountMax / 2 else { return nil }
@@ -50,9 +78,7 @@ final class ChangeReader {
                             "the message exceeds \(MessageBatch.partByteCountMax >> 20) MiB; only its beginning is stored"
                         )
                     }
-                    try read(
-                        key: message.key.map { Bytes(rebasing: bytes[$0]) },
-                        value: message.value.map { Bytes(rebasing: bytes[$0]) })
+                    try read(message, in: bytes)
                 } catch let error as FileError {
                     result.rejections[index] = error.message
                     while result.changes.last?.message == index { result.changes.removeLast() }
@@ -62,34 +88,87 @@ final class ChangeReader {
         }
     }
 
-    private func read(key: Bytes?, value: Bytes?) throws {
-        guard let value else { return try readTombstone(key) }
-        try payloads.withValue(value) { json, reader in
-            if let reader, reader !== lastReader { declare(reader) }
-            guard isDebezium else { return try upsert(json, key: key) }
-            try json.elementsEqual("null".utf8)
-                ? readTombstone(key) : readEvent(JSONMessage.members(of: json), key: key)
+    private func read(_ message: MessageBatch.Message, in bytes: Bytes) throws {
+        func payload(_ range: Range<Int>?, _ header: Range<Int>?) -> Payload? {
+            range.map {
+                Payload(
+                    bytes: Bytes(rebasing: bytes[$0]),
+                    header: header.map { Bytes(rebasing: bytes[$0]) })
+            }
+        }
+        if case .rejected(let reason) = message.restriction { throw FileError(reason) }
+        // The event has named the row, whereas the key can have any format and content.
+        if let event = payload(message.precedingValue, message.valueSchema), try isDelete(event) {
+            return
+        }
+        let key = payload(message.key, message.keySchema)
+        guard let value = payload(message.value, message.valueSchema) else {
+            return try readTombstone(key)
+        }
+        try payloads.withValue(value, for: whole) { json, reader in
+            if let reader { try declare(reader, json) }
+            // Kafka Connect can wrap a null value.
+            if json.elementsEqual("null".utf8), isDebezium || value.bytes.first == UInt8(ascii: "{")
+            {
+                return try readTombstone(key)
+            }
+            try isDebezium
+                ? readEvent(JSONMessage.members(of: json), key: key) : upsert(json, key: key)
         }
     }
 
-    private func declare(_ reader: any TypedReader) {
-        lastReader = reader
-        let fields: [ArrowField] =
-            isDebezium
-            ? reader.fields.first { $0.name == "after" }?.type.children ?? [] : reader.fields
-        let known: Set<String> = Set(result.declared.map(\.name))
-        result.declared += fields.filter { !known.contains($0.name) }
+    private func isDelete(_ event: Payload) throws -> Bool {
+        do {
+            return try payloads.withValue(event, for: .unknown) { json, _ in
+                try JSONMessage.members(of: json)["op"].flatMap(JSONMessage.string) == "d"
+            }
+        } catch is FileError { return false }
     }
 
-    private func readTombstone(_ key: Bytes?) throws {
+    private func declare(_ reader: any TypedReader, _ json: Bytes) throws {
+        switch reader.root.type {
+        case .struct(let fields):
+            guard readers.updateValue(reader, forKey: ObjectIdentifier(reader)) == nil else {
+                return
+            }
+            declare(isDebezium ? fields.first { $0.name == "after" }?.type.children ?? [] : fields)
+        case .map(let entries, _) where !isDebezium && result.declared.count < Self.mapKeyCountMax:
+            let type = entries.type.children[1].type
+            declare(
+                try JSONMessage.members(of: json).prefix(Self.mapKeyCountMax).map {
+                    ArrowField($0.name, type)
+                })
+        default: break
+        }
+    }
+
+    private func declare(_ fields: [ArrowField]) {
+        result.declared = StreamWidening(addsFields: true).merge(result.declared, fields)
+    }
+
+    /// Also declares the types that the key's schema has for `columns`.
+    private func withKey<Result>(
+        _ key: Payload?, columns: [String], _ body: ([JSONMessage.Member]) throws -> Result
+    ) throws -> Result {
+        try payloads.withKey(key, columns: columns, of: row) { members, fields in
+            if !columns.isEmpty, !fields.isEmpty, fields != keyFields {
+                keyFields = fields
+                let names = columns.map { $0.lowercased() }
+                declare(fields.filter { names.contains($0.name.lowercased()) })
+            }
+            return try body(members)
+        }
+    }
+
+    private func readTombstone(_ key: Payload?) throws {
         // Debezium's tombstone repeats a delete event, unless compaction has removed that event.
         guard try delete(key: key) || isDebezium else { throw missingKey("a tombstone") }
     }
 
-    private func readEvent(_ event: [JSONMessage.Member], key: Bytes?) throws {
+    private func readEvent(_ event: [JSONMessage.Member], key: Payload?) throws {
         let operation: String? = event["op"].flatMap(JSONMessage.string)
         if adoptsKey, ["c", "r", "u", "d"].contains(operation) {
-            result.key = try payloads.withKey(key, columns: []) { $0.map(\.name) }
+            result.key = try withKey(key, columns: []) { $0.map(\.name) }
             adoptsKey = false
         }
         let before: [JSONMessage.Member] = try event["before"].map(JSONMessage.members) ?? []
@@ -110,32 +189,42 @@ final class ChangeReader {
             }
             try upsert(after, key: key)
         case ("d", _):
-            guard try delete(key: key) || delete(before) else { throw missingKey("a delete") }
+            guard try delete(before) || delete(before, completedBy: key) else {
+                throw missingKey("a delete")
+            }
         case ("t", _):
             guard partitionCount == 1 else {
                 throw FileError(
                     "a truncate event can't be ordered among the events of other partitions; delete the rows yourself"
                 )
             }
-            (result.changes, result.truncates) = ([], true)
+            result.truncations.append(current)
         default:
             throw FileError(
-                "the message is not a Debezium change event: it needs \"op\" c, r or u with \"after\", or d or t"
+                "the message is not a Debezium change event: it needs \"op\" c, r or u with \"after\", or d or t; for flattened events, omit --envelope"
             )
         }
     }
 
     /// Otherwise an update of the table's key would leave the old row. Debezium never updates the message's own key.
-    private func requireOldKey(_ before: [JSONMessage.Member], key: Bytes?) throws {
+    private func requireOldKey(_ before: [JSONMessage.Member], key: Payload?) throws {
         let missing: [String] = result.key.filter { name in
             before[name] == nil && !metadata.contains { $0.name == name }
         }
-        try payloads.withKey(missing.isEmpty ? nil : key, columns: result.key) { found in
-            guard let name = missing.first(where: { found[$0] == nil }) else { return }
-            throw FileError(
-                "the update lacks the old value of key column \"\(name)\"; set REPLICA IDENTITY FULL on the upstream table"
-            )
+        guard !missing.isEmpty else { return }
+        let name: String?
+        do {
+            name = try withKey(key, columns: result.key) { found in
+                missing.first { found[$0] == nil }
+            }
+        } catch is FileError {
+            // A key that can't be decoded is trusted like a scalar one.
+            name = result.key.count == 1 ? nil : missing.first
         }
+        guard let name else { return }
+        throw FileError(
+            "the update lacks the old value of key column \"\(name)\"; set REPLICA IDENTITY FULL on the upstream table"
+        )
     }
 
     private func missingKey(_ subject: String) -> FileError {
@@ -146,7 +235,7 @@ final class ChangeReader {
     }
 
     /// Key columns that the row lacks come from the message's key.
-    private func upsert(_ row: Bytes, key: Bytes?) throws {
+    private func upsert(_ row: Bytes, key: Payload?) throws {
         let start: Int = result.text.bytes.count
         let isComplete: Bool = metadata.isEmpty && (key == nil || result.key.isEmpty)
         let members: [JSONMessage.Member] = isComplete ? [] : try JSONMessage.members(of: row)
@@ -157,7 +246,7 @@ final class ChangeReader {
                 members[name] == nil && !metadata.contains { $0.name == name }
             }
             result.text.append(raw: "{")
-            try payloads.withKey(missing.isEmpty ? nil : key, columns: result.key) { found in
+            try withKey(missing.isEmpty ? nil : key, columns: result.key) { found in
                 result.text.append(
                     members: missing.compactMap { name in found[name].map { (name, $0) } })
             }
@@ -169,9 +258,16 @@ final class ChangeReader {
     }
 
     /// False if the key lacks a column of the primary key.
-    private func delete(key: Bytes?) throws -> Bool {
+    private func delete(key: Payload?) throws -> Bool {
         let isRaw: Bool = result.key.allSatisfy { name in metadata.contains { $0.name == name } }
-        return try payloads.withKey(isRaw ? nil : key, columns: result.key, delete)
+        return try withKey(isRaw ? nil : key, columns: result.key, delete)
+    }
+
+    private func delete(_ before: [JSONMessage.Member], completedBy key: Payload?) throws -> Bool {
+        // A column that is null in the old row is not the upstream's key, so a scalar message key is not its value.
+        let names = result.key.map { $0.lowercased() }
+        let needsNames = before.contains { names.contains($0.name.lowercased()) }
+        return try withKey(key, columns: needsNames ? [] : result.key) { delete($0 + before) }
     }
 
     private func delete(_ row: [JSONMessage.Member]) -> Bool {
@@ -201,6 +297,9 @@ final class ChangeReader {
     }
 
     private func add(from start: Int, isDelete: Bool) {
+        guard batch.messages[current].restriction != (isDelete ? .onlyUpsert : .onlyDelete) else {
+            return
+        }
         result.changes.append(
             ChangeSet.Change(
                 message: current, isDelete: isDelete, text: start..<result.text.bytes.count))

@@ -12,8 +12,8 @@ struct ChangeSet: Sendable {
 
     var text: RowText = RowText()
     var changes: [Change] = []
-    /// Whether the table is emptied before the changes.
-    var truncates: Bool = false
+    /// The positions of the messages that empty the table.
+    var truncations: [Int] = []
     /// The reasons, by position in the batch.
     var rejections: [Int: String] = [:]
     /// The columns whose types need no inference.

@@ -88,7 +88,7 @@ struct TableDefinition: Sendable, Equatable {
     }
 
     /// The same for equal keys, and for all spellings of a UUID.
-    private static func identity(of row: Int, _ columns: [ArrowArray]) -> [UInt8] {
+    static func identity(of row: Int, _ columns: [ArrowArray]) -> [UInt8] {
         var bytes: [UInt8] = []
         for column in columns {
             if case .text(let text) = column.value(at: row), let uuid = UUIDText.canonical(text) {

@@ -4,11 +4,14 @@ internal import MarbleFiles
 internal import MarbleFlight
 internal import MarbleIngest
 internal import MarbleJSON
+internal import MarbleQuery
 
 /// Checks, creates and extends the tables of a source.
 struct TargetTables: Sendable {
     let target: IngestTarget
     let options: KafkaOptions
+
+    var errors: ErrorTable { ErrorTable(target: target, options: options) }
 
     /// Nil if the table doesn't exist yet.
     func definition(mustExist: Bool) async throws -> TableDefinition? {
@@ -57,17 +60,20 @@ struct TargetTables: Sendable {
         try await createErrorTable()
     }
 
-    func createErrorTable() async throws {
+    /// Returns the table's schema.
+    @discardableResult
+    func createErrorTable() async throws -> ArrowSchema {
         if let schema = try await target.schema(of: options.errorTable) {
-            guard ErrorTable.schema.fields.allSatisfy({ schema.index(of: $0.name) != nil }) else {
+            guard ErrorTable.requiredFields.allSatisfy({ schema.index(of: $0.name) != nil }) else {
                 throw IngestError(
                     "table \"\(options.errorTable)\" lacks the columns of an error table; choose another --error-table"
                 )
             }
-            return
+            return schema
         }
         try await checkNoOtherSpelling(of: options.errorTable, flag: "--error-table")
         _ = try await target.client.put(.empty(ErrorTable.schema), to: .path([options.errorTable]))
+        return ErrorTable.schema
     }
 
     /// Throws if SQL resolves the name of a table that is to be created to an existing one.
@@ -111,4 +117,9 @@ struct TargetTables: Sendable {
                 isTransient: failure.isTransient)
         }
     }
+}
+
+extension String {
+    var identifier: String { quoted(with: UInt8(ascii: "\"")) }
+    var literal: String { quoted(with: UInt8(ascii: "'")) }
 }

@@ -160,15 +160,28 @@ final class KafkaConsumer: @unchecked Sendable {
             let timestamp: Int64 = library.pointee.message_timestamp(pointer, nil)
             let key: Range<Int>? = batch.store(message.key, count: message.key_size)
             let value: Range<Int>? = batch.store(message.value, count: message.value_size)
+            var headers: OpaquePointer?
+            _ = library.pointee.message_headers(pointer, &headers)
+            let keySchema = Self.store(header: SchemaID.keyHeader, of: headers, in: &batch)
+            let valueSchema = Self.store(header: SchemaID.valueHeader, of: headers, in: &batch)
             batch.messages.append(
                 MessageBatch.Message(
                     partition: Int(message.partition), offset: message.offset,
-                    timestamp: (0..<Int64.max / 1000).contains(timestamp) ? timestamp : nil,
-                    key: key, value: value,
+                    timestamp: MessageBatch.timestamps.contains(timestamp) ? timestamp : nil,
+                    key: key, value: value, keySchema: keySchema, valueSchema: valueSchema,
                     isTruncated: max(message.key_size, message.value_size)
                         > MessageBatch.partByteCountMax))
         }
         return batch
+    }
+
+    private static func store(
+        header name: String, of headers: OpaquePointer?, in batch: inout MessageBatch
+    ) -> Range<Int>? {
+        var (start, count): (UnsafeRawPointer?, Int) = (nil, 0)
+        guard let headers, library.pointee.header_get_last(headers, name, &start, &count) == 0
+        else { return nil }
+        return batch.store(start, count: count)
     }
 
     /// Also consumes the library's error events, which explain a timeout.

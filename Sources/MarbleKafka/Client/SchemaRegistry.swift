@@ -24,15 +24,15 @@ final class SchemaRegistry {
 
     private let url: String
     private let settings: [KafkaProperties.Registry: String]
-    private var readers: [UInt32: AvroReader] = [:]
-    private var failures: [UInt32: (error: FileError, expiry: ContinuousClock.Instant)] = [:]
+    private var readers: [SchemaID: AvroReader] = [:]
+    private var failures: [SchemaID: (error: FileError, expiry: ContinuousClock.Instant)] = [:]
 
     init(url: String, properties: KafkaProperties) {
         (self.url, settings) = (url.hasSuffix("/") ? url : url + "/", properties.registry)
     }
 
     /// Throws a `FileError` if the message is at fault, and an `IngestError` if the registry is.
-    func reader(id: UInt32) throws -> AvroReader {
+    func reader(id: SchemaID) throws -> AvroReader {
         if let reader = readers[id] { return reader }
         if let failure = failures[id], .now < failure.expiry { throw failure.error }
         if readers.count >= Self.schemaCountMax { readers.removeAll() }
@@ -40,7 +40,7 @@ final class SchemaRegistry {
         do {
             var seen: Set<Entry.Reference> = []
             let reader: AvroReader = try AvroReader(
-                schemas: schemas(at: "schemas/ids/\(id)", seen: &seen))
+                schemas: schemas(at: id.path, seen: &seen))
             readers[id] = reader
             return reader
         } catch let error as FileError {

@@ -6,27 +6,18 @@ private var library: UnsafePointer<marble_avro> { marble_avro_functions() }
 
 /// Decodes Avro's binary encoding with libavro.
 final class AvroReader: TypedReader {
-    let fields: [ArrowField]
+    let root: ArrowField
     private let schema: MessageSchema
-    /// Selects the last branch of the union of all schemas.
-    private let prefix: [UInt8]
     private var parsed: OpaquePointer?
     private var methods: UnsafePointer<marble_avro_methods>?
 
     /// - Parameter schemas: a schema, after those that it refers to.
     init(schemas: [String]) throws {
         schema = try AvroSchemaParser(schemas).schema
-        fields = schema.fields()
-        let branch: Int = 2 * (schemas.count - 1)
-        prefix = [UInt8(branch & 0x7F) | 0x80, UInt8(branch >> 7)]
-        // A union lets the last schema use the names that the others define.
-        let text: String = "[\(schemas.joined(separator: ","))]"
-            // libavro refuses this escape, which occurs in defaults. Only a reader's schema would use those.
-            .replacing(#"\u0000"#, with: #"\u0001"#)
-        var union: OpaquePointer?
-        try check(library.pointee.schema_from_json_length(text, text.utf8.count, &union))
-        parsed = union
-        methods = library.pointee.generic_class_from_schema(union)
+        root = schema.rootField()
+        let text = try AvroLayout.text(of: schema)
+        try check(library.pointee.schema_from_json_length(text, text.utf8.count, &parsed))
+        methods = library.pointee.generic_class_from_schema(parsed)
         try check(methods == nil ? nil : 0)
     }
 
@@ -35,21 +26,20 @@ final class AvroReader: TypedReader {
         if let parsed { _ = library.pointee.schema_decref(parsed) }
     }
 
-    func append(_ message: Bytes, to text: inout RowText) throws {
+    func append(_ message: Bytes, for destination: Destination, to text: inout RowText) throws {
         try AvroBounds.check(message, schema)
         var value: marble_avro_value = marble_avro_value()
         try check(library.pointee.generic_value_new(methods, &value))
         defer { library.pointee.value_decref(&value) }
-        try (prefix + message).withUnsafeBytes { bytes in
-            let reader: OpaquePointer? = library.pointee.reader_memory(
-                bytes.baseAddress, Int64(bytes.count))
-            defer { library.pointee.reader_free(reader) }
-            try check(library.pointee.value_read(reader, &value))
-        }
-        try append(value.branch(), schema.root, to: &text)
+        let reader = library.pointee.reader_memory(message.baseAddress, Int64(message.count))
+        defer { library.pointee.reader_free(reader) }
+        try check(library.pointee.value_read(reader, &value))
+        try append(value, schema.root, destination, to: &text)
     }
 
-    private func append(_ value: marble_avro_value, _ type: Int, to text: inout RowText) throws {
+    private func append(
+        _ value: marble_avro_value, _ type: Int, _ destination: Destination, to text: inout RowText
+    ) throws {
         guard text.bytes.count <= RowText.byteCountMax else {
             throw FileError("the decoded message exceeds \(RowText.byteCountMax >> 20) MiB")
         }
@@ -59,26 +49,35 @@ final class AvroReader: TypedReader {
         case .null: text.append(raw: "null")
         case .boolean:
             text.append(raw: try value.number(methods.get_boolean) == 0 ? "false" : "true")
-        case .int: try text.append(integer: Int64(value.number(methods.get_int)), logical)
-        case .long: try text.append(integer: value.number(methods.get_long), logical)
-        case .float: text.append(.double(Double(try value.number(methods.get_float))), .float32)
-        case .double: text.append(.double(try value.number(methods.get_double)), .float64)
-        case .bytes: try text.append(binary: Array(value.bytes(methods.get_bytes)), logical)
+        case .int:
+            try text.append(
+                integer: Int64(value.number(methods.get_int)), logical, for: destination)
+        case .long:
+            try text.append(integer: value.number(methods.get_long), logical, for: destination)
+        case .float: text.append(float: try value.number(methods.get_float), for: destination)
+        case .double:
+            try text.append(double: value.number(methods.get_double), logical, for: destination)
+        case .bytes:
+            try text.append(
+                binary: Array(value.bytes(methods.get_bytes)), logical, for: destination)
         case .fixed: try text.append(binary: Array(value.bytes(methods.get_fixed)), logical)
         // The size includes a terminator.
         case .string:
-            try text.append(string: Bytes(rebasing: value.bytes(methods.get_string).dropLast()))
+            try text.append(
+                string: Bytes(rebasing: value.bytes(methods.get_string).dropLast()), logical,
+                for: destination)
         case .enumeration(let symbols):
             text.append(.text(try element(value.number(methods.get_enum), of: symbols)), .utf8)
         case .union(let branches):
             try append(
                 value.branch(), element(value.number(methods.get_discriminant), of: branches),
+                destination,
                 to: &text)
         case .array(let item):
             text.append(raw: "[")
             for index in 0..<(try value.number(methods.get_size)) {
                 text.separate()
-                try append(value.child(index).value, item, to: &text)
+                try append(value.child(index).value, item, destination.item, to: &text)
             }
             text.append(raw: "]")
         case .map(let item):
@@ -90,7 +89,7 @@ final class AvroReader: TypedReader {
                     throw FileError("a map's key is not UTF-8")
                 }
                 text.append(name: name)
-                try append(child, item, to: &text)
+                try append(child, item, destination[name], to: &text)
             }
             text.append(raw: "}")
         case .record where logical != nil:
@@ -104,7 +103,7 @@ final class AvroReader: TypedReader {
             text.append(raw: "{")
             for (index, field) in fields.enumerated() {
                 text.append(name: field.name)
-                try append(value.child(index).value, field.type, to: &text)
+                try append(value.child(index).value, field.type, destination[field.name], to: &text)
             }
             text.append(raw: "}")
         }

@@ -46,10 +46,12 @@ struct AvroSchemaParser {
         }
         let kind: MessageSchema.Kind =
             try Self.primitives[name] ?? kind(name, json, namespace: namespace)
-        let logical: LogicalType? = LogicalType(
-            name: (json["logicalType"] ?? json["connect.name"])?.stringValue, of: kind,
-            precision: json["precision"]?.integerValue.map { Int($0) },
-            scale: json["scale"]?.integerValue.map { Int($0) })
+        let logical = ["logicalType", "connect.name"].compactMap {
+            LogicalType(
+                name: json[$0]?.stringValue, of: kind,
+                precision: json["precision"]?.integerValue.map { Int($0) },
+                scale: json["scale"]?.integerValue.map { Int($0) })
+        }.first
         schema.types[position] = (kind, logical)
         return position
     }

@@ -12,11 +12,11 @@ final class ConnectReader: TypedReader {
         "the message's payload doesn't match its schema")
     private static let primitives: [String: MessageSchema.Kind] = [
         "boolean": .boolean, "int8": .int, "int16": .int, "int32": .int, "int64": .long,
-        "float": .float,
+        "float": .float, "float32": .float, "float64": .double,
         "double": .double, "bytes": .bytes, "string": .string,
     ]
 
-    private(set) var fields: [ArrowField] = []
+    private(set) var root: ArrowField = ArrowField("", .null)
     private var schema: MessageSchema = MessageSchema()
 
     init(schema text: Bytes) throws {
@@ -24,7 +24,14 @@ final class ConnectReader: TypedReader {
             try? JSONValue(
                 parsing: ByteBuffer(bytes: text), subject: "the schema",
                 depthMax: MessageSchema.textDepthMax))
-        fields = schema.fields()
+        root = schema.rootField()
+    }
+
+    /// Whether the JSON is meant as a schema of Kafka Connect.
+    static func recognizes(_ schema: Bytes) -> Bool {
+        guard let name = (try? JSONMessage.members(of: schema))?["type"].flatMap(JSONMessage.string)
+        else { return false }
+        return ["struct", "array", "map"].contains(name) || primitives[name] != nil
     }
 
     private func type(_ json: JSONValue?) throws -> Int {
@@ -54,27 +61,42 @@ final class ConnectReader: TypedReader {
         return schema.types.count - 1
     }
 
-    func append(_ message: Bytes, to text: inout RowText) throws {
-        try append(message, schema.root, to: &text)
+    func append(_ message: Bytes, for destination: Destination, to text: inout RowText) throws {
+        try append(message, schema.root, destination, to: &text)
     }
 
-    private func append(_ json: Bytes, _ type: Int?, to text: inout RowText) throws {
+    private func append(
+        _ json: Bytes, _ type: Int?, _ destination: Destination, to text: inout RowText
+    ) throws {
         guard text.bytes.count <= RowText.byteCountMax else {
             throw FileError("the decoded message exceeds \(RowText.byteCountMax >> 20) MiB")
         }
         guard let type, json.first != UInt8(ascii: "n") else { return text.append(raw: json) }
         let (kind, logical): (MessageSchema.Kind, LogicalType?) = schema.types[type]
         switch kind {
-        case .int, .long: try text.append(integer: integer(json), logical)
+        case .int, .long: try text.append(integer: integer(json), logical, for: destination)
+        case .float where destination.type == .float64:
+            guard let value = Float(String(decoding: json, as: UTF8.self)), value.isFinite else {
+                return text.append(raw: json)
+            }
+            text.append(float: value, for: destination)
+        case .double where logical != nil:
+            guard let value = Double(String(decoding: json, as: UTF8.self)) else {
+                throw Self.mismatch
+            }
+            try text.append(double: value, logical, for: destination)
+        case .string where logical != nil || destination.isBinary:
+            guard let value = JSONMessage.string(json) else { throw Self.mismatch }
+            text.append(text: value, logical, for: destination)
         // With decimal.format=NUMERIC, a decimal is a number.
         case .bytes where json.first == UInt8(ascii: "\""):
-            try text.append(binary: binary(json), logical)
+            try text.append(binary: binary(json), logical, for: destination)
         case .array(let item):
             guard let items = JSONMessage.items(of: json) else { throw Self.mismatch }
             text.append(raw: "[")
             for value in items {
                 text.separate()
-                try append(value, item, to: &text)
+                try append(value, item, destination.item, to: &text)
             }
             text.append(raw: "]")
         case .record where logical != nil:
@@ -83,17 +105,21 @@ final class ConnectReader: TypedReader {
                 binary: binary(members["value"]),
                 .decimal(precision: nil, scale: Int(integer(members["scale"]))))
         case .record(let fields):
-            try append(object: json, to: &text) { name in fields.first { $0.name == name }?.type }
-        case .map(let value): try append(object: json, to: &text) { _ in value }
+            try append(object: json, destination, to: &text) { name in
+                fields.first { $0.name == name }?.type
+            }
+        case .map(let value): try append(object: json, destination, to: &text) { _ in value }
         default: text.append(raw: json)
         }
     }
 
-    private func append(object: Bytes, to text: inout RowText, type: (String) -> Int?) throws {
+    private func append(
+        object: Bytes, _ destination: Destination, to text: inout RowText, type: (String) -> Int?
+    ) throws {
         text.append(raw: "{")
         for member in try JSONMessage.members(of: object) {
             text.append(name: member.name)
-            try append(member.value, type(member.name), to: &text)
+            try append(member.value, type(member.name), destination[member.name], to: &text)
         }
         text.append(raw: "}")
     }

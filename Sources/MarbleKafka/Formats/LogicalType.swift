@@ -5,7 +5,11 @@ enum LogicalType {
     /// An integer in the type's unit.
     case temporal(ArrowType)
     /// A string in ISO 8601.
-    case zonedTimestamp
+    case iso(ArrowType)
+    /// The same, for a time of day with an offset.
+    case zonedTime
+    /// A number of microseconds or nanoseconds.
+    case duration(ArrowTimeUnit)
     /// An unscaled integer in big-endian two's complement.
     case decimal(precision: Int?, scale: Int)
     /// A record of `scale` and `value`.
@@ -33,13 +37,28 @@ enum LogicalType {
         "io.debezium.time.NanoTimestamp": .timestamp(.nanosecond, timezone: nil),
     ]
 
+    private static let isoTypes: [String: ArrowType] = [
+        "io.debezium.time.ZonedTimestamp": .timestamp(.microsecond, timezone: "UTC"),
+        "io.debezium.time.IsoTimestamp": .timestamp(.microsecond, timezone: nil),
+        "io.debezium.time.IsoDate": .date32,
+        "io.debezium.time.IsoTime": .time64(.microsecond),
+        "io.debezium.time.Interval": .interval(.monthDayNano),
+    ]
+
     /// Nil for an unknown or misplaced name, which Avro requires readers to ignore.
     init?(name: String?, of kind: MessageSchema.Kind, precision: Int?, scale: Int?) {
         switch (name, kind) {
         case ("decimal", .bytes), ("decimal", .fixed),
             ("org.apache.kafka.connect.data.Decimal", .bytes):
             self = .decimal(precision: precision, scale: scale ?? 0)
-        case ("io.debezium.time.ZonedTimestamp", .string): self = .zonedTimestamp
+        case ("io.debezium.time.ZonedTime", .string): self = .zonedTime
+        case (let name?, .string):
+            guard let type = Self.isoTypes[name] else { return nil }
+            self = .iso(type)
+        case ("io.debezium.time.MicroDuration", .long), ("io.debezium.time.MicroDuration", .double):
+            self = .duration(.microsecond)
+        case ("io.debezium.time.NanoDuration", .long), ("io.debezium.time.NanoDuration", .double):
+            self = .duration(.nanosecond)
         case ("io.debezium.data.VariableScaleDecimal", .record(let fields))
         where fields.map(\.name) == ["scale", "value"]:
             self = .variableDecimal
@@ -55,9 +74,9 @@ enum LogicalType {
         case .temporal(.timestamp(.millisecond, let zone)):
             return .timestamp(.microsecond, timezone: zone)
         case .temporal(.time32): return .time64(.microsecond)
-        case .temporal(let type): return type
-        case .zonedTimestamp: return .timestamp(.microsecond, timezone: "UTC")
-        case .variableDecimal: return .utf8
+        case .temporal(let type), .iso(let type): return type
+        case .duration: return .interval(.monthDayNano)
+        case .variableDecimal, .zonedTime: return .utf8
         case .decimal(let precision, let scale):
             let digits: Int = precision ?? 38
             return (1...38).contains(digits) && (0...digits).contains(scale)

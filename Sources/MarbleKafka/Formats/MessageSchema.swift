@@ -1,4 +1,6 @@
 internal import MarbleArrow
+internal import MarbleFiles
+internal import MarbleQuery
 
 /// A schema of Avro or of Kafka Connect. Types refer to each other by position, because they can be recursive.
 struct MessageSchema {
@@ -22,13 +24,33 @@ struct MessageSchema {
     var root: Int = 0
     var types: [(kind: Kind, logical: LogicalType?)] = []
 
-    /// Empty unless the message is a record.
-    func fields() -> [ArrowField] {
-        var budget: Int = Self.expandedTypeCountMax
-        guard case .struct(let fields) = arrowType(root, parents: [], budget: &budget) else {
-            return []
+    /// The type of a whole message. A union of records, as in a topic with several kinds of events, has the fields of all.
+    func rootField() -> ArrowField {
+        var budget = Self.expandedTypeCountMax
+        let branches = branches(of: root).map { field("", $0, parents: [], budget: &budget) }
+        guard branches.count != 1 else { return branches[0] }
+        var fields: [ArrowField] = []
+        for case .struct(let others) in branches.map(\.type) {
+            fields = StreamWidening(addsFields: true).merge(fields, others)
         }
-        return fields
+        return ArrowField("", fields.isEmpty ? .utf8 : .struct(fields))
+    }
+
+    /// The types of a union other than null, or else the type itself.
+    private func branches(of type: Int) -> [Int] {
+        guard case .union(let branches) = types[type].kind else { return [type] }
+        return branches.filter { if case .null = types[$0].kind { false } else { true } }
+    }
+
+    private func field(_ name: String, _ type: Int, parents: [Int], budget: inout Int) -> ArrowField
+    {
+        var field = ArrowField(name, arrowType(type, parents: parents, budget: &budget))
+        if case let branches = branches(of: type), branches.count == 1,
+            case .zonedTime = types[branches[0]].logical
+        {
+            field.metadata[DeclaredType.metadataKey] = DeclaredType.timeWithZone.name
+        }
+        return field
     }
 
     private func arrowType(_ type: Int, parents: [Int], budget: inout Int) -> ArrowType {
@@ -37,8 +59,8 @@ struct MessageSchema {
             return .utf8
         }
         if let logical = types[type].logical { return logical.arrowType }
-        func child(_ other: Int) -> ArrowType {
-            arrowType(other, parents: parents + [type], budget: &budget)
+        func child(_ other: Int, named name: String = "item") -> ArrowField {
+            field(name, other, parents: parents + [type], budget: &budget)
         }
         switch types[type].kind {
         case .null, .string, .enumeration: return .utf8
@@ -48,16 +70,14 @@ struct MessageSchema {
         case .float: return .float32
         case .double: return .float64
         case .bytes, .fixed: return .binary
-        case .array(let item): return .list(of: child(item))
-        case .map(let value): return .map(key: .utf8, value: child(value))
+        case .array(let item): return .list(child(item))
+        case .map(let value): return .map(key: .utf8, value: child(value).type)
         case .record(let fields):
             return fields.isEmpty
-                ? .utf8 : .struct(fields.map { ArrowField($0.name, child($0.type)) })
-        case .union(let branches):
-            let others: [Int] = branches.filter {
-                if case .null = types[$0].kind { false } else { true }
-            }
-            return others.count == 1 ? child(others[0]) : .utf8
+                ? .utf8 : .struct(fields.map { child($0.type, named: $0.name) })
+        case .union:
+            let others = branches(of: type)
+            return others.count == 1 ? child(others[0]).type : .utf8
         }
     }
 }

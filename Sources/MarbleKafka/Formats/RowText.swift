@@ -8,6 +8,7 @@ struct RowText {
     private static let scaleMax: Int = 1000
 
     var bytes: [UInt8] = []
+    private(set) var hasTruncatedTimes: Bool = false
 
     mutating func append(raw text: String) { bytes.append(contentsOf: text.utf8) }
     mutating func append(raw text: Bytes) { bytes.append(contentsOf: text) }
@@ -42,28 +43,79 @@ struct RowText {
         }
     }
 
-    mutating func append(string: Bytes) throws {
+    mutating func append(
+        string: Bytes, _ logical: LogicalType? = nil, for destination: Destination = .unknown
+    ) throws {
         guard let text = String(validating: string, as: UTF8.self) else {
             throw FileError("a string or the key is not UTF-8")
         }
-        append(.text(text), .utf8)
+        append(text: text, logical, for: destination)
     }
 
-    mutating func append(integer: Int64, _ logical: LogicalType?) throws {
-        guard case .temporal(let type) = logical else { return append(raw: String(integer)) }
-        let isValid: Bool =
-            switch type {
-            case .date32: Int32(exactly: integer) != nil
-            case .time32(let unit), .time64(let unit):
-                (0..<86_400 * Int64(unit.perSecond)).contains(integer)
-            default: true
+    mutating func append(text: String, _ logical: LogicalType?, for destination: Destination) {
+        guard !destination.isBinary else { return append(.bytes(Array(text.utf8)), .binary) }
+        let value =
+            logical == nil
+            ? text : DebeziumTime.text(iso: text, for: destination, truncates: &hasTruncatedTimes)
+        append(.text(value), .utf8)
+    }
+
+    /// A double column receives the value that a stored float gets when its column widens.
+    mutating func append(float: Float, for destination: Destination) {
+        append(.double(Double(float)), destination.type == .float64 ? .float64 : .float32)
+    }
+
+    mutating func append(double: Double, _ logical: LogicalType?, for destination: Destination)
+        throws
+    {
+        guard destination.isInterval, let count = Int64(exactly: double.rounded()) else {
+            return append(.double(double), .float64)
+        }
+        try append(integer: count, logical, for: destination)
+    }
+
+    mutating func append(integer: Int64, _ logical: LogicalType?, for destination: Destination)
+        throws
+    {
+        switch logical {
+        case .duration(let unit) where destination.isInterval:
+            append(.interval(DebeziumTime.interval(integer, unit)), .interval(.monthDayNano))
+        // A schema can add a logical type to a field that already has a column.
+        case .temporal(let type) where destination.type != .int64 && destination.type != .int32:
+            try append(time: integer, type, for: destination)
+        default: append(raw: String(integer))
+        }
+    }
+
+    private mutating func append(time: Int64, _ type: ArrowType, for destination: Destination)
+        throws
+    {
+        if let infinity = DebeziumTime.infinity(time, of: type) {
+            return append(.text(infinity.text), .utf8)
+        }
+        switch (type, destination.type) {
+        case (.date32, _) where Int32(exactly: time) == nil:
+            throw FileError("\(time) is out of range for \(type)")
+        case (.time32(let unit), .time64), (.time64(let unit), .time64):
+            guard (0..<86_400 * unit.perSecond).contains(time) else {
+                throw FileError(
+                    "a time is negative or at least 24:00, which TIME can't hold; change the column's type to VARCHAR or INTERVAL"
+                )
             }
-        guard isValid else { throw FileError("\(integer) is out of range for \(type)") }
-        append(.int(integer), type)
+        default: break
+        }
+        append(.int(time), type)
     }
 
-    mutating func append(binary: [UInt8], _ logical: LogicalType?) throws {
-        guard case .decimal(_, let scale) = logical else { return append(.bytes(binary), .binary) }
+    mutating func append(
+        binary: [UInt8], _ logical: LogicalType?, for destination: Destination = .unknown
+    ) throws {
+        guard case .decimal(_, let scale) = logical else {
+            // Avro promotes bytes to strings.
+            let text = destination.type.isText ? String(validating: binary, as: UTF8.self) : nil
+            return append(
+                text.map(ArrowValue.text) ?? .bytes(binary), text == nil ? .binary : .utf8)
+        }
         guard (1...Self.decimalByteCountMax).contains(binary.count),
             scale.magnitude <= Self.scaleMax
         else {

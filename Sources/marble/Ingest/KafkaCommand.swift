@@ -65,6 +65,18 @@ struct KafkaCommand: AsyncParsableCommand {
     @Flag(help: "Continue after messages that Kafka deleted before they were read.")
     var skipExpired: Bool = false
 
+    @Flag(
+        help:
+            "Stop if over 90% of 100 consecutive messages are rejected, before their offsets commit."
+    )
+    var stopOnRejections: Bool = false
+
+    @Flag(
+        help:
+            "Load the messages of the error table, except those that later ones supersede, and exit."
+    )
+    var replay: Bool = false
+
     @Option(help: ArgumentHelp("The format of dates, such as %m/%d/%Y.", valueName: "format"))
     var dateFormat: String?
 
@@ -99,6 +111,9 @@ struct KafkaCommand: AsyncParsableCommand {
         guard errorTable == nil || errorTable != table else {
             throw ValidationError("--error-table must differ from --table")
         }
+        guard !replay || !source.remove else {
+            throw ValidationError("--replay and --remove exclude each other")
+        }
         do { _ = try options() } catch let error as FileError {
             throw ValidationError(error.message)
         }
@@ -125,6 +140,7 @@ struct KafkaCommand: AsyncParsableCommand {
         (options.registry, options.envelope, options.propertiesPath) = (
             schemaRegistry, envelope, properties
         )
+        (options.replays, options.stopsOnRejections) = (replay, stopOnRejections && !replay)
         options.errorTable = errorTable ?? options.errorTable
         options.key = ImportTable.columns(ofKey: key ?? "")
         options.metadata = try ImportTable.columns(ofKey: metadata ?? "").map {
