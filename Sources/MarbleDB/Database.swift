@@ -263,7 +263,8 @@ public final class Database: RaftStateMachine {
     package func check(_ change: ObjectChange) throws(DatabaseError) {
         _ = try commands.objectCommand(change)
         let current: Catalog = catalog.current
-        _ = try ObjectPlan(change, in: current).transition(of: change, in: current)
+        _ = try ObjectPlan(change, in: current).transition(
+            of: change, in: current, isFollowed: commands.isFollowed(change))
     }
 
     /// The state at an index that is pinned, for a backup. Throws `notFound` if it isn't kept here.

@@ -9,6 +9,10 @@ internal import NIOCore
 /// Calls the SQL process for one statement, and gives it the statement's tables, views and types.
 struct SQLProcessClient: Sendable {
     let sql: SQLService
+    /// Empty tables that take the place of the catalog's definitions.
+    var standIns: DatabaseState?
+    /// It takes the place of the session's.
+    var timeZone: String?
 
     private var names: StatementNames { sql.names }
 
@@ -130,10 +134,13 @@ struct SQLProcessClient: Sendable {
         _ request: SQLRequest, from source: StatementSource,
         _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
     ) async throws -> Result {
-        try await sql.resources.tables.exposing(source, of: sql, reading: names.tables) { token in
+        var source = source
+        if case .definitions = source, let standIns { source = .refresh(standIns) }
+        return try await sql.resources.tables.exposing(source, of: sql, reading: names.tables) {
+            token in
             var request = request
             request.transaction = token
-            request.timeZone = request.timeZone ?? sql.session?.timeZone
+            request.timeZone = request.timeZone ?? timeZone ?? sql.session?.timeZone
             if !names.views.isEmpty || sql.session?.schemas.isEmpty == false {
                 request.names = SQLRequestNames(
                     views: names.views, schemas: sql.session?.schemas ?? [])

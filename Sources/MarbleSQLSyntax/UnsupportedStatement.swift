@@ -30,7 +30,6 @@ package enum UnsupportedStatement {
     private static let objectRemedies: [String: String] = byWord([
         (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
         (["TRIGGER"], "subscribe to the table's changes instead"),
-        (["MATERIALIZED"], "use CREATE OR REPLACE MATERIALIZED VIEW"),
         (["DATABASE"], oneCatalog),
         (["SECRET"], "statements can't access files or other services"),
         (["USER", "ROLE"], accessList),

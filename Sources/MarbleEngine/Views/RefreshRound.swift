@@ -156,6 +156,11 @@ struct RefreshRound {
             try await node.barrier.linearize()
             return .done
         }
+        if let view = plan.members.first?.view, view.isOutdated == true {
+            try await evaluator.replan(view)
+            try await node.barrier.linearize()
+            return .done
+        }
         if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
         let snapshot = try await ReadView(node).state(
             of: Set(members.flatMap(\.refresher.tables)).sorted(), allowsCaseVariants: true

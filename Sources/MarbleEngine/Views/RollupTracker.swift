@@ -134,8 +134,7 @@ final class RollupTracker: Sendable {
         of history: RollupHistory, after changes: SourceChanges?, by evaluator: any ViewEvaluator
     ) async throws -> CommitTime? {
         guard let changes, changes.isComplete else { return history.time }
-        guard changes.rows.removedCount > 0, let evaluator = evaluator as? any RollupEvaluator
-        else { return nil }
+        guard changes.rows.removedCount > 0 else { return nil }
         return try await evaluator.cutoff(after: changes.rows, for: view)
     }
 }

@@ -31,6 +31,8 @@ final class ViewRefresher: Sendable {
     private let rollup: RollupTracker?
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
+    /// For a replacement that is being built: a time before the oldest write that its predecessor lacks.
+    private let replacedWatermark: CommitTime?
     /// Those of the sources that are views, by name.
     private let watermarks: [(table: String, time: CommitTime)]
     private let inputs: NIOLockedValueBox<Inputs> = NIOLockedValueBox(Inputs())
@@ -64,6 +66,8 @@ final class ViewRefresher: Sendable {
             ($0.table, catalog.watermark(of: $0) ?? now)
         }
         unconsumedOrigin = catalog.unconsumedOrigin(of: view, at: progress.position) ?? now
+        let replaced = view.isPublished ? nil : catalog.views.owner(of: view.name)
+        replacedWatermark = replaced.map { catalog.watermark(of: $0) ?? now }
     }
 
     /// The tables that the snapshot must have.
@@ -71,10 +75,11 @@ final class ViewRefresher: Sendable {
         view.sources.map(\.table) + view.ownTables + (rollup?.history.map { [$0.view.name] } ?? [])
     }
 
-    /// Whether another refresh has committed, or the view was published or dropped.
+    /// Whether another refresh has committed, or the view was published, altered or dropped.
     var isSuperseded: Bool {
         catalog.progress(of: view)?.positionEntry != progress.positionEntry
             || catalog.views[id: view.id]?.isPublished != view.isPublished
+            || catalog.views[id: view.id]?.revision != view.revision
     }
 
     var examinedRowCount: Int {
@@ -86,6 +91,10 @@ final class ViewRefresher: Sendable {
     {
         var own = Inputs(state: try snapshot.only(tables).byOwnNames)
         for source in view.sources where view.isIncremental {
+            // Only this view knows the former names of its columns.
+            guard !source.isRenamed(after: progress.position.index(in: source.table)) else {
+                continue
+            }
             let key = JournalPass.Key(
                 table: source.table, start: progress.position.index(in: source.table),
                 followsExpiry: view.freeze == nil)
@@ -127,12 +136,13 @@ final class ViewRefresher: Sendable {
         }
         let version = try await evaluator.version()
         var builds =
-            !view.isIncremental
+            !view.isIncremental || progress.position.staleMicroseconds != nil
             || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
         var snapshot = try takeSnapshot(after: outputs, builds: builds)
         while true {
             var next = rollup?.inheritedPosition ?? progress.position
             next.clockMicroseconds = time?.microseconds
+            next.staleMicroseconds = nil
             let (refresh, origin) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
             if hasReaders { try refresh.recordChanges() }
@@ -189,6 +199,8 @@ final class ViewRefresher: Sendable {
         if clock != nil { snapshot.forgetAppendedRows() }
         var changes: [String: WeightedRows]? = builds ? nil : [:]
         var firstTimes: [CommitTime] = []
+        // The rows of a stale view can lack writes that its journals don't show.
+        let isStale = progress.position.staleMicroseconds != nil
         for source in view.sources where changes != nil || history != nil {
             if changes != nil, snapshot.appended[source.table] != nil { continue }
             let own: SourceChanges = try await self.changes(
@@ -197,7 +209,7 @@ final class ViewRefresher: Sendable {
             if own.isComplete || own.firstTime != nil {
                 firstTimes.append(own.firstTime ?? started)
             }
-            if let first = own.firstRowTime, let known = history?.time {
+            if !isStale, let first = own.firstRowTime, let known = history?.time {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
@@ -212,7 +224,7 @@ final class ViewRefresher: Sendable {
         let first: CommitTime =
             firstTimes.count == view.sources.count
             ? firstTimes.min() ?? started : max(backlog, currentAt ?? backlog)
-        let origin: CommitTime = min(first, upstream, started)
+        let origin: CommitTime = min(isStale ? backlog : first, upstream, started)
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         // A view that expiry has overtaken loses rows, so all changes that it ignores count.
         let isOvertaken = expired.map { $0 > origin } ?? false
@@ -234,7 +246,8 @@ final class ViewRefresher: Sendable {
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1
         if changes == nil { next.buildCount &+= 1 }
-        next.originMicroseconds = origin.microseconds
+        next.originMicroseconds =
+            (replacedWatermark.map { rollup?.history?.time ?? $0 } ?? origin).microseconds
         next.earlierOrigins = catalog.earlierOrigins(of: view, after: progress)
         if isOvertaken, progress.position.index > 0 {
             node.logger.warning(
@@ -271,16 +284,18 @@ final class ViewRefresher: Sendable {
         of source: MaterializedView.Source, through snapshot: DatabaseState,
         and output: ViewOutput?, clock: FreezeClock?
     ) async throws -> SourceChanges {
-        func read(_ columns: [String]) async throws -> SourceChanges {
+        func read(_ source: MaterializedView.Source) async throws -> SourceChanges {
             try await self.read(
-                MaterializedView.Source(table: source.table, columns: columns),
+                source,
                 after: progress.position, through: snapshot, and: output, clock: clock)
         }
         // A clock gives the rows times that are the view's own.
         guard let pass = inputs.withLockedValue({ $0.passes.removeValue(forKey: source.table) }),
             clock == nil
-        else { return try await read(source.columns) }
-        var changes = try await pass.changes(by: read)
+        else { return try await read(source) }
+        var changes = try await pass.changes {
+            try await read(MaterializedView.Source(table: source.table, columns: $0))
+        }
         try changes.narrow(to: source.columns, in: node.database)
         return changes
     }

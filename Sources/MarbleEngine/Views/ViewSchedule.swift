@@ -76,12 +76,13 @@ struct ViewSchedule: Sendable {
             return followsGroup && owner == node || waited >= Self.takeoverDelay * (rank + 1)
         }
         if claimant(at: now) == node { return true }
-        guard lossCount > 0 || now >= intervalEnd(of: view) ?? now else { return false }
+        let isStale = progress.position.staleMicroseconds != nil
+        guard isStale || lossCount > 0 || now >= intervalEnd(of: view) ?? now else { return false }
         if owner == node || rank == 0 && progress.report == nil { return true }
         // Other nodes would fail in the same way, unless the owner is gone.
         let delay: Duration =
             progress.report?.error == nil ? Self.takeoverDelay : Self.retryDelayMax * 3
-        return waited >= view.interval + delay * max(rank, 1)
+        return waited >= (isStale ? .zero : view.interval) + delay * max(rank, 1)
     }
 
     /// Whether this node should find out if the owner has missed a change that time has caused.

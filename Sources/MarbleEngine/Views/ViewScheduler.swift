@@ -146,9 +146,17 @@ struct ViewScheduler: Sendable {
     {
         let wanted = ids.compactMap { groups.views[id: $0] }
         guard let first = wanted.first else { return nil }
-        let changes = isProbe ? [] : definitionChanges(for: first)
+        // The round of an outdated view plans it again, once its sources have their final columns.
+        let replans = first.isOutdated == true && first.isPublished
+        if replans,
+            isProbe || groups.views.successor(of: first) != nil
+                || groups.views.firstOutdated(behind: first)?.id != first.id
+        {
+            return nil
+        }
+        let changes = isProbe || replans ? [] : definitionChanges(for: first)
         let members =
-            changes.isEmpty
+            changes.isEmpty && !replans
             ? members(for: wanted, isRequested: isRequested, isProbe: isProbe, at: now) : [first]
         guard members.contains(where: { $0.id == first.id }) else {
             // Two slow upstream views might otherwise never be free at the same time.
@@ -225,6 +233,7 @@ struct ViewScheduler: Sendable {
         // Their owner refreshes these at the interval of the view that reads the clock, however long their own is.
         let pulled = Set(groups.views.withUpstream(wanted.filter(\.readsClock)).map(\.id))
         func isAvailable(_ view: MaterializedView) -> Bool {
+            if view.isOutdated == true { return false }
             if let round = roundIDs[view.id].flatMap({ rounds[$0] }), now >= round.slowAt {
                 return false
             }
@@ -253,7 +262,7 @@ struct ViewScheduler: Sendable {
     private func handover(of view: MaterializedView) -> (old: ViewProgress, new: ViewProgress)? {
         guard groups.followsClock(view), case let pair = groups.views.named(view.name),
             pair.count == 2, pair.allSatisfy(groups.followsClock),
-            groups.views.readers(of: view.name).isEmpty,
+            pair[1].succession != nil || groups.views.readers(of: view.name).isEmpty,
             groups.views.withUpstream([pair[1]]).allSatisfy({
                 catalog.progress(of: $0)?.report?.error == nil
             }),
@@ -270,6 +279,7 @@ struct ViewScheduler: Sendable {
 
     /// The steps of its creation that a view needs instead of a refresh.
     private func definitionChanges(for view: MaterializedView) -> [ObjectChange] {
+        if view.isOutdated == true { return [view.abandonment] }
         if !view.isPublished, catalog.progress(of: view)?.position.index ?? 0 > 0 {
             // Only a refresh after the build is later than all rounds that the predecessor has started.
             if let (old, new) = handover(of: view),

@@ -78,11 +78,27 @@ package final class ViewService: Sendable {
         let call = (instant: node.runtime.now, time: node.runtime.wallTime)
         try await node.barrier.linearize()
         let target = node.database.lastApplied
-        let chain = view.isPublished ? catalog.views.withUpstream([view]) : [view]
+        var (id, chain): (String, [MaterializedView]) = (view.id, [])
         var entries: [String: RaftIndex] = [:]
         var deadline: Instant?
         while true {
-            guard catalog.views[id: view.id] != nil else { throw view.droppedError }
+            let views = catalog.views
+            // A view that was planned again continues under another ID.
+            let derived = views.owner(of: view.name).flatMap {
+                view.isPublished && $0.succession?.revision != nil ? $0 : nil
+            }
+            guard let current = views[id: id] ?? derived else { throw view.droppedError }
+            id = current.id
+            if let outdated = views.firstOutdated(behind: current) {
+                if let failure = try await advance(outdated: outdated) {
+                    try await pause(
+                        after: RefreshOutcome.failed(failure).error(isUpstream: outdated.id != id)
+                            ?? failure, until: &deadline)
+                }
+                continue
+            }
+            let latest = view.isPublished ? views.withUpstream([current]) : [view]
+            if latest != chain { (chain, entries) = (latest, [:]) }
             for own in chain where entries[own.name] == nil {
                 let hasTime = !own.isPublished || !own.readsClock || hasReached(call, own)
                 let entry = try entry(
@@ -91,13 +107,44 @@ package final class ViewService: Sendable {
             }
             let ids = chain.filter { entries[$0.name] == nil }.map(\.id)
             guard !ids.isEmpty else { return }
-            guard let failure = try await round(of: ids, for: view) else { continue }
-            let end = deadline ?? node.leader.deadline
-            guard failure.passesByItself, node.runtime.now < end else { throw failure }
-            deadline = end
-            try await node.runtime.sleep(for: .milliseconds(50))
-            try await node.barrier.linearize()
+            if let failure = try await round(of: ids, for: current) {
+                try await pause(after: failure, until: &deadline)
+            }
         }
+    }
+
+    /// Plans an outdated view again, or else builds its replacement. Returns the error of that step.
+    private func advance(outdated view: MaterializedView) async throws -> EngineError? {
+        let views = catalog.views
+        guard let successor = views.successor(of: view) else {
+            return try await round(of: [view.id], for: view)
+        }
+        // A client's replacement can read other views.
+        guard views.firstOutdated(behind: successor) == nil else {
+            return EngineError(
+                .unavailable, "materialized view \"\(view.name)\" is being replaced; try again")
+        }
+        return try await round(of: [successor.id], for: successor)
+    }
+
+    /// Whether a request has to be made again, because no round can start for it.
+    private func isObsolete(_ request: Request) -> Bool {
+        let views = catalog.views
+        guard let view = views[id: request.target] else { return true }
+        guard request.round == nil else { return false }
+        guard request.ids.allSatisfy({ views[id: $0] != nil }) else { return true }
+        return views.firstOutdated(behind: view).map {
+            request.ids != [$0.id] || views.successor(of: $0) != nil
+        } ?? false
+    }
+
+    /// Waits before another round, or throws the error of the last one.
+    private func pause(after failure: EngineError, until deadline: inout Instant?) async throws {
+        let end = deadline ?? node.leader.deadline
+        guard failure.passesByItself, node.runtime.now < end else { throw failure }
+        deadline = end
+        try await node.runtime.sleep(for: .milliseconds(50))
+        try await node.barrier.linearize()
     }
 
     /// Whether a view that reads the clock has been committed or checked since a call.
@@ -122,13 +169,12 @@ package final class ViewService: Sendable {
             // A replacement that is defined after the commit takes the recomputed buckets. An earlier one may not.
             let views = catalog.views
             guard views[id: view.id] != nil else { throw view.droppedError }
-            guard views.named(view.name).allSatisfy(\.isPublished) else {
-                throw EngineError(
-                    .failedPrecondition,
-                    "materialized view \"\(view.name)\" is being replaced; repeat the statement afterward",
-                    reason: .objectInUse)
-            }
+            try views.checkUnreplaced(view)
             if result != nil { return }
+            if views.firstOutdated(behind: view) != nil {
+                try await refresh(view)
+                continue
+            }
             guard let failure = try await round(of: [view.id], for: view, recomputation) else {
                 continue
             }
@@ -146,17 +192,17 @@ package final class ViewService: Sendable {
         of view: MaterializedView, reaching target: RaftIndex, after upstream: [String: RaftIndex]?
     ) throws -> RaftIndex? {
         guard let current = catalog.views[id: view.id], let progress = catalog.progress(of: view)
-        else { throw view.droppedError }
+        else { return nil }
         if let damage = catalog.failure(of: current) { throw EngineError(damage) }
         var hasReached = progress.position.index >= target
         for source in catalog.views.sourceViews(of: view) where upstream != nil {
             guard let entry = upstream?[source.name] else { return nil }
             if progress.position.index(in: source.table) < entry { hasReached = false }
         }
-        guard current.isPublished,
+        guard current.isPublished, progress.position.staleMicroseconds == nil,
             hasReached
                 || progress.report?.error == nil
-                    && catalog.backlogTime(of: view, at: progress.position) == nil
+                    && catalog.backlogTime(of: current, at: progress.position) == nil
         else { return nil }
         return progress.positionEntry
     }
@@ -244,7 +290,7 @@ package final class ViewService: Sendable {
         }
         var plans: [RoundPlan] = []
         for var request in exchange(&state.requests, with: []) {
-            guard catalog.views[id: request.target] != nil else {
+            guard !isObsolete(request) else {
                 request.waiter.yield(nil)
                 continue
             }

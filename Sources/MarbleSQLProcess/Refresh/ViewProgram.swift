@@ -6,6 +6,7 @@ package struct ViewProgram: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case plan = "plan"
         case views = "views"
+        case queries = "queries"
         case timeZone = "timeZone"
         case key = "key"
         case sourceKeys = "sourceKeys"
@@ -16,6 +17,8 @@ package struct ViewProgram: Codable, Sendable {
     package var plan: ViewPlan?
     /// For a full refresh: the views that the query reads, and then the query, with stored names.
     package var views: [SQLView]
+    /// The same for an incremental view, and otherwise empty; nil if the view was created in a cluster with release 0.4.0.
+    package var queries: [SQLView]?
     /// That of the session which created the view; nil for UTC.
     package var timeZone: String?
     /// For a full refresh: the positions of the key's columns.

@@ -101,6 +101,9 @@ struct StatementAccess: Sendable {
         if case .alter(let alteration) = change, case .rename(let name) = alteration.action {
             try require(.writer, table: name)
         }
+        if case .object(.alterMaterializedView(_, .rename(let name), _)) = change {
+            try require(.writer, table: name)
+        }
         if case .object(.renameView(_, let name, _)) = change { try require(.writer, table: name) }
     }
 

@@ -34,7 +34,11 @@ struct AlterTableRun: Sendable {
         case .options(let options):
             let values = options.map { (name: $0.name, text: $0.resolved(in: table.schema).value) }
             return try await objects.apply(.options(table: table.name, values))
-        case .column(let change): try await perform(change, on: current)
+        case .column(let change):
+            if change.name == nil {
+                await FollowingViews(sql: sql, relation: table.name).releaseUnusedColumns()
+            }
+            try await perform(change, on: current)
         case .retype(let retyping):
             try await ColumnTypeRun(objects: objects, retyping: retyping, name: name).perform()
         case .setDefault(let column, let expression):
@@ -156,7 +160,7 @@ struct AlterTableRun: Sendable {
         guard let expected = try await retrying(derive) else { return }
         try await objects.commitTransaction(
             before: expected.creation(), isCheckedFirst: isCheckedFirst)
-        try await TableRebuild(host: host).run(expected.name) { table in
+        try await TableRebuild(sql: sql).run(expected.name) { table in
             try await derive(TableAlteration(sql: sql, table: table))
                 ?? ProposedTable(rebuilding: table, table.schema.fields)
         }

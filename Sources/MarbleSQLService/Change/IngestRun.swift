@@ -123,7 +123,7 @@ package struct IngestRun: Sendable {
     }
 
     private func replace(_ produce: Producer) async throws -> Int64 {
-        let publication = TablePublication(host: sql.host, name: ingest.table, isReplacing: true)
+        let publication = TablePublication(sql: sql, name: ingest.table, isReplacing: true)
         // The stream can be read only once. Since nothing else is read, only a dropped staging table leads to a retry.
         var isRead = false
         return try await publication.run { stagingTable, _ in

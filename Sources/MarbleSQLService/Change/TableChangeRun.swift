@@ -102,7 +102,7 @@ struct TableChangeRun: Sendable {
             throw SQLService.tableExists(old.name, wanted: creation.table)
         }
         let publication = TablePublication(
-            host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing)
+            sql: sql, name: old?.name ?? creation.table, isReplacing: creation.isReplacing)
         let oldKeys: [String] = Array(foreignKeys.keys(of: publication.name).keys)
         var (newKeys, rowCount) = ([ForeignKey](), Int64(0))
         do {

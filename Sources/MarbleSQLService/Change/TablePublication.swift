@@ -6,9 +6,11 @@ internal import MarbleSQLSyntax
 /// Creates or replaces a table atomically: fills a hidden staging table, and then has one log entry give it its name. Readers
 /// see the old rows or the new ones, and a failure leaves the old table.
 struct TablePublication: Sendable {
-    let host: any SQLHost
+    let sql: SQLService
     let name: String
     let isReplacing: Bool
+
+    private var host: any SQLHost { sql.host }
 
     /// - Parameter fill: creates and fills the staging table, and returns how many rows it wrote. If it reads the table that is
     ///   replaced, and those rows change meanwhile, it is called again.
@@ -18,8 +20,10 @@ struct TablePublication: Sendable {
         var stagingTable: String?
         var isFilling: Bool = false
         let schema: String = host.database.catalog.objects.qualifiedName(ofStored: name).schema
+        let readers = FollowingViews(sql: sql, relation: name)
+        if isReplacing { await readers.releaseUnusedColumns() }
         do {
-            return try await host.autocommit { scope in
+            let rowCount = try await host.autocommit { scope in
                 if let earlier = stagingTable { await discard(earlier) }
                 let staged = StagingTable.name(RandomID.make())
                 stagingTable = staged
@@ -28,12 +32,19 @@ struct TablePublication: Sendable {
                 isFilling = false
                 try Task.checkCancellation()
                 try await checkExists(schema)
+                if isReplacing, !host.database.catalog.views.readers(of: name).isEmpty {
+                    try await host.linearize()
+                    try await readers.check(
+                        schema: try? host.database.catalog.outline(of: staged).schema)
+                }
                 // Other tables may change: the new table is a copy of their snapshot, and no write to them is lost.
                 let reads = try await scope.reads()?.only(name) ?? ReadSet(index: 0)
                 let publication = Commit.Publication(
                     stagingTable: staged, name: name, isReplacing: isReplacing)
                 return (rowCount, Commit(reads: reads, publication: publication))
             }.result
+            await readers.waitForRebuilds()
+            return rowCount
         } catch {
             guard let stagingTable else { throw error }
             await discard(stagingTable)

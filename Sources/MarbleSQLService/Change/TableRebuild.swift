@@ -5,7 +5,9 @@ internal import MarbleFlight
 /// Gives a table a definition that needs its rows to be written again. They are copied into a staging table, which then replaces
 /// the table, so their number isn't limited. If it is written or altered meanwhile, the copy is repeated while writes wait.
 struct TableRebuild: Sendable {
-    let host: any SQLHost
+    let sql: SQLService
+
+    private var host: any SQLHost { sql.host }
 
     /// - Parameter define: derives the new definition from the table, in each attempt. New columns get their defaults.
     func run(
@@ -13,7 +15,7 @@ struct TableRebuild: Sendable {
     ) async throws {
         // An older leader can't validate the table's options.
         try host.require(.sqlObjects, for: "this change copies table \"\(name)\", which")
-        let publication = TablePublication(host: host, name: name, isReplacing: true)
+        let publication = TablePublication(sql: sql, name: name, isReplacing: true)
         _ = try await publication.run { stagingTable, scope in
             let state: DatabaseState = try await scope.snapshot(of: [name])
             let table: DatabaseState.TableOutline = try scope.table(name)

@@ -46,6 +46,8 @@ struct ObjectChangeRun: Sendable {
         case .dropMaterializedView(let name, let ifExists, let isCascading):
             try await MaterializedViewRun(self).drop(
                 name, ifExists: ifExists, isCascading: isCascading)
+        case .alterMaterializedView(let name, let action, let ifExists):
+            try await MaterializedViewRun(self).alter(name, by: action, ifExists: ifExists)
         case .refreshMaterializedView(let name): try await MaterializedViewRun(self).refresh(name)
         case .refreshBuckets(let name, let range):
             try await MaterializedViewRun(self).refresh(name, in: range)
@@ -159,10 +161,18 @@ struct ObjectChangeRun: Sendable {
         if exists, ifExists == .keep { return }
         if let table { throw SQLService.tableExists(table.name, wanted: view.name) }
         if !exists { try TemporaryLimits.checkRoom(for: view.name, in: sql) }
+        let old =
+            ifExists == .replace ? database.catalog.objects.object(.view, named: view.name) : nil
+        let readers = old.map { FollowingViews(sql: sql, relation: $0.name) }
+        var object = try await ViewBinder(sql: sql).definition(of: view).object(named: view.name)
+        // Materialized views know it by this spelling.
+        if let old, database.catalog.views.all.contains(where: { $0.views.contains(old.name) }) {
+            object.name = old.name
+        }
+        try await readers?.check(definition: view)
         try await apply(
-            .define(
-                try await ViewBinder(sql: sql).definition(of: view).object(named: view.name),
-                isReplacing: ifExists == .replace),
+            .define(object, isReplacing: ifExists == .replace),
             ignoring: ifExists == .keep ? .objectExists : nil)
+        await readers?.waitForRebuilds()
     }
 }

@@ -124,6 +124,7 @@ struct ViewWait: Sendable {
     /// Whether a view may lack writes up to an index, given that its upstream views have them.
     private func lacksWrites(_ view: MaterializedView, upTo index: UInt64) -> Bool {
         guard let position = catalog.progress(of: view)?.position else { return true }
+        if position.staleMicroseconds != nil { return true }
         if position.index >= index, catalog.views.sourceViews(of: view).isEmpty { return false }
         return view.isVolatile && !view.readsClock
             ? catalog.hasSourceChanges(for: view, at: position)

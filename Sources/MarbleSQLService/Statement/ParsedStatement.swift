@@ -51,7 +51,9 @@ extension StatementTree {
             .object(.setWaitForViews):
             .reader
         case .object(.refreshMaterializedView): .reader
-        case .object(.dropMaterializedView), .object(.refreshBuckets): .admin
+        case .object(.dropMaterializedView), .object(.refreshBuckets),
+            .object(.alterMaterializedView):
+            .admin
         case .object(.sequence(let change)): change.onlyCreates ? .writer : .admin
         case .object(.createSchema(_, let ifExists)),
             .object(.createMaterializedView(_, let ifExists)),

@@ -24,6 +24,7 @@ struct ColumnTypeRun: Sendable {
         var old: ArrowField { table.schema.fields[position] }
         var new: ArrowField { schema.fields[position] }
         var isKey: Bool { table.primaryKey.contains(old.name) }
+        var isWidening: Bool { TypeWidening.allows(old, new) }
         var hasConversion: Bool { ArrowConversion(from: old.type, to: new.type) != nil }
         var conversion: CatalogChange { .alter(table, to: schema) }
     }
@@ -39,17 +40,25 @@ struct ColumnTypeRun: Sendable {
                 in: host.declaringTypes(of: ArrowSchema([plan.new]), table: name), table: name,
                 isAltered: true)
         }
-        if isConversion(plan) {
+        let readers = FollowingViews(sql: sql, relation: plan.table.name)
+        await readers.releaseUnusedColumns()
+        try await readers.check(schema: plan.schema)
+        // The replicas don't convert a column with an index or a constraint, a partition key, or a large table.
+        let needsCopy =
+            plan.isWidening && host.database.membersHave(.sqlObjects)
+            && (plan.table.partitionBy?.contains(plan.old.name) == true
+                || (try? plan.conversion.check(in: host.database)) == nil)
+        if isConversion(plan), !needsCopy {
             try await objects.commitTransaction(before: plan.conversion, isCheckedFirst: true)
             do {
-                if try await convert() { return }
+                if try await convert() { return await readers.waitForRebuilds() }
             } catch let error as FlightError where error.code == .invalidArgument && !plan.isKey {
                 // A value would change, and DuckDB decides whether it is rounded or refused.
             }
         }
         try await objects.commitTransaction(
             before: definition(plan).creation(), isCheckedFirst: true)
-        try await TableRebuild(host: host).run(plan.table.name) { table in
+        try await TableRebuild(sql: sql).run(plan.table.name) { table in
             guard let plan = try await self.plan(for: table) else {
                 throw FlightError(
                     .aborted,
@@ -160,12 +169,13 @@ struct ColumnTypeRun: Sendable {
         }
         // The copy tests the rows against the constraints again.
         let keepsValues: Bool =
-            retyping.kind == .cast && plan.old.declaredType?.isEnum == true
-            && plan.old.type == plan.new.type
+            retyping.kind == .cast
+            && (plan.isWidening
+                || plan.old.declaredType?.isEnum == true && plan.old.type == plan.new.type)
         guard keepsValues || !constrained.contains(column) else {
             throw refusal("a constraint or an index depends on it; remove that first")
         }
-        guard options.retention?.column != column else {
+        guard options.retention?.column != column || keepsValues else {
             throw refusal("it is the retention column; reset the option retention first")
         }
         guard retyping.kind != .field || plan.old.sqlDefault == nil else {

@@ -6,7 +6,7 @@ internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
 
-/// Runs `CREATE`, `DROP` and `REFRESH MATERIALIZED VIEW`. The caller has linearized.
+/// Runs `CREATE`, `ALTER`, `DROP` and `REFRESH MATERIALIZED VIEW`. The caller has linearized.
 struct MaterializedViewRun: Sendable {
     private let objects: ObjectChangeRun
 
@@ -158,6 +158,50 @@ struct MaterializedViewRun: Sendable {
         try await DependentViews(objects: objects).remove(views)
     }
 
+    // MARK: Altering
+
+    func alter(_ name: String, by action: SQLAlteration.Action, ifExists: Bool) async throws {
+        var view: MaterializedView
+        do { view = try sql.materializedView(name) } catch {
+            guard ifExists, error.reason == .objectNotFound else { throw error }
+            return
+        }
+        try sql.host.require(.viewPlans, for: "ALTER MATERIALIZED VIEW")
+        try withStatus { () throws(DatabaseError) in try catalog.views.checkUnreplaced(view) }
+        let table = AlterTableRun(objects: objects, name: view.name, parameters: nil)
+        guard case .options(let given) = action else {
+            _ = try await table.perform(action)
+            return
+        }
+        var replanner = try ViewReplanner(view, sql: sql)
+        let old = replanner.options
+        try replanner.options.apply(given)
+        let new = replanner.options
+        guard (new.isIncremental, new.freezeAfter) == (old.isIncremental, old.freezeAfter) else {
+            do { return try await build(replanner.compile(), .replace) } catch var error
+                as FlightError where !Self.passingCodes.contains(error.code)
+            {
+                error.message = sql.host.access.shown(error: error.message, of: view)
+                throw error
+            }
+        }
+        if !new.ofTable.isEmpty {
+            var values = new.ofTable.map { (name: $0.name, text: $0.value) }
+            if let period = values.first(where: { $0.name == "retention" }),
+                !values.contains(where: { $0.name == "retention_column" })
+            {
+                values.append(
+                    ("retention_column", period.text == nil ? nil : view.freeze?.bucketColumn))
+            }
+            try await objects.apply(.options(table: view.name, values))
+        }
+        guard
+            exchange(&view.intervalMilliseconds, with: new.intervalMilliseconds)
+                != new.intervalMilliseconds
+        else { return }
+        try await objects.apply(view.amendment, ignoring: nil)
+    }
+
     // MARK: Creating
 
     func create(_ statement: SQLMaterializedView, _ ifExists: SQLObjectChange.IfExists) async throws
@@ -166,21 +210,34 @@ struct MaterializedViewRun: Sendable {
         if ifExists == .keep, try await exists(statement.view.name) { return }
         let compiled = try await ViewCompiler(sql: sql).compile(
             statement, isReplacing: ifExists == .replace)
-        var view: MaterializedView = compiled.view
         try sql.host.access.require(
-            view.isReplacing ? .admin : .writer, table: view.name, writtenAs: statement.view.name,
-            for: "this statement")
+            compiled.view.isReplacing ? .admin : .writer, table: compiled.view.name,
+            writtenAs: statement.view.name, for: "this statement")
+        try await build(compiled, ifExists)
+    }
+
+    private func build(_ compiled: ViewCompiler.Compiled, _ ifExists: SQLObjectChange.IfExists)
+        async throws
+    {
+        var view: MaterializedView = compiled.view
         let old: MaterializedView? = view.isReplacing ? catalog.views.owner(of: view.name) : nil
-        if let old { try checkHistory(of: old, isKeptBy: compiled) }
+        let readers = FollowingViews(sql: sql, relation: view.name)
+        if let old {
+            try ViewProgram(old).checkFrozenBuckets(
+                of: sql.table(old.name), areKeptBy: compiled.program.plan, compiled.schema,
+                timeZone: compiled.program.timeZone)
+            await readers.releaseUnusedColumns()
+            try await readers.check(schema: compiled.schema)
+        }
         // A replacement on the same source takes its frozen buckets from its predecessor.
         if old?.freeze == nil || old?.sources.map(\.table) != view.sources.map(\.table) {
             try await refreshUpstream(ofNew: view)
-        } else if let old, catalog.views.sourceViews(of: old).isEmpty {
+        } else if let old, catalog.views.sourceViews(of: old).isEmpty, old.isOutdated != true {
             // Only a refresh counts the late rows that are pending. A view that fails can still be replaced.
             try? await sql.host.refresh(old)
         }
         do {
-            try await tables.create(compiled, as: statement)
+            try await tables.create(compiled)
             try await sql.host.linearize()
             let slots: Set<UInt16> = Set(
                 catalog.views.all.filter { $0.name != view.name }.map(\.slot))
@@ -194,6 +251,11 @@ struct MaterializedViewRun: Sendable {
         } catch {
             let isGone: Bool = await Task { [view] in await abandon(view) }.value
             guard catalog.views[id: view.id]?.isPublished != true else {
+                if catalog.progress(of: view)?.position.staleMicroseconds != nil {
+                    sql.notices?.add(
+                        "materialized view \"\(view.name)\" was replaced, but has its former rows until its next refresh"
+                    )
+                }
                 return await notify(of: compiled)
             }
             guard var named = error as? FlightError else { throw error }
@@ -208,6 +270,7 @@ struct MaterializedViewRun: Sendable {
                 reason: .outcomeUnknown, cause: named)
         }
         if let old { try? await tables.reconcileIndexes(of: old.sources) }
+        await readers.waitForRebuilds()
         await notify(of: compiled)
     }
 
@@ -226,37 +289,17 @@ struct MaterializedViewRun: Sendable {
         return (try? sql.table(name)) != nil || catalog.objects.object(.view, named: name) != nil
     }
 
-    /// The used columns can't change once the view is in the catalog, but may have changed before.
+    /// The view follows its columns once it is in the catalog, but they may have changed before.
     private func checkSources(of compiled: ViewCompiler.Compiled) throws {
         for source in compiled.view.sources {
             let schemas: [ArrowSchema?] = [
                 compiled.sources.first { $0.name == source.table }?.schema,
-                try sql.table(source.table).schema,
+                try? catalog.outline(of: source.table).schema,
             ]
             let fields: [[ArrowField]?] = schemas.map {
                 $0?.fields.filter { source.columns.contains($0.name) }
             }
             guard fields[0] == fields[1] else { throw StatementScope.altered(source.table) }
-        }
-    }
-
-    /// Throws if a replacement would lose frozen buckets.
-    private func checkHistory(of old: MaterializedView, isKeptBy new: ViewCompiler.Compiled) throws
-    {
-        let program: ViewProgram = try ViewProgram(old)
-        guard let earlier = program.plan?.freeze else { return }
-        let fields: [ArrowField] = try sql.table(old.name).schema.fields
-        guard let freeze = new.program.plan?.freeze, freeze.keepsFrozenBuckets(of: earlier),
-            program.timeZone == new.program.timeZone,
-            new.schema.fields[freeze.outputPosition].name == fields[earlier.outputPosition].name,
-            fields.allSatisfy({ field in
-                new.schema.fields.contains { $0.name == field.name && $0.type == field.type }
-            })
-        else {
-            throw FlightError(
-                .failedPrecondition,
-                "materialized view \"\(old.name)\" has frozen buckets, so its replacement must keep or shorten freeze_after, and keep the bucket, the time zone and all columns; to discard them, drop the view first"
-            )
         }
     }
 
@@ -270,9 +313,7 @@ struct MaterializedViewRun: Sendable {
         guard (try? await tables.reconcileIndexes(of: view.sources)) != nil,
             catalog.views[id: view.id] == nil
         else { return false }
-        for table in view.ownTables where catalog.hasTable(named: table) {
-            _ = try? await sql.host.apply(.drop(table: table))
-        }
+        await tables.discard(view)
         return true
     }
 }

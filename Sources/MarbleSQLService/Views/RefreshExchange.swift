@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleQuery
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import MarbleViews
@@ -39,10 +40,20 @@ final class RefreshExchange {
         }
     }
 
+    private func program() throws -> String {
+        let (view, cache) = (refresh.view, sql.resources.renamedPrograms)
+        guard !SourceNames(toCurrent: view.sources).isEmpty else { return view.plan }
+        if let known = cache[view.programID] { return known }
+        let text = try ViewProgram(view).jsonText
+        cache.insert(text, for: view.programID, cost: text.utf8.count)
+        return text
+    }
+
     private func opening(isLarge: Bool) async throws -> [FlightData] {
         let view = refresh.view
         var request = RefreshRequest(
-            viewID: view.id, program: view.plan, table: view.table, stageTables: view.stageTables,
+            viewID: view.programID, program: try program(), table: view.table,
+            stageTables: view.stageTables,
             sources: view.sources.map(\.table))
         request.isPartitioned = try refresh.state.outline(of: view.table).partitionBy != nil
         (request.expiryMicroseconds, request.isLarge) = (

@@ -66,12 +66,14 @@ struct RetentionRuleFinder {
                 ofColumn: position, continuing: paths)
         }
         // A full refresh has no plan. The original is a column with the same name, or else any that the query names.
-        let isCopied: Bool = view.sources.contains { $0.columns.contains(column) }
+        let isCopied: Bool = view.sources.contains {
+            ($0.original?.columns ?? $0.columns).contains(column)
+        }
         let query: String = program.views.map(\.query).joined(separator: " ").lowercased()
         var found: TimeLineage.Shifts = [:]
         for source in view.sources {
-            for name in source.columns
-            where isCopied ? name == column : query.contains(name.lowercased()) {
+            for (name, original) in zip(source.columns, source.original?.columns ?? source.columns)
+            where isCopied ? original == column : query.contains(original.lowercased()) {
                 found[source.table, default: [:]][name] = paths.unmeasured
             }
         }

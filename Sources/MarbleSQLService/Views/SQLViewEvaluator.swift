@@ -49,7 +49,10 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
     }
 
-    /// See `RollupEvaluator`.
+    package func replan(_ view: MaterializedView) async throws {
+        try await ViewReplanner(view, sql: sql).replan()
+    }
+
     package func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws
         -> CommitTime?
     {
@@ -89,8 +92,12 @@ package final class SQLViewEvaluator: ViewEvaluator {
         let (view, program): (MaterializedView, ViewProgram) = (
             refresh.view, try ViewProgram(refresh.view)
         )
-        let names: StatementNames = StatementNames(
-            views: try Self.hidingAddedColumns(from: program.views, in: refresh))
+        var names = StatementNames()
+        if !view.isIncremental {
+            names.views = try StoredQuery(view, program, objects: refresh.state.objects) {
+                try refresh.state.outline(of: $0).schema
+            }.current
+        }
         let workspace = ViewBuildWorkspace(
             refresh, sql: try sql.bound(to: names), timeZone: program.timeZone)
         func table(_ name: String) throws -> PlanRun.Table {
@@ -98,7 +105,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
         guard let plan = program.plan else {
             return try await workspace.replace(
-                view.table, with: "SELECT * FROM \(view.name.sqlName)")
+                view.table, with: "SELECT * FROM \(StoredQuery.name.sqlName)")
         }
         let cutoff = sql.host.database.catalog.sourceCutoff(of: view, at: .now)
         refresh.lateTimes = try await PlanRun(
@@ -110,23 +117,4 @@ package final class SQLViewEvaluator: ViewEvaluator {
             expiry: BucketExpiry(of: refresh, sourceCutoff: cutoff))
     }
 
-    /// Makes each star stand for the columns that the sources had when the view was created.
-    private static func hidingAddedColumns(from views: [SQLView], in refresh: ViewRefresh) throws
-        -> [SQLView]
-    {
-        guard !views.isEmpty else { return [] }
-        let narrowed: [String] = try refresh.view.sources.filter {
-            try refresh.state.outline(of: $0.table).schema.fields.count > $0.columns.count
-        }.map {
-            "\($0.table.sqlName) AS NOT MATERIALIZED (SELECT \($0.columns.map(\.sqlName).joined(separator: ", ")) FROM \($0.table.sqlName))"
-        }
-        return narrowed.isEmpty
-            ? views
-            : views.map {
-                var view: SQLView = $0
-                view.query =
-                    "WITH \(narrowed.joined(separator: ", ")) SELECT * FROM (\(view.query)\n)"
-                return view
-            }
-    }
 }

@@ -9,7 +9,22 @@ internal import NIOCore
 
 /// Checks and plans a materialized view, with the permissions of its creator. It changes nothing.
 struct ViewCompiler {
+    /// A query whose names are resolved.
+    struct Draft {
+        /// Its sources have all columns that the query may use.
+        var view: MaterializedView
+        /// The views that the query reads, and then the query, with the sources' original names.
+        var queries: [SQLView]
+        var schema: ArrowSchema
+        var options: ViewOptions
+        /// The view from whose definition it is derived.
+        var basis: MaterializedView?
+        /// Whether the frozen rows that it inherits are those that its query would have computed.
+        var hasSameResults: Bool
+    }
+
     struct Compiled {
+        var isPartitioned: Bool
         var view: MaterializedView
         var program: ViewProgram
         var schema: ArrowSchema
@@ -21,8 +36,16 @@ struct ViewCompiler {
 
     let sql: SQLService
 
-    private static let intervals: ClosedRange<Duration> =
-        .milliseconds(20) ... .seconds(30 * 86_400)
+    /// The view's time zone; nil for UTC.
+    private let timeZone: String?
+    /// See `SQLProcessClient.standIns`.
+    private let standIns: DatabaseState?
+
+    init(sql: SQLService) { self.init(sql: sql, timeZone: sql.session?.timeZone, standIns: nil) }
+
+    init(sql: SQLService, timeZone: String?, standIns: DatabaseState?) {
+        (self.sql, self.timeZone, self.standIns) = (sql, timeZone, standIns)
+    }
 
     private var catalog: SharedCatalog { sql.host.database.catalog }
 
@@ -32,8 +55,9 @@ struct ViewCompiler {
         var view: MaterializedView = MaterializedView(
             id: RandomID.make(), name: name, stagingTable: StagingTable.name(RandomID.make()))
         view.isReplacing = isReplacing
-        let freezeAfter: Duration? = try readOptions(of: statement, into: &view)
-        var names: StatementNames = try sql.resolver.names(ofNew: statement.view)
+        var options = ViewOptions(isPartitioned: statement.isPartitioned)
+        try options.apply(statement.options)
+        let names: StatementNames = try sql.resolver.names(ofNew: statement.view)
         let sources: [DatabaseState.TableOutline] = names.tables.compactMap { try? sql.table($0) }
         guard
             !(sources.map(\.name) + names.views.map(\.name)).contains(where: {
@@ -53,53 +77,124 @@ struct ViewCompiler {
         let all: String = "SELECT * FROM \(statement.view.name.sqlName)"
         let schema: ArrowSchema = try await sql.bound(to: names).process.storedSchema(
             of: "\(all) LIMIT 0")
-        // A named type may be dropped or replaced later.
-        names.views = names.views.map(sql.namedTypes.expanded(in:))
-        let bound: SQLProcessClient = try sql.bound(to: names).process
-        var program: ViewProgram = ViewProgram(views: names.views, timeZone: sql.session?.timeZone)
         (view.query, view.views) = (statement.view.query, names.views.dropLast().map(\.name))
-        names.views = []
-        let (process, isUpgraded) = (
-            try sql.bound(to: names).process, sql.host.database.membersHave(.viewPlans)
+        view.sources = sources.map { ViewSource(allOf: $0.name, $0.schema) }
+        // A named type may be dropped or replaced later, and so may an ordinary view in the query.
+        let draft = Draft(
+            view: view, queries: names.views.map(sql.namedTypes.expanded(in:)), schema: schema,
+            options: options,
+            hasSameResults: catalog.views.owner(of: name)?.query == view.query && view.views.isEmpty
         )
+        return try await complete(
+            draft, planned: plan(draft), sources: sources, creator: sql.host.access)
+    }
+
+    /// A client of the SQL process that sees the sources, and some views of them.
+    func process(with views: [SQLView] = []) throws -> SQLProcessClient {
+        SQLProcessClient(
+            sql: try sql.bound(to: StatementNames(views: views)), standIns: standIns,
+            timeZone: timeZone)
+    }
+
+    /// Plans a query, and finds the columns that it uses. The plan has the sources' current names.
+    ///
+    /// - Returns: for a full refresh, a plan that only yields the key, if there is one.
+    func plan(_ draft: Draft) async throws -> (view: MaterializedView, plan: ViewPlan?) {
+        var view = draft.view
+        (view.isIncremental, view.intervalMilliseconds) = (
+            draft.options.isIncremental, draft.options.intervalMilliseconds
+        )
+        let all = "SELECT * FROM \(draft.queries.last?.name.sqlName ?? "")"
+        let (process, bound) = try (process(), process(with: draft.queries))
+        let isUpgraded = isUpgraded(draft)
         let planner = try await planner(process, versionMax: isUpgraded ? 2 : 1)
+        var result: ViewPlan?
         if view.isIncremental {
             let types: [String] = try await columnTypes(of: all, by: bound)
-            let views = exchange(&program.views, with: [])
             var plan: ViewPlan
             do {
-                plan = try await self.plan(views, types: types, by: planner)
+                plan = try await self.plan(draft.queries, types: types, by: planner)
             } catch let error as FlightError where error.code == .unimplemented {
-                if !isUpgraded { try await checkVersion(of: views, types: types, process) }
+                if !isUpgraded { try await checkVersion(of: draft.queries, types: types, process) }
                 // That error recommends a full refresh.
                 try await checkFullRefresh(of: "\(all) LIMIT 0", by: bound)
                 throw error
             }
-            if let freezeAfter {
-                try await freeze(&plan, of: &view, after: freezeAfter, by: planner)
+            if let age = draft.options.freezeAfter {
+                try await freeze(&plan, of: &view, after: age, by: planner)
             }
-            if isUpgraded {
-                view.freeze?.bucketColumn = plan.freeze.map {
-                    schema.fields[$0.outputPosition].name
+            (view.isVolatile, result) = (plan.readsClock, plan)
+            view.sources = try plan.sources.map { table, columns in
+                guard
+                    let source = draft.view.sources.first(where: { $0.original?.table == table })?
+                        .using(columns),
+                    source.columns.count == columns.count
+                else {
+                    throw FlightError(
+                        .failedPrecondition,
+                        "the query no longer fits the columns of table \"\(table)\"; use CREATE OR REPLACE MATERIALIZED VIEW"
+                    )
                 }
-                plan = PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog))
-                if !statement.isPartitioned { plan.storeLastStageInView() }
+                return source
             }
-            view.isVolatile = plan.readsClock
+        } else {
+            view.isVolatile = try await planner.isVolatile(draft.queries.map(\.query))
+            result = try await keyPlan(of: all, draft.queries, by: planner, bound)
+            let (uses, planned) = (
+                draft.queries.map { SQLTableUse($0.query) }, view.isVolatile ? nil : result?.sources
+            )
+            let readsAll =
+                !isUpgraded || planned == nil && uses.contains(where: \.readsUnnamedColumns)
+            view.sources = Dictionary(view.sources.map { ($0.table, $0) }) { first, _ in first }
+                .values.map { source in
+                    guard !readsAll, let original = source.original else { return source }
+                    return source.using(
+                        original.columns.filter { column in
+                            planned.map { $0[original.table]?.contains(column) == true }
+                                ?? uses.contains { $0.mentions(column) }
+                        })
+                }
+        }
+        view.sources.sort { $0.table < $1.table }
+        let names = SourceNames(toCurrent: view.sources)
+        result?.rename(tables: names.table, columns: names.column)
+        if let freeze = result?.freeze {
+            view.freeze?.timeColumn = freeze.timeColumn
+            if isUpgraded {
+                view.freeze?.bucketColumn = draft.schema.fields[freeze.outputPosition].name
+            }
+        }
+        if !isUpgraded {
+            for number in view.sources.indices { view.sources[number].original = nil }
+        }
+        return (view, result)
+    }
+
+    /// A revision proves the feature while that of a member is unknown.
+    private func isUpgraded(_ draft: Draft) -> Bool {
+        draft.basis?.revision != nil || sql.host.database.membersHave(.viewPlans)
+    }
+
+    /// Adds what depends on the catalog: stages, keys, retention, and the relation to the view that it replaces.
+    func complete(
+        _ draft: Draft, planned: (view: MaterializedView, plan: ViewPlan?),
+        sources: [DatabaseState.TableOutline], creator: TableAccess
+    ) async throws -> Compiled {
+        var view = planned.view
+        let isUpgraded = view.sources.first.map { $0.original != nil } ?? isUpgraded(draft)
+        var program = ViewProgram(
+            views: view.isIncremental ? [] : draft.queries, timeZone: timeZone)
+        if isUpgraded { program.queries = view.isIncremental ? draft.queries : [] }
+        if view.isIncremental, var plan = planned.plan {
+            if isUpgraded {
+                plan = PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog))
+                if !draft.options.isPartitioned { plan.storeLastStageInView() }
+            }
             view.stageTables = StageSQL.all(of: plan).map { _ in StagingTable.name(RandomID.make())
             }
             program.plan = plan
-        } else {
-            view.isVolatile = try await planner.isVolatile(program.views.map(\.query))
         }
-        let used: [String: [String]] =
-            program.plan?.sources
-            ?? Dictionary(sources.map { ($0.name, $0.schema.fields.map(\.name)) }) { first, _ in
-                first
-            }
-        view.sources = used.sorted { $0.key < $1.key }.map {
-            MaterializedView.Source(table: $0, columns: $1)
-        }
+        let used = Dictionary(uniqueKeysWithValues: view.sources.map { ($0.table, $0.columns) })
         for table in sources {
             // The next write could give it a type.
             guard
@@ -113,51 +208,65 @@ struct ViewCompiler {
             )
         }
         var keys = ViewKeys(catalog)
+        let old = draft.basis ?? catalog.views.owner(of: view.name)
         if view.freeze != nil {
             // `EXPLAIN` shows the key, and needs no role for the view's name.
-            let inherits = isReplacing && sql.host.access.allows(.reader, table: name)
+            let inherits = view.isReplacing && sql.host.access.allows(.reader, table: view.name)
             program.frozenKey = inherits ? keys.frozenKey(ofNew: view) : []
-            if let old = catalog.views.owner(of: name),
-                let freeze = try? ViewProgram(old).plan?.freeze
-            {
-                // An ordinary view in the query may have been replaced.
-                let isSame = old.query == view.query && view.views.isEmpty
+            if let old, let freeze = try? ViewProgram(old).plan?.freeze {
                 program.plan?.freeze?.inheritedMicroseconds =
-                    isSame ? freeze.inheritedMicroseconds : CommitTime.now.microseconds
+                    draft.hasSameResults
+                    ? freeze.inheritedMicroseconds : CommitTime.now.microseconds
             }
         }
-        if !view.isIncremental,
-            let plan = try await keyPlan(of: all, program.views, by: planner, bound)
-        {
-            let sourceKeys = keys.sourceKeys(of: view)
+        if !view.isIncremental, let plan = planned.plan {
+            let sourceKeys = keys.sourceKeys(of: view).filter {
+                Set($0.value).isSubset(of: used[$0.key] ?? [])
+            }
             program.key = KeyDerivation.key(of: plan, sourceKeys: sourceKeys)
             if program.key != nil { program.sourceKeys = sourceKeys }
         }
-        view.plan = String(buffer: try ByteBuffer(json: program))
+        if let old, view.isReplacing, isUpgraded {
+            let keepsKey =
+                keys.key(of: old) == keys.key(of: view, program: program, schema: draft.schema)
+            // A rollup takes the old rows of its table for frozen buckets.
+            let acceptsRows =
+                view.freeze == nil || old.freeze != nil
+                || draft.basis != nil && old.isOutdated != true
+            view.succession = .init(
+                of: old, isDerived: draft.basis != nil, keepsKey: keepsKey,
+                keepsTable: keepsKey && acceptsRows && catalog.failure(of: old) == nil)
+        }
+        view.plan = String(
+            buffer: try ByteBuffer(json: SourceNames(toOriginal: view.sources).applied(to: program))
+        )
         let rules: [RetentionRule] = try await RetentionRuleFinder(
-            catalog: catalog, process: sql.bound(to: names).process
+            catalog: catalog, process: process()
         ).rules(of: view, program: program)
-        if sql.host.database.membersHave(.rollupRules), let plan = program.plan {
-            record(rules, in: &view, isAdditive: plan.isAdditive)
+        if isUpgraded || sql.host.database.membersHave(.rollupRules), let plan = program.plan {
+            record(rules, in: &view, isAdditive: plan.isAdditive) {
+                draft.basis?.freeze?.yields(to: $0) ?? !creator.allows(.writer, table: $0)
+            }
         }
         let compiled: Compiled = Compiled(
-            view: view, program: program,
-            schema: try addingRetention(of: statement, view, to: schema), sources: sources,
-            retentionRules: rules)
-        try checkRetention(for: compiled)
+            isPartitioned: draft.options.isPartitioned, view: view, program: program,
+            schema: try schemaWithOptions(of: draft, view), sources: sources, retentionRules: rules)
+        // An existing rollup reports a conflict when it is refreshed.
+        if draft.basis?.freeze == nil { try checkRetention(for: compiled) }
         return compiled
     }
 
-    /// Adds the retention of a rollup's buckets to its table's metadata. By default, a replacement keeps that of its predecessor.
-    private func addingRetention(
-        of statement: SQLMaterializedView, _ view: MaterializedView, to schema: ArrowSchema
-    ) throws -> ArrowSchema {
-        let given = statement.tableOptions.applied(to: schema).metadata
+    /// The schema of the view's table. By default, a replacement keeps the retention of its predecessor.
+    private func schemaWithOptions(of draft: Draft, _ view: MaterializedView) throws -> ArrowSchema
+    {
+        let schema = draft.options.ofTable.applied(to: draft.schema)
+        let given = schema.metadata
         let (periodKey, columnKey) = (
             TableOptions.Name.retention.metadataKey, TableOptions.Name.retentionColumn.metadataKey
         )
         let inherits =
-            view.isReplacing && view.freeze != nil && catalog.views.owner(of: view.name) != nil
+            draft.basis == nil && view.isReplacing && view.freeze != nil
+            && catalog.views.owner(of: view.name) != nil
         let inherited = inherits ? (try? sql.table(view.name))?.options.texts[.retention] : nil
         guard let text = given[periodKey] ?? inherited else { return schema }
         guard let period = OptionQuantity.duration(text) else {
@@ -166,7 +275,7 @@ struct ViewCompiler {
                 "the option retention is \(String(text.prefix(64)).sqlText); specify an interval such as '30 days'"
             )
         }
-        if view.freeze != nil {
+        if view.freeze != nil, !isUpgraded(draft) {
             try sql.host.require(.viewPlans, for: "the retention of a materialized view")
         }
         let column = given[columnKey] ?? view.freeze?.bucketColumn ?? ""
@@ -192,12 +301,12 @@ struct ViewCompiler {
 
     /// Stores in a rollup's definition what it requires of retention, and whether its creator may require that.
     private func record(
-        _ rules: [RetentionRule], in view: inout MaterializedView, isAdditive: Bool
+        _ rules: [RetentionRule], in view: inout MaterializedView, isAdditive: Bool,
+        isReadOnly: (String) -> Bool
     ) {
         guard var freeze = view.freeze else { return }
-        let readOnly: [String] = Set(catalog.views.dependencies(of: view)).filter {
-            !sql.host.access.allows(.writer, table: $0)
-        }.sorted()
+        let readOnly: [String] = Set(catalog.views.dependencies(of: view)).filter(isReadOnly)
+            .sorted()
         if !rules.isEmpty { freeze.retentionRules = rules }
         if !readOnly.isEmpty {
             freeze.readOnlyRelations = readOnly
@@ -234,47 +343,15 @@ struct ViewCompiler {
             """
     }
 
-    /// Returns `freeze_after`.
-    private func readOptions(of statement: SQLMaterializedView, into view: inout MaterializedView)
-        throws -> Duration?
-    {
-        func refusal(_ name: String, _ expected: String) -> FlightError {
-            FlightError(
-                .invalidArgument,
-                "the option \(name) is \(String((statement[option: name] ?? "").prefix(64)).sqlText); specify \(expected)"
-            )
-        }
-        let mode: String = statement[option: "refresh"]?.lowercased() ?? "incremental"
-        guard mode == "incremental" || mode == "full" else {
-            throw refusal("refresh", "'incremental' or 'full'")
-        }
-        view.isIncremental = mode == "incremental"
-        if let text = statement[option: "refresh_interval"] {
-            guard let interval = OptionQuantity.duration(text), Self.intervals.contains(interval)
-            else {
-                throw refusal("refresh_interval", "an interval from '20 milliseconds' to '30 days'")
-            }
-            view.intervalMilliseconds = UInt32((interval / .milliseconds(1)).rounded())
-        }
-        guard let text = statement[option: "freeze_after"] else { return nil }
-        guard view.isIncremental else {
-            throw refusal("refresh", "'incremental', which freeze_after requires")
-        }
-        guard let age = OptionQuantity.duration(text) else {
-            throw refusal("freeze_after", "an interval such as '7 days'")
-        }
-        return age
-    }
-
     private func planner(_ process: SQLProcessClient, versionMax: Int) async throws -> ViewPlanner {
         let run: TextQuery = { try await process.texts(of: $0) }
         let functions =
             if let known = sql.resources.functions.withLockedValue({ $0 }) { known } else {
-                try await FunctionCatalog(run)
+                try await FunctionCatalog { [sql] in try await sql.process.texts(of: $0) }
             }
         sql.resources.functions.withLockedValue { $0 = functions }
         return ViewPlanner(
-            functions: functions, timeZone: sql.session?.timeZone,
+            functions: functions, timeZone: timeZone,
             versionMax: versionMax, run: run)
     }
 
@@ -299,7 +376,7 @@ struct ViewCompiler {
             return try await planner.plan(
                 views.last?.query ?? "", types: types,
                 views: views.dropLast().map { ($0.name, $0.aliases, $0.query) }
-            ) { try? sql.table($0).name }
+            ) { try? (standIns?.outline(of: $0) ?? sql.table($0)).name }
         } catch let error as UnsupportedConstruct {
             construct = error.construct
         } catch let error as FlightError where error.code == .invalidArgument {

@@ -13,7 +13,7 @@ struct ViewTables: Sendable {
 
     private var host: any SQLHost { sql.host }
 
-    func create(_ compiled: ViewCompiler.Compiled, as statement: SQLMaterializedView) async throws {
+    func create(_ compiled: ViewCompiler.Compiled) async throws {
         func create(
             _ table: String, _ columns: ArrowSchema, key: [String], indexes: [[String]],
             isOrdered: Bool = false
@@ -22,7 +22,7 @@ struct ViewTables: Sendable {
         {
             var schema: ArrowSchema = try host.declaringTypes(
                 of: columns, table: compiled.view.name)
-            if statement.isPartitioned, !isOrdered {
+            if compiled.isPartitioned, !isOrdered {
                 schema = try (key.isEmpty ? SQLPartitionKey.keyless : .columns([key[0]])).applied(
                     to: schema, primaryKey: key)
             }
@@ -30,7 +30,7 @@ struct ViewTables: Sendable {
             for columns in Self.indexable(indexes, in: schema) {
                 try await add(
                     TableIndex(
-                        name: "marble_rows_" + RandomID.make().suffix(12).lowercased(),
+                        name: TableIndex.viewRowsPrefix + RandomID.make().suffix(12).lowercased(),
                         columns: columns), to: table)
             }
         }
@@ -40,16 +40,25 @@ struct ViewTables: Sendable {
         let identity: [Int] =
             program.plan.map { PlanAccess($0).identifyingPositions(primaryKeys: keys) } ?? []
         try await create(
-            compiled.view.stagingTable, statement.tableOptions.applied(to: schema), key: [],
+            compiled.view.stagingTable, schema, key: [],
             indexes: [identity.map { schema.fields[$0].name }])
         let stages: [StageSQL] = program.plan.map { StageSQL.all(of: $0) } ?? []
         for (number, stage) in stages.enumerated() {
             try await create(
-                compiled.view.stageTables[number], sql.process.storedSchema(of: stage.definition),
+                compiled.view.stageTables[number],
+                SQLProcessClient(sql: sql, timeZone: program.timeZone).storedSchema(
+                    of: stage.definition),
                 key: stage.primaryKey,
                 indexes: program.lookups(in: .stage(number))
                     + (stage.isOrdered ? [] : [stage.primaryKey.dropLast()]),
                 isOrdered: stage.isOrdered)
+        }
+    }
+
+    /// Drops the tables of a view that isn't in the catalog. Those of one that is can't be dropped.
+    func discard(_ view: MaterializedView) async {
+        for table in view.ownTables where host.database.catalog.hasTable(named: table) {
+            _ = try? await host.apply(.drop(table: table))
         }
     }
 
@@ -79,7 +88,9 @@ struct ViewTables: Sendable {
                     to: name)
             }
             for index in table.options.indexes
-            where index.name.hasPrefix(Self.lookupPrefix) && !needed.contains(index.columns) {
+            where index.name.hasPrefix(Self.lookupPrefix)
+                && !needed.contains(where: { Set($0) == Set(index.columns) })
+            {
                 // Another statement may have dropped it.
                 _ = try? await host.apply(.index(table: name, IndexChange(.dropIndex, index)))
             }
@@ -88,9 +99,9 @@ struct ViewTables: Sendable {
 
     /// Each `REFRESH` checks the indexes, and decoding the plans would be a large part of its cost.
     private func lookups(of view: MaterializedView, in source: String) throws -> [[String]] {
-        if let known = sql.resources.viewLookups[[view.id, source]] { return known }
+        if let known = sql.resources.viewLookups[[view.programID, source]] { return known }
         let lookups = try ViewProgram(view).lookups(in: .source(source))
-        sql.resources.viewLookups.insert(lookups, for: [view.id, source])
+        sql.resources.viewLookups.insert(lookups, for: [view.programID, source])
         return lookups
     }
 

@@ -102,6 +102,7 @@ struct DefinitionReader {
             try input.expectEnd(of: "REFRESH MATERIALIZED VIEW")
             return range.map { .refreshBuckets(name, $0) } ?? .refreshMaterializedView(name)
         }
+        if input.skip("ALTER", "MATERIALIZED", "VIEW") { return try alterMaterializedView() }
         return try input.skip("ALTER", "VIEW") ? alterView() : SettingReader(input: input).read()
     }
 
@@ -165,6 +166,25 @@ struct DefinitionReader {
         let other = try path.renamed(name, to: takeViewName())
         try input.expectEnd(of: "ALTER VIEW … RENAME TO")
         return .renameView(name, to: other, ifExists: ifExists)
+    }
+
+    private func alterMaterializedView() throws(SQLError) -> SQLObjectChange {
+        let (ifExists, name) = (input.skip("IF", "EXISTS"), try path.existing(takeViewName()))
+        if input.skip("RENAME", "TO") {
+            let other = try path.renamed(name, to: takeViewName())
+            try input.expectEnd(of: "ALTER MATERIALIZED VIEW … RENAME TO")
+            return .alterMaterializedView(name, .rename(to: other), ifExists: ifExists)
+        }
+        let rest = input.rest
+        guard let action = try TableClauses(input: input).action(SQLMaterializedView.optionNames),
+            case .options = action
+        else {
+            throw .unsupported(
+                "ALTER MATERIALIZED VIEW … \(rest)",
+                "its actions are SET (…), RESET (…) and RENAME TO; use CREATE OR REPLACE MATERIALIZED VIEW for other changes"
+            )
+        }
+        return .alterMaterializedView(name, action, ifExists: ifExists)
     }
 
     private func takeViewName() throws(SQLError) -> [String] {

@@ -2,9 +2,9 @@
 package struct SQLMaterializedView: Sendable, Equatable {
     package var view: SQLView
     package var isPartitioned: Bool
-    private var options: [SQLTableOption]
+    package private(set) var options: [SQLTableOption]
 
-    private static let tableOptionNames: [String] = [
+    package static let tableOptionNames: [String] = [
         "keep_changes", "keep_changes_bytes", "compression", "retention", "retention_column",
     ]
     static let optionNames: [String] =
@@ -20,10 +20,4 @@ package struct SQLMaterializedView: Sendable, Equatable {
         (self.view, isPartitioned, self.options) = (view, key != nil, options)
     }
 
-    /// Those that apply to the view's table.
-    package var tableOptions: [SQLTableOption] {
-        options.filter { Self.tableOptionNames.contains($0.name) }
-    }
-
-    package subscript(option name: String) -> String? { options.first { $0.name == name }?.value }
 }

@@ -32,7 +32,8 @@ struct TableClauses {
     }
 
     /// An action of `ALTER TABLE` that sets or resets the partition key or options; nil for another action.
-    func action() throws(SQLError) -> SQLAlteration.Action? {
+    func action(_ names: [String] = SQLTableOption.names) throws(SQLError) -> SQLAlteration.Action?
+    {
         let isSet = input.skip("SET")
         guard isSet || input.skip("RESET") else { return nil }
         if input.skip("PARTITIONED", "BY") { return try partitioning(by: [], isSet: isSet) }
@@ -42,7 +43,9 @@ struct TableClauses {
             return try partitioning(by: items, isSet: isSet)
         }
         var options: [SQLTableOption] = []
-        for item in items { try options.add(SQLTableOption(item, in: tokens, hasValue: isSet)) }
+        for item in items {
+            try options.add(SQLTableOption(item, in: tokens, hasValue: isSet, among: names))
+        }
         try expectEnd(after: "the options")
         return .options(options)
     }

@@ -17,7 +17,7 @@ package struct SQLResolvedText: Sendable {
     private typealias Replacement = SQLTokens.Replacement
 
     /// These take the name of a table as their first argument.
-    private static let tableArgumentFunctions: Set<String> = [
+    static let tableArgumentFunctions: Set<String> = [
         "query_table", "histogram", "histogram_values",
     ]
 

@@ -36,7 +36,7 @@ package struct SQLColumnUse {
 }
 
 extension SQLTokens {
-    fileprivate func selectsUnnamedColumns(_ position: Int) -> Bool {
+    func selectsUnnamedColumns(_ position: Int) -> Bool {
         guard isSymbol(position, "*") else {
             return isWord(position, "COLUMNS") || isSymbol(position, "#")
         }

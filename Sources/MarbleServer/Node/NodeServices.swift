@@ -133,5 +133,3 @@ final class NodeServices: Sendable {
 }
 
 extension NameSessions: SessionPort {}
-
-extension SQLViewEvaluator: RollupEvaluator {}

@@ -200,7 +200,8 @@ struct SystemFlightRows {
                 .uint(status.examinedRowCount), .uint(position.refreshCount),
                 .uint(position.buildCount), .uint(position.ignoredChangeCount),
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
-                .text(view.query), key, position.clockMicroseconds.map(ArrowValue.int),
+                .text(StoredQuery.shown(of: view, in: sources.database.catalog)), key,
+                position.clockMicroseconds.map(ArrowValue.int),
                 version, start, end,
             ]
         }

@@ -17,7 +17,7 @@ package struct Freeze: Codable, Sendable {
     var bucket: String
     /// The view's column that has the bucket.
     package var outputPosition: Int
-    var microseconds: Int64
+    package var microseconds: Int64
     /// The longest that a bucket can be.
     package var bucketSeconds: Double
     /// Another query has computed the buckets that were frozen at this time, in microseconds since 1970.

@@ -162,6 +162,20 @@ package struct ViewPlan: Codable, Sendable {
         }
     }
 
+    /// Gives the sources and their columns other names.
+    package mutating func rename(
+        tables: (String) -> String, columns: (_ table: String, _ column: String) -> String
+    ) {
+        if let table = sources.keys.first, let column = freeze?.timeColumn {
+            freeze?.timeColumn = columns(table, column)
+        }
+        for node in operators.indices {
+            guard case .source(let table, let names) = self[node].kind else { continue }
+            operators[node].kind = .source(
+                table: tables(table), names: names.mapValues { columns(table, $0) })
+        }
+    }
+
     /// The names of the columns that it reads, by table.
     package var sources: [String: [String]] {
         var sources: [String: [String]] = [:]

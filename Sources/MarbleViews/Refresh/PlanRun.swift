@@ -49,9 +49,13 @@ package struct PlanRun {
         var rows: String = sql.rows(of: plan.root)
         var late: [Int64] = []
         if let history, let freeze = plan.freeze, let source = plan.sources.keys.first {
+            // A predecessor can have narrower types.
+            let frozen = OperatorSQL.select(
+                columns.map { "CAST(\($0) AS \(plan.type(of: $0))) AS \($0)" }, weight: "1",
+                from: "(\(stored(in: history.table)))")
             let comparison = FrozenComparison(sql: sql, freeze: freeze)
             let query = comparison.lateTimes(
-                in: source, stored: stored(in: history.table), frozenAt: history.microseconds,
+                in: source, stored: frozen, frozenAt: history.microseconds,
                 expiry: expiry)
             let times: [[String?]]
             do { times = try await workspace.texts(of: query) } catch {
@@ -66,7 +70,7 @@ package struct PlanRun {
                 "\(columns[freeze.outputPosition]) < (\(freeze.firstOpenBucket(at: "\(history.microseconds)", in: plan)))"
             rows =
                 [
-                    "SELECT * FROM (\(stored(in: history.table))) WHERE \(isFrozen)",
+                    "SELECT * FROM (\(frozen)) WHERE \(isFrozen)",
                     "SELECT * FROM (\(rows)) WHERE (\(isFrozen)) IS NOT TRUE",
                 ].unionAll
         }

@@ -1,6 +1,7 @@
 package import MarbleArrow
 import MarbleArrowNIO
 import MarbleEnvironment
+import MarbleQuery
 package import MarbleRaft
 package import MarbleReplication
 package import MarbleStore
@@ -219,7 +220,30 @@ package final class CommandBuilder: Sendable {
         let definition = try TableDefinition(
             name: other, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
         return CommandEncoder.redefineTable(
-            id: table.writeID, definition, sources: [], defaults: ByteBuffer())
+            id: table.writeID, definition, sources: [], defaults: ByteBuffer(),
+            isFollowed: isFollowed(changeOf: table.name))
+    }
+
+    /// Whether the command for a change of a table gets the flag that lets views follow it. Release 0.4.0 stops at that flag.
+    private func isFollowed(changeOf table: String) -> Bool {
+        let views = catalog.views
+        return (views.owner(of: table) != nil || !views.readers(of: table).isEmpty)
+            && features.contains(.viewPlans)
+    }
+
+    /// The same for a change of a catalog object.
+    func isFollowed(_ change: ObjectChange) -> Bool {
+        guard case .define(let object, _) = change else { return false }
+        if object.kind == .materializedView,
+            let view = MaterializedView(jsonText: object.definition)
+        {
+            // These members prove that all nodes have the feature.
+            return view.revision != nil || view.succession != nil
+        }
+        return object.kind == .view && features.contains(.viewPlans)
+            && catalog.views.all.flatMap(\.views).contains {
+                $0.caseFolded == object.name.caseFolded
+            }
     }
 
     /// A rename, preceded by a write without rows. The table then counts as changed, also in snapshots, so a write with
@@ -308,12 +332,18 @@ package final class CommandBuilder: Sendable {
             }
             primaryKey.append(schema.fields[position].name)
         }
+        let onlyAdds =
+            sources.starts(with: table.schema.fields.indices.map(Optional.some))
+            && zip(table.schema.fields, schema.fields).allSatisfy {
+                $0.name == $1.name && TypeWidening.isSame($0, $1)
+            }
+        let isFollowed = !onlyAdds && isFollowed(changeOf: table.name)
         do throws(DatabaseError) {
             try table.options.check(
                 isKeptBy: schema, sources: sources, from: table.schema, table: name)
         } catch {
             // The obstacle may be an index that exists only for a view.
-            try ViewGuard(catalog: catalog.current).checkColumns(
+            try ViewGuard(catalog: catalog.current, isFollowed: isFollowed).checkColumns(
                 of: table, becoming: schema.withoutDictionaries, sources: sources)
             throw error
         }
@@ -353,7 +383,7 @@ package final class CommandBuilder: Sendable {
             CommandEncoder.redefineTable(
                 id: table.writeID, definition, sources: sources,
                 defaults: try defaults?.stream() ?? ByteBuffer(),
-                as: keepsRows ? .changeColumns : .redefineTable)
+                as: keepsRows ? .changeColumns : .redefineTable, isFollowed: isFollowed)
         }
     }
 
@@ -387,7 +417,8 @@ package final class CommandBuilder: Sendable {
         return CommandEncoder.publishTable(
             PublishTableCommand(
                 tableID: staged.writeID, name: publication.name,
-                isReplacing: publication.isReplacing))
+                isReplacing: publication.isReplacing,
+                isFollowed: isFollowed(changeOf: publication.name)))
     }
 
     /// A proposal that defines, renames or drops a catalog object.
@@ -400,9 +431,10 @@ package final class CommandBuilder: Sendable {
         }
         try CatalogObject(kind: change.subject.kind, name: change.subject.name).check()
         guard case .define(let object, false) = change, object.kind == .materializedView else {
-            return CommandEncoder.changeObject(change)
+            return CommandEncoder.changeObject(change, isFollowed: isFollowed(change))
         }
-        return CommandEncoder.changeObject(change, positionLimits: positionLimits(for: []))
+        return CommandEncoder.changeObject(
+            change, positionLimits: positionLimits(for: []), isFollowed: isFollowed(change))
     }
 
     /// Both kinds of limits have the same effect until the shared budget is exhausted. The shared ones are preferred

@@ -108,7 +108,7 @@ struct WriteFootprint: Sendable {
         case .definition: if let id { add(definitionOf: id, catalog) }
         case .name: if let name { effects.append(.name(name)) }
         case .contents:
-            if case .changeObject(let change, _) = command, let prefix = change.droppedContents {
+            if case .changeObject(let change, _, _) = command, let prefix = change.droppedContents {
                 effects.append(.names(prefix))
             }
         }

@@ -55,8 +55,10 @@ package struct SourceChanges: Sendable {
             let (current, next) = journal.segment(after: index)
             guard let segment = catalog.byID[current.tableID],
                 case let stored = JournalColumns(ofSegment: segment.schema),
-                case let positions = source.columns.compactMap(stored.table.index(of:)),
-                positions.count == columnCount
+                case let positions = source.columns(after: index).compactMap(
+                    stored.table.index(of:)),
+                positions.count == columnCount, stored.keyPositions.isEmpty != isKeyed,
+                zip(positions, fields).allSatisfy({ stored.table.fields[$0].type.matches($1.type) })
             else {
                 isComplete = false
                 return

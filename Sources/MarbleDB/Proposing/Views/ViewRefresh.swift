@@ -10,6 +10,10 @@ package protocol ViewEvaluator: Sendable {
     /// Writes what makes the view equal its query on the refresh's snapshot.
     func evaluate(_ refresh: ViewRefresh) async throws
 
+    /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
+    func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
+    /// Plans an outdated view again, and either amends its definition or defines its replacement.
+    func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
     func blocking(_ body: () async throws -> Void) async throws
 }

@@ -33,7 +33,8 @@ extension CommandSummary {
             table = catalog.journal(expiry.journalID)?.key
         }
         var viewID: String?
-        if case .changeObject(let change, _) = command, change.subject.kind == .materializedView {
+        if case .changeObject(let change, _, _) = command, change.subject.kind == .materializedView
+        {
             (viewID, table) = (name, change.materializedView(in: catalog.views)?.name)
         }
         return CommandSummary(

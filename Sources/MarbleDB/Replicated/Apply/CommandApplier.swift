@@ -89,7 +89,11 @@ final class CommandApplier: Sendable {
         throws(DatabaseError) -> AppliedOutcome
     {
         let index: RaftIndex = entry.index
-        try ViewGuard(catalog: catalog.current).check(command)
+        try ViewGuard(catalog: catalog.current, isFollowed: command.isFollowed).check(command)
+        let follower =
+            command.isFollowed
+            ? ViewFollower(before: catalog.current, index: index, time: rows.journal.entryTime)
+            : nil
         catalog.withLock { $0.versions.entryIndex = index }
         if command.operation.traits.footprint == .definition, let id = command.head.tableID,
             let table = catalog.withLock({ $0.byID[id] })
@@ -133,8 +137,8 @@ final class CommandApplier: Sendable {
             storage.files?.prefetch { try? preparation?.run() }
         case .changeColumns(let command): try columns.change(command, at: index)
         case .addColumns(let command): try columns.add(command, at: index)
-        case .changeObject(let change, let limits):
-            try objects.apply(change, positionLimits: limits, at: index)
+        case .changeObject(let change, let limits, let isFollowed):
+            try objects.apply(change, positionLimits: limits, isFollowed: isFollowed, at: index)
         case .setLayout(let layout): try shards.setLayout(layout)
         case .setMemtableScale(let scale): try shards.setMemtableScale(scale)
         case .adoptShards(let adopted, let nodeID):
@@ -154,7 +158,17 @@ final class CommandApplier: Sendable {
         case .unpin(let pinned): pins.unpin(pinned)
         }
         if let dependents { catalog.withLock { dependents.follow(in: &$0, at: index) } }
+        if let follower {
+            endSubscriptions(of: catalog.withLock { follower.follow(command, in: &$0) }, at: index)
+        }
         return AppliedOutcome(index: index, term: entry.term, rowCount: count)
+    }
+
+    /// A keyed subscriber relies on the key that its view had when it subscribed.
+    private func endSubscriptions(of views: [MaterializedView], at index: RaftIndex) {
+        for table in views.compactMap({ catalog.current.byName[$0.table] }) {
+            state.changeFeed.endKeyedSubscriptions(of: table.writeID, .replaced(index))
+        }
     }
 
 }

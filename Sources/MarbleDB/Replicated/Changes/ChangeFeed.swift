@@ -343,6 +343,12 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    func endKeyedSubscriptions(of tableID: UInt64, _ error: ChangeFeedError) {
+        state.withLock { state in
+            Self.end(&state, error) { $0.tableID == tableID && $0.comparedIndex != nil }
+        }
+    }
+
     /// Ends all subscriptions.
     func endAll(_ error: ChangeFeedError) {
         state.withLock { Self.end(&$0, error) { _ in true } }

@@ -37,7 +37,17 @@ enum Command {
     case prepareUnique(tableID: UInt64, OptionChange)
     case expireRows(tableID: UInt64, CommitTime)
     case rewriteRuns(tableID: UInt64, [RunAddress])
-    case changeObject(ObjectChange, PositionLimits)
+    case changeObject(ObjectChange, PositionLimits, isFollowed: Bool)
+
+    /// Whether materialized views follow it, instead of preventing it.
+    var isFollowed: Bool {
+        switch self {
+        case .redefineTable(let command), .changeColumns(let command): command.isFollowed
+        case .publishTable(let command): command.isFollowed
+        case .changeObject(_, _, let isFollowed): isFollowed
+        default: false
+        }
+    }
 
     /// The writes that it consists of.
     var writes: [WriteCommand] {
@@ -77,7 +87,7 @@ enum Command {
         case .setLayout: (.setLayout, nil, nil)
         case .setMemtableScale: (.setMemtableScale, nil, nil)
         case .adoptShards: (.adoptShards, nil, nil)
-        case .changeObject(let change, _): (change.operation, nil, change.subject.name)
+        case .changeObject(let change, _, _): (change.operation, nil, change.subject.name)
         }
     }
 }
@@ -180,6 +190,7 @@ struct PublishTableCommand {
     var name: String
     /// Whether a table with that name is dropped in the same step.
     var isReplacing: Bool
+    var isFollowed: Bool = false
 }
 
 /// Another name, or other columns, for a table and the rows that it has.
@@ -194,6 +205,7 @@ struct RedefineTableCommand {
     var sources: [Int?]
     /// What the rows that are there get in the new columns: one row, whose columns have their names. Nil for nulls.
     var defaults: ArrowRecordBatch?
+    var isFollowed: Bool = false
 }
 
 /// Types for columns of a table that had none so far.

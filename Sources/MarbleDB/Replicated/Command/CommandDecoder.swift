@@ -23,6 +23,8 @@ enum CommandDecoder {
         var header: Range<Int>
         var body: Range<Int>
 
+        var isFollowed: Bool { layout & CommandFormat.followedFlag != 0 && !operation.isWrite }
+
         var hasPieces: Bool { operation.isWrite && layout & CommandFormat.piecesFlag != 0 }
 
         /// Whether it is a whole batch without a session or a condition.
@@ -130,12 +132,15 @@ enum CommandDecoder {
             guard limits == .shared || change.subject.kind == .materializedView else {
                 throw unknownField(in: prefix)
             }
-            return .changeObject(change, limits)
+            guard !prefix.isFollowed || [.view, .materializedView].contains(change.subject.kind)
+            else { throw unknownField(in: prefix) }
+            return .changeObject(change, limits, isFollowed: prefix.isFollowed)
         case .publishTable:
             return .publishTable(
                 PublishTableCommand(
                     tableID: prefix.tableID, name: try text(bytes, prefix.text),
-                    isReplacing: prefix.layout & CommandFormat.replacesFlag != 0))
+                    isReplacing: prefix.layout & CommandFormat.replacesFlag != 0,
+                    isFollowed: prefix.isFollowed))
         }
     }
 
@@ -461,7 +466,8 @@ enum CommandDecoder {
         }
         return RedefineTableCommand(
             tableID: prefix.tableID, name: name, primaryKey: primaryKey,
-            schemaMessage: try slice(payload, prefix.header), sources: sources, defaults: defaults)
+            schemaMessage: try slice(payload, prefix.header), sources: sources, defaults: defaults,
+            isFollowed: prefix.isFollowed)
     }
 
     static func slice(

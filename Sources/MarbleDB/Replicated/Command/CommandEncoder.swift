@@ -104,11 +104,18 @@ enum CommandEncoder {
     static func publishTable(_ command: PublishTableCommand) -> ByteBuffer {
         encode(
             .publishTable, id: command.tableID,
-            layout: command.isReplacing ? CommandFormat.replacesFlag : 0,
+            layout: (command.isReplacing ? CommandFormat.replacesFlag : 0)
+                | flag(isFollowed: command.isFollowed),
             text: ByteBuffer(string: command.name))
     }
 
-    static func changeObject(_ change: ObjectChange, positionLimits: PositionLimits = .shared)
+    private static func flag(isFollowed: Bool) -> UInt8 {
+        isFollowed ? CommandFormat.followedFlag : 0
+    }
+
+    static func changeObject(
+        _ change: ObjectChange, positionLimits: PositionLimits = .shared, isFollowed: Bool = false
+    )
         -> ByteBuffer
     {
         let (layout, body): (UInt8, String) =
@@ -120,7 +127,8 @@ enum CommandEncoder {
             }
         let (kind, name): (CatalogObject.Kind, String) = change.subject
         return encode(
-            change.operation, number: UInt64(kind.rawValue), layout: layout | positionLimits.flag,
+            change.operation, number: UInt64(kind.rawValue),
+            layout: layout | positionLimits.flag | flag(isFollowed: isFollowed),
             text: ByteBuffer(string: name), body: ByteBuffer(string: body))
     }
 
@@ -176,10 +184,11 @@ enum CommandEncoder {
     /// - Parameter operation: `redefineTable` or `changeColumns`.
     static func redefineTable(
         id: UInt64, _ definition: TableDefinition, sources: [Int?], defaults: ByteBuffer,
-        as operation: CommandOperation = .redefineTable
+        as operation: CommandOperation = .redefineTable, isFollowed: Bool = false
     ) -> ByteBuffer {
         var buffer: ByteBuffer = encode(
-            operation, id: id, text: text(of: definition), header: definition.schemaMessage)
+            operation, id: id, layout: flag(isFollowed: isFollowed), text: text(of: definition),
+            header: definition.schemaMessage)
         buffer.writeInteger(UInt64(sources.count), endianness: .little)
         for source in sources {
             buffer.writeInteger(source.map { UInt64($0) } ?? .max, endianness: .little)

@@ -18,6 +18,7 @@ struct CommandFields: OptionSet {
     static let cascades: CommandFields = .flags(CommandFormat.cascadesFlag)
     static let truncates: CommandFields = .flags(CommandFormat.truncatesFlag)
     static let removes: CommandFields = .flags(CommandFormat.removesFlag)
+    static let followed: CommandFields = .flags(CommandFormat.followedFlag)
     static let opensTail: CommandFields = .flags(CommandFormat.opensTailFlag)
     static let limitsPerSchema: CommandFields = .flags(CommandFormat.limitsPerSchemaFlag)
 

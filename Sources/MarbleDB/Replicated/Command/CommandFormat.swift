@@ -50,6 +50,9 @@ enum CommandFormat {
     /// `PositionLimits.perSchema`.
     static let limitsPerSchemaFlag: UInt8 = 1 << 2
 
+    /// In a change of a table or view: the materialized views that read it follow the change.
+    static let followedFlag: UInt8 = 1 << 3
+
     /// In a write's layout byte, of a session: if the sequence was refused before, it is tried again. All members must have
     /// `RaftFeatures.retriedWrites`.
     static let retriesRefusedFlag: UInt8 = 1 << 7

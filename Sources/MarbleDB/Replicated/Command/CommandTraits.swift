@@ -137,6 +137,11 @@ struct CommandTraits {
     static func needsStrictReader(_ payload: ByteBuffer) -> Bool {
         if CommitTime.mayOpenTail(payload) { return true }
         let operation: CommandOperation? = CommandFormat.operation(of: Verdict.command(in: payload))
+        if operation?.isWrite == false, operation?.traits.fields.contains(.followed) == true,
+            (try? CommandDecoder.decode(payload))?.isFollowed == true
+        {
+            return true
+        }
         guard [.setOptions, .defineObject, .dropObject].contains(operation) else {
             return operation?.traits.entry == .strict
         }
@@ -144,7 +149,7 @@ struct CommandTraits {
         case .setOptions(_, let change):
             return change.changesVersionColumn || change.index?.kind == .dropConstraint
                 || change.allowsViewRetention
-        case .changeObject(let change, _): return change.subject.kind.feature != .sqlObjects
+        case .changeObject(let change, _, _): return change.subject.kind.feature != .sqlObjects
         default: return false
         }
     }
@@ -234,7 +239,7 @@ extension CommandOperation {
             CommandTraits(
                 name: "publish_table", feature: .tableReplacement, entry: .extended,
                 footprint: .name, verdict: .rowCount, time: .ifJournaled, space: .consumes,
-                fields: [.replaces, .tableID, .text])
+                fields: [.replaces, .followed, .tableID, .text])
         case .truncateTable:
             CommandTraits(
                 name: "truncate_table", feature: .conditionalWrites, entry: .incompatible,
@@ -249,12 +254,12 @@ extension CommandOperation {
             CommandTraits(
                 name: "redefine_table", feature: .transactions, entry: .incompatible,
                 footprint: .definition, verdict: .rewrite, time: .ifJournaled, space: .consumes,
-                fields: [.tableID, .text, .header, .body])
+                fields: [.followed, .tableID, .text, .header, .body])
         case .changeColumns:
             CommandTraits(
                 name: "redefine_table", feature: .streamTables, entry: .placement,
                 footprint: .definition, verdict: .never, time: .ifJournaled, space: .consumes,
-                fields: [.tableID, .text, .header, .body])
+                fields: [.followed, .tableID, .text, .header, .body])
         case .addColumns:
             CommandTraits(
                 name: "add_columns", feature: .streamTables, entry: .placement,
@@ -274,7 +279,7 @@ extension CommandOperation {
             CommandTraits(
                 name: "define_object", feature: .sqlObjects, entry: .placement, footprint: .nothing,
                 verdict: .never, time: .never, space: .consumes,
-                fields: [.replaces, .limitsPerSchema, .sequence, .text, .body])
+                fields: [.replaces, .limitsPerSchema, .followed, .sequence, .text, .body])
         case .dropObject:
             CommandTraits(
                 name: "drop_object", feature: .sqlObjects, entry: .placement, footprint: .contents,

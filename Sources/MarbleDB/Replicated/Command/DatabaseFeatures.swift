@@ -70,7 +70,7 @@ extension RaftFeatures {
     /// Refreshes of several views in one commit, whose positions skip that entry in the journals of upstream views.
     package static let viewGroups: RaftFeatures = RaftFeatures(rawValue: 1 << 29)
 
-    /// Version 2 of the plans of materialized views.
+    /// Version 2 of the plans of materialized views, and views that follow changes of their sources.
     package static let viewPlans: RaftFeatures = RaftFeatures(rawValue: 1 << 30)
 
     /// Journals that refer to the appended rows of their table.

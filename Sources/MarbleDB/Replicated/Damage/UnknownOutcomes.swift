@@ -95,7 +95,7 @@ struct UnknownOutcomes: Sendable {
         else { return }
         var changesNames = name.map { catalog.current.byName[$0]?.failure !== failure } ?? false
         if case .setOptions(_, let change) = command { changesNames = change.index != nil }
-        if changesNames { stop(atNamesOf: index, failure) }
+        if changesNames || command.isFollowed { stop(atNamesOf: index, failure) }
     }
 
     private func stop(atNamesOf index: RaftIndex, _ failure: TableFailure) {
@@ -111,7 +111,7 @@ struct UnknownOutcomes: Sendable {
         var changesNames: Bool = false
         switch command {
         case .redefineTable(let redefinition) where !redefinition.sources.isEmpty:
-            changesNames = redefinition.name != table.name
+            changesNames = redefinition.name != table.name || redefinition.isFollowed
         case .setOptions(_, let change) where change.mayAddUnique:
             changesNames = change.index?.kind == .addUniqueIndex
         case .alterTable, .partitionTable:

@@ -60,6 +60,8 @@ package struct CommitTime: Sendable, Comparable {
                 let prefix = try? CommandDecoder.prefix(
                     of: ArrowBuffer(Verdict.command(in: payload)))
             else { return false }
+            // A rollup that is rebuilt keeps the buckets that were frozen at this time.
+            if prefix.isFollowed { return true }
             switch prefix.operation.traits.time {
             case .always: return true
             case .never: return false

@@ -16,7 +16,7 @@ struct DependentObjects {
         case .publishTable(let command): table = catalog.current.byName[command.name]
         case .redefineTable(let command), .changeColumns(let command):
             (table, redefinition) = (catalog.current.byID[command.tableID], command)
-        case .changeObject(let change, _):
+        case .changeObject(let change, _, _):
             mayDropSequences = change.subject.kind == .sequence || change.droppedContents != nil
         case .setOptions: break
         default: return nil

@@ -44,10 +44,12 @@ struct ObjectPlan: Sendable {
     }
 
     /// What the same change does to materialized views. Throws its refusal.
-    func transition(of change: ObjectChange, in catalog: Catalog) throws(DatabaseError)
+    func transition(of change: ObjectChange, in catalog: Catalog, isFollowed: Bool)
+        throws(DatabaseError)
         -> ViewTransition
     {
-        try ViewTransition(change, removing: removed, and: droppedTables, in: catalog)
+        try ViewTransition(
+            change, removing: removed, and: droppedTables, in: catalog, isFollowed: isFollowed)
     }
 
     private mutating func add(_ object: CatalogObject, in catalog: Catalog) throws(DatabaseError) {

@@ -7,24 +7,22 @@ struct ObjectStateMachine: Sendable {
 
     private var catalog: SharedCatalog { definitions.catalog }
 
-    func apply(_ change: ObjectChange, positionLimits: PositionLimits, at index: RaftIndex)
+    func apply(
+        _ change: ObjectChange, positionLimits: PositionLimits, isFollowed: Bool,
+        at index: RaftIndex
+    )
         throws(DatabaseError)
     {
         let plan: ObjectPlan = try ObjectPlan(change, in: catalog.current)
-        let views: ViewTransition = try plan.transition(of: change, in: catalog.current)
+        let views: ViewTransition = try plan.transition(
+            of: change, in: catalog.current, isFollowed: isFollowed)
         if let view = views.created {
             try catalog.positions.check(
                 ViewTransition.positions(of: view, value: ""), within: positionLimits)
         }
         if let view = views.published {
-            let command: PublishTableCommand = PublishTableCommand(
-                tableID: try catalog.find(view.stagingTable).writeID, name: view.name,
-                isReplacing: true)
-            let earlier: JournalStateMachine.Earlier = journals.earlier(
-                than: .publishTable(command))
-            // No client receives the row count.
-            _ = try definitions.publish(command, at: index) { _ in 0 }
-            journals.follow(.publishTable(command), at: index, since: earlier)
+            try ViewPublication(definitions: definitions, journals: journals, index: index).publish(
+                view, isFollowed: isFollowed)
         }
         let dropped: [String] = plan.droppedTables + views.removed.flatMap(\.ownTables)
         for name in dropped where name != views.published?.name && catalog.hasTable(named: name) {

@@ -168,7 +168,7 @@ extension Commit {
         }
         if reader.buffer.readableBytes > 0 {
             guard isEmpty,
-                case .changeObject(let change, _)? = try? CommandDecoder.decode(reader.bytes())
+                case .changeObject(let change, _, _)? = try? CommandDecoder.decode(reader.bytes())
             else { throw Reader.malformed }
             objectChange = change
         }

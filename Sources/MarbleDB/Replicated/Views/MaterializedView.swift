@@ -19,21 +19,35 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         case isPublished = "isPublished"
         case query = "query"
         case plan = "plan"
+        case revision = "revision"
+        case isOutdated = "isOutdated"
+        case replacedViews = "replacedViews"
+        case succession = "succession"
     }
 
-    /// A table that the view reads.
-    package struct Source: Codable, Sendable, Equatable {
+    package typealias Source = ViewSource
+
+    /// How a replacement relates to the view that it replaces.
+    package struct Succession: Codable, Sendable, Equatable {
         private enum CodingKeys: String, CodingKey {
-            case table = "table"
-            case columns = "columns"
+            case predecessor = "predecessor"
+            case revision = "revision"
+            case keepsKey = "keepsKey"
+            case keepsTable = "keepsTable"
         }
 
-        package var table: String
-        /// These can't be dropped, renamed or converted.
-        package var columns: [String]
+        /// The ID of the replaced view.
+        package var predecessor: String
+        /// If it was derived from that view's definition: the revision of that definition.
+        package var revision: UInt64?
+        /// Whether both have the same key.
+        package var keepsKey: Bool
+        /// Whether it takes over the table, and so the subscriptions, if both have the same columns.
+        package var keepsTable: Bool
 
-        package init(table: String, columns: [String]) {
-            (self.table, self.columns) = (table, columns)
+        package init(of old: MaterializedView, isDerived: Bool, keepsKey: Bool, keepsTable: Bool) {
+            (predecessor, revision) = (old.id, isDerived ? old.revision ?? 0 : nil)
+            (self.keepsKey, self.keepsTable) = (keepsKey, keepsTable)
         }
     }
 
@@ -93,6 +107,13 @@ package struct MaterializedView: Codable, Sendable, Equatable {
     package var query: String = ""
     /// For the evaluator.
     package var plan: String = ""
+    /// It grows with each change of the definition, so that a change which is based on an earlier one is refused.
+    package var revision: UInt64?
+    /// True if the plan may no longer fit the sources. The view isn't refreshed until it has been planned again.
+    package var isOutdated: Bool?
+    /// Those of `views` that were replaced after it had copied them.
+    package var replacedViews: [String]?
+    package var succession: Succession?
 
     package init(id: String, name: String, stagingTable: String) {
         (self.id, self.name, self.stagingTable) = (id, name, stagingTable)
@@ -114,6 +135,13 @@ package struct MaterializedView: Codable, Sendable, Equatable {
 
     /// Starts the next journal that the view lacks, or publishes the view.
     package var continuation: ObjectChange { .define(object, isReplacing: true) }
+
+    /// Stores this definition of a published view, unless another one was stored since it was read.
+    package var amendment: ObjectChange {
+        var next = self
+        next.revision = (revision ?? 0) + 1
+        return next.continuation
+    }
 
     package var removal: ObjectChange { .drop(.materializedView, name: id, isCascading: true) }
 
@@ -174,6 +202,16 @@ package struct MaterializedViews: Sendable {
     /// Some views and those that read them at any depth, each after its readers.
     package func withDownstream(_ views: [MaterializedView]) -> [MaterializedView] {
         Self.closure(of: views) { readers(of: $0.table) }
+    }
+
+    /// The view that has to be planned again before a view can become current.
+    package func firstOutdated(behind view: MaterializedView) -> MaterializedView? {
+        withUpstream([byID[view.id] ?? view]).first { $0.isOutdated == true && $0.isPublished }
+    }
+
+    /// The replacement of a published view that is being built.
+    package func successor(of view: MaterializedView) -> MaterializedView? {
+        named(view.name).first { !$0.isPublished }
     }
 
     /// The tables and views of any kind that a view reads at any depth. A name can occur more than once.

@@ -5,6 +5,8 @@ import NIOCore
 /// Refuses the commands that would break a materialized view. It depends on the catalog alone, so all replicas agree.
 struct ViewGuard {
     let catalog: Catalog
+    /// Whether the command lets views follow it. Without that flag, the rules of release 0.4.0 apply.
+    var isFollowed: Bool = false
 
     private var views: MaterializedViews { catalog.views }
 
@@ -24,7 +26,16 @@ struct ViewGuard {
             }
         case .dropTable(let name): try checkRemoval(of: name, "dropped")
         case .publishTable(let command) where command.isReplacing:
-            try checkRemoval(of: command.name, "replaced or rewritten")
+            guard isFollowed else {
+                return try checkRemoval(of: command.name, "replaced or rewritten")
+            }
+            try views.checkWritable(command.name)
+            guard let table, let old = catalog.byName[command.name] else { return }
+            try checkColumns(
+                of: old, becoming: table.typedSchema,
+                sources: table.schema.fields.map { old.schema.index(of: $0.name) })
+            let published = try table.renamed(old.name)
+            try catalog.checkRollups(of: published, since: old)
         case .truncateTable, .alterTable, .addColumns:
             if let table { try views.checkWritable(table.name) }
         case .redefineTable(let command), .changeColumns(let command):
@@ -43,23 +54,49 @@ struct ViewGuard {
     }
 
     private func check(_ command: RedefineTableCommand, of table: Table) throws(DatabaseError) {
-        try views.checkWritable(table.name)
-        if command.name.exact != table.name.exact { try checkRemoval(of: table.name, "renamed") }
+        if isFollowed, command.sources.isEmpty, let view = views.owner(of: table.name),
+            view.name == table.name
+        {
+            try views.checkUnreplaced(view)
+        } else {
+            try views.checkWritable(table.name)
+        }
+        if command.name.exact != table.name.exact,
+            !isFollowed || StagingTable.isName(command.name)
+                || QualifiedName.isTemporary(command.name)
+        {
+            try checkRemoval(of: table.name, "renamed")
+        }
         guard !views.readers(of: table.name).isEmpty, !command.sources.isEmpty else { return }
         let schema: ArrowSchema = try TableDefinition.decodeSchema(
             command.schemaMessage, subject: "the table"
         ).0.withoutDictionaries
-        try checkColumns(of: table, becoming: schema, sources: command.sources)
+        try checkColumns(
+            of: table, becoming: isFollowed ? table.options.typed(schema) : schema,
+            sources: command.sources)
     }
 
-    /// Throws if a change of columns affects one that a view reads.
+    /// Throws if a change of columns affects one that a view reads, and the view can't follow it.
     ///
     /// - Parameter sources: for each new column, the position of the old one that it continues.
     func checkColumns(of table: Table, becoming schema: ArrowSchema, sources: [Int?])
         throws(DatabaseError)
     {
+        let fields = table.typedSchema.fields
         for reader in views.readers(of: table.name) {
             for column in reader.sources.filter({ $0.table == table.name }).flatMap(\.columns) {
+                if isFollowed {
+                    guard let old = table.schema.index(of: column),
+                        let new = sources.firstIndex(of: old),
+                        new < schema.fields.count,
+                        TypeWidening.allows(fields[old], schema.fields[new])
+                    else {
+                        throw reader.inUse(
+                            "column \"\(column)\" of table \"\(table.name)\" can't be dropped, or get a type that isn't wider"
+                        )
+                    }
+                    continue
+                }
                 guard let old = table.schema.index(of: column), let new = schema.index(of: column),
                     sources.dropFirst(new).first == old,
                     schema.fields[new].type == table.schema.fields[old].type,
@@ -105,6 +142,15 @@ struct ViewGuard {
 }
 
 extension MaterializedViews {
+    /// Throws while a view's replacement is being built, which would undo a change of the view.
+    package func checkUnreplaced(_ view: MaterializedView) throws(DatabaseError) {
+        guard successor(of: view) != nil else { return }
+        throw DatabaseError(
+            .failedPrecondition,
+            "materialized view \"\(view.name)\" is being replaced; repeat the statement afterward",
+            reason: .objectInUse)
+    }
+
     /// Throws if a table belongs to a view.
     package func checkWritable(_ table: String) throws(DatabaseError) {
         if let view = owner(of: table) { throw view.readOnlyError }

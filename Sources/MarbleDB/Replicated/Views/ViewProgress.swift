@@ -22,6 +22,7 @@ package struct ViewProgress: Sendable {
             case sourceIndexes = "sourceIndexes"
             case upstreamIndex = "upstreamIndex"
             case clockMicroseconds = "clockMicroseconds"
+            case staleMicroseconds = "staleMicroseconds"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -50,6 +51,8 @@ package struct ViewProgress: Sendable {
         package var upstreamIndex: RaftIndex?
         /// The value of `now()`, if the view or an upstream one has `readsClock`. A request for a build keeps it.
         package var clockMicroseconds: Int64?
+        /// If a change of definitions requires a build: a time before the oldest write that the view's rows lack.
+        package var staleMicroseconds: Int64?
 
         /// The view equals its query at this time, which never decreases.
         package var clock: CommitTime? { clockMicroseconds.map(CommitTime.init(microseconds:)) }
@@ -171,6 +174,7 @@ extension Catalog {
     {
         let refreshed = CommitTime(microseconds: position.microseconds)
         guard position.index > 0 else { return refreshed }
+        if let stale = position.staleMicroseconds { return CommitTime(microseconds: stale) }
         return view.sources.compactMap { source -> CommitTime? in
             let index = position.index(in: source.table)
             guard view.isIncremental else {

@@ -13,6 +13,9 @@ struct ViewTransition: Sendable {
     /// Whether the change is the late repetition of an earlier one.
     private(set) var isVoid: Bool = false
 
+    /// See `ViewGuard.isFollowed`.
+    private let isFollowed: Bool
+
     private static let countMax: Int = 1000
 
     /// Throws the change's refusal.
@@ -22,8 +25,9 @@ struct ViewTransition: Sendable {
     ///   - tables: the tables that it drops.
     init(
         _ change: ObjectChange, removing objects: [CatalogObject], and tables: [String],
-        in catalog: Catalog
+        in catalog: Catalog, isFollowed: Bool
     ) throws(DatabaseError) {
+        self.isFollowed = isFollowed
         let views: MaterializedViews = catalog.views
         if case .define(let object, let isContinued) = change, object.kind == .materializedView {
             guard let view = MaterializedView(jsonText: object.definition), view.id == object.name
@@ -37,7 +41,7 @@ struct ViewTransition: Sendable {
             }
             return
         }
-        guard !views.isEmpty else { return }
+        guard !views.isEmpty, !isFollowed else { return }
         if case .drop(.materializedView, let id, isCascading: false) = change,
             let view = views[id: id], view.isPublished
         {
@@ -62,7 +66,12 @@ struct ViewTransition: Sendable {
     private mutating func create(_ view: MaterializedView, in catalog: Catalog)
         throws(DatabaseError)
     {
-        _ = try Self.predecessor(of: view, in: catalog)
+        let old = try predecessor(of: view, in: catalog)
+        if let revision = view.succession?.revision, let old,
+            revision != old.revision ?? 0 || catalog.views.successor(of: old) != nil
+        {
+            throw view.alteredError
+        }
         removed = catalog.views.named(view.name).filter { !$0.isPublished }
         guard removed.isEmpty || view.isReplacing else { throw Self.exists(view) }
         guard catalog.views.all.count < Self.countMax else {
@@ -95,18 +104,33 @@ struct ViewTransition: Sendable {
         throws(DatabaseError)
     {
         guard let known = catalog.views[id: view.id] else { throw view.droppedError }
+        if isFollowed, known.isPublished, view.revision == (known.revision ?? 0) + 1,
+            view.ownTables == known.ownTables,
+            view.sources.map(\.table) == known.sources.map(\.table)
+        {
+            guard catalog.views.successor(of: known) == nil else { throw view.alteredError }
+            return
+        }
+        guard view.revision == known.revision,
+            known.revision == nil || !known.isPublished || view == known
+        else { throw view.alteredError }
         isVoid = known.isPublished
         guard view.isPublished, !known.isPublished else { return }
-        removed = try Self.predecessor(of: view, in: catalog).map { [$0] } ?? []
+        removed = try predecessor(of: view, in: catalog).map { [$0] } ?? []
         published = view
     }
 
     /// The view that another replaces. Throws if that can't get its name.
-    private static func predecessor(of view: MaterializedView, in catalog: Catalog)
+    private func predecessor(of view: MaterializedView, in catalog: Catalog)
         throws(DatabaseError) -> MaterializedView?
     {
         try CatalogObject(kind: .view, name: view.name).check()
         try catalog.checkNoView(named: view.name)
+        if let succession = view.succession, succession.revision != nil,
+            catalog.views.owner(of: view.name)?.id != succession.predecessor
+        {
+            throw view.droppedError
+        }
         guard let name = catalog.resolve(view.name)?.key else { return nil }
         guard let old = catalog.views.owner(of: name) else {
             throw DatabaseError(
@@ -114,9 +138,19 @@ struct ViewTransition: Sendable {
                 "table \"\(name)\" exists already; drop it first, or choose another name for the view",
                 reason: .tableExists)
         }
-        guard view.isReplacing, name == view.name else { throw exists(old) }
-        if let reader = catalog.views.readers(of: name).first {
-            throw reader.inUse("\"\(name)\" can't be replaced")
+        guard view.isReplacing, name == view.name else { throw Self.exists(old) }
+        for reader in catalog.views.readers(of: name) {
+            guard isFollowed else { throw reader.inUse("\"\(name)\" can't be replaced") }
+            for column in reader.sources.filter({ $0.table == name }).flatMap(\.columns)
+            where catalog.byName[view.stagingTable]?.schema.index(of: column) == nil {
+                throw reader.inUse("\"\(name)\" can't lose its column \"\(column)\"")
+            }
+        }
+        if isFollowed, catalog.views.dependencies(of: view).contains(name) {
+            throw DatabaseError(
+                .failedPrecondition,
+                "materialized view \"\(name)\" can't read a view that depends on it; change the query",
+                reason: .objectInUse)
         }
         return old
     }
@@ -136,6 +170,11 @@ struct ViewTransition: Sendable {
 }
 
 extension MaterializedView {
+    fileprivate var alteredError: DatabaseError {
+        .tableAltered(
+            "materialized view \"\(name)\" or one of its sources was altered meanwhile; try again")
+    }
+
     /// The error for a request that finds the view gone.
     package var droppedError: DatabaseError {
         DatabaseError(

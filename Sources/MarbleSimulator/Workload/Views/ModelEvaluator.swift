@@ -17,6 +17,15 @@ struct ModelEvaluator: ViewEvaluator {
 
     func blocking(_ body: () async throws -> Void) async throws { try await body() }
 
+    func cutoff(after changes: WeightedRows, for view: MaterializedView) -> CommitTime? { nil }
+
+    /// The model's plans don't depend on types.
+    func replan(_ view: MaterializedView) async throws {
+        var next = view
+        (next.isOutdated, next.replacedViews) = (nil, nil)
+        try await process.runningEngine().commits.change(next.amendment)
+    }
+
     func evaluate(_ refresh: ViewRefresh) async throws {
         let (view, snapshot): (MaterializedView, DatabaseState) = (refresh.view, refresh.state)
         if process.world.random.chance(1, in: 30) { throw Self.failure }

@@ -58,6 +58,11 @@ extension WorkloadHistory {
         at indexes: ClosedRange<RaftIndex>, time: CommitTime?,
         by source: String, on node: RaftNodeID
     ) {
+        // At an earlier index, the sources may have had other names, or an upstream view another query.
+        let view = views[id: view.id] ?? view
+        guard views.withUpstream([view]).allSatisfy({ $0.revision ?? 0 <= indexes.lowerBound })
+        else { return }
+        if view.revision != nil { count("compared \(source) after a change of definitions") }
         count("compared \(source)")
         if view.readsClock { count("compared \(source) with a clock") }
         if !views.sourceViews(of: view).isEmpty { count("compared \(source) on views") }

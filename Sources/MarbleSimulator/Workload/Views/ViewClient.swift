@@ -26,6 +26,14 @@ struct ViewClient {
         }
         switch kind {
         case .create, .read: await read(view)
+        case .drop
+        where view.isPublished && !draws.features.contains(.smallEntries) && draws.oneIn(3):
+            // The view is planned again, as after the widening of a column.
+            var next = view
+            (next.intervalMilliseconds, next.isOutdated) = (
+                draws.pick([100, 400, 1000]), draws.oneIn(2) ? true : nil
+            )
+            await send(next.amendment, reasons: [.objectNotFound, .tableAltered])
         case .drop: await send(view.removal, reasons: [.objectNotFound, .objectInUse])
         case .refresh:
             let other: ViewClient = ViewClient(
@@ -46,7 +54,7 @@ struct ViewClient {
             try await engine.node.barrier.linearize()
             return engine.views.statuses
         }
-        // A replacement can't be published if its predecessor has got a reader meanwhile.
+        // A replacement can't be published if it would form a cycle, or has a reader under the rules of release 0.4.0.
         for status in statuses ?? [] where !status.view.isPublished {
             guard
                 statuses?.contains(where: { $0.view.relations.contains(status.view.name) }) == true
@@ -87,6 +95,13 @@ struct ViewClient {
         let isPartitioned: Bool = draws.uses(.partitions)
         if view.isIncremental, !draws.features.contains(.smallEntries), draws.oneIn(3) {
             (view.isVolatile, view.query) = (true, "\(context.cluster.wallTime.microseconds)")
+        }
+        // Without this member, the rules of release 0.4.0 apply.
+        if let old = context.views.first(where: { $0.name == view.name && $0.isPublished }),
+            !draws.oneIn(4)
+        {
+            view.succession = .init(
+                of: old, isDerived: false, keepsKey: true, keepsTable: draws.oneIn(2))
         }
         for name in view.ownTables {
             let key: [String] = name == view.table ? [] : ["k"]

@@ -24,7 +24,8 @@ struct ViewPositions {
             if new.refreshCount <= old.refreshCount || new.index != 0 && new.index < old.index {
                 return "entry \(progress.positionEntry) moves view \(view.id) from \(old) to \(new)"
             }
-            if new.baseIndex != 0, new.baseIndex < old.baseIndex {
+            // A replacement that takes over a table has the older rows of its predecessor at first.
+            if new.baseIndex != 0, new.staleMicroseconds == nil, new.baseIndex < old.baseIndex {
                 return
                     "entry \(progress.positionEntry) moves view \(view.id) back to base index \(new.baseIndex)"
             }
