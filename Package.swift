@@ -196,7 +196,10 @@ let package = Package(
         .target(name: "CMarblePostgres"),
         .target(
             name: "MarblePostgres",
-            dependencies: ["CMarblePostgres", "MarbleArrow", "MarbleIngest", "MarbleQuery"],
+            dependencies: [
+                "CMarblePostgres", "MarbleArrow", "MarbleEnvironment", "MarbleFlight",
+                "MarbleIngest", "MarbleQuery",
+            ],
             swiftSettings: settings),
         .target(name: "CMarbleKafka"),
         .target(

@@ -36,11 +36,16 @@ package final class IngestCommit {
     private static let queuedByteCountMax: Int = 32 << 20
 
     package let target: IngestTarget
+    /// The tables that have got writes since the last `finish`.
+    package private(set) var writtenTables: Set<String> = []
+    private let isSerializable: Bool
     private var message: Message = Message()
     /// Each waits for the one before it, and fails with it.
     private var calls: [(task: Task<Void, any Error>, byteCount: Int)] = []
 
-    package init(_ target: IngestTarget) { self.target = target }
+    package init(_ target: IngestTarget, isSerializable: Bool = false) {
+        (self.target, self.isSerializable) = (target, isSerializable)
+    }
 
     deinit { for call in calls { call.task.cancel() } }
 
@@ -48,6 +53,7 @@ package final class IngestCommit {
     package func truncate(_ table: String) {
         message.writes.removeAll { $0.table.utf8.elementsEqual(table.utf8) }
         message.truncated.append(table)
+        writtenTables.insert(table)
     }
 
     /// Writes take effect in order. A delete has only the key's columns.
@@ -55,10 +61,11 @@ package final class IngestCommit {
         async throws
     {
         guard rows.rowCount > 0 else { return }
-        if operation == .deleteIdentical { try await target.begin() }
+        writtenTables.insert(table)
+        if operation == .deleteIdentical { try await target.begin(isSerializable: isSerializable) }
         for part in rows.parts(byteCountMax: Self.byteCountMax) {
             if message.byteCount > 0, message.byteCount + part.byteCount > Self.byteCountMax {
-                try await target.begin()
+                try await target.begin(isSerializable: isSerializable)
                 try await send()
             }
             message.writes.append((table, operation, part))
@@ -72,6 +79,7 @@ package final class IngestCommit {
             return try await write(rows, to: table)
         }
         try await send()
+        writtenTables.insert(table)
         let descriptor: FlightDescriptor = Self.ingestion(into: table, in: transaction)
         for part in rows.parts(byteCountMax: Self.byteCountMax) {
             try await wait(leaving: Self.queuedByteCountMax - part.byteCount)
@@ -94,7 +102,7 @@ package final class IngestCommit {
 
     /// Lets the target's statements see the changes so far.
     package func flush() async throws {
-        if !message.isEmpty { try await target.begin() }
+        if !message.isEmpty { try await target.begin(isSerializable: isSerializable) }
         try await send()
         try await wait()
     }
@@ -103,6 +111,21 @@ package final class IngestCommit {
         try await send()
         try await wait()
         try await target.commit()
+        writtenTables = []
+    }
+
+    /// Finishes a commit that has needed no transaction, and returns its log index. It conflicts unless the condition holds.
+    package func finish(if condition: UnchangedTables) async throws -> UInt64 {
+        struct Answer: Decodable { var index: UInt64 }
+        precondition(target.transaction == nil, "a transaction can't have a condition")
+        let body = try exchange(&message, with: Message()).body(transaction: nil)
+        writtenTables = []
+        let json = try await target.client.result(of: "write_tables", condition.added(to: body))
+        guard let answer: Answer = PositionJSON.value(of: String(buffer: json)) else {
+            throw IngestError(
+                "write_tables returned no index; check that --endpoint is a MarbleDB node")
+        }
+        return answer.index
     }
 
     /// Waits for all calls, because a transaction runs one statement at a time.

@@ -11,6 +11,8 @@ package struct StoredPosition: Sendable {
     package let name: String
     /// Nil if the position doesn't exist.
     package var value: String?
+    /// The log index of its last commit when it was read; 0 if it didn't exist.
+    package var index: UInt64 = 0
 
     /// Throws if the value was written by something else.
     package func decoded<Value: Decodable>() throws -> Value? {
@@ -39,6 +41,7 @@ package struct TableDefinition: Decodable, Sendable {
 /// The one node that a source writes to until it fails. It has at most one open transaction.
 package final class IngestTarget: Sendable {
     private struct PositionEntry: Decodable {
+        var name: String
         var value: String
         var index: UInt64
     }
@@ -46,18 +49,33 @@ package final class IngestTarget: Sendable {
     package let client: FlightClient
     private let openTransaction: Mutex<String?> = Mutex(nil)
 
-    init(_ client: FlightClient) { self.client = client }
+    package init(_ client: FlightClient) { self.client = client }
 
-    var transaction: String? { openTransaction.withLock { $0 } }
+    package var transaction: String? { openTransaction.withLock { $0 } }
 
     /// The read is linearizable.
     package func position(_ name: String) async throws -> StoredPosition {
-        StoredPosition(name: name, value: try await entry(of: name)?.value)
+        try await positions([name])[0]
     }
 
-    /// The tables that were created, truncated or rewritten after a position's last commit.
-    package func tablesReplaced(after position: String) async throws -> Set<String> {
-        guard let committed = try await entry(of: position)?.index else { return [] }
+    /// Reads several positions from one state.
+    package func positions(_ names: [String]) async throws -> [StoredPosition] {
+        struct Answer: Decodable { var positions: [PositionEntry] }
+        let body = JSONWriter.object {
+            $0.key("names")
+            $0.array(names) { $0.value($1) }
+        }
+        let json = try await client.result(of: "positions", body)
+        let entries = try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView))
+            .positions
+        return names.map { name in
+            let entry = entries.first { $0.name == name }
+            return StoredPosition(name: name, value: entry?.value, index: entry?.index ?? 0)
+        }
+    }
+
+    /// The tables that were created, truncated or altered after a log index.
+    package func tablesReplaced(after committed: UInt64) async throws -> Set<String> {
         let ticket: FlightTicket = try ReadRequest.system("tables").ticket()
         var names: Set<String> = []
         for try await batch in try await client.doGet(ticket).batches {
@@ -72,15 +90,43 @@ package final class IngestTarget: Sendable {
         return names
     }
 
-    private func entry(of name: String) async throws -> PositionEntry? {
-        struct Answer: Decodable { var positions: [PositionEntry] }
-        let body: ByteBuffer = JSONWriter.object {
-            $0.key("names")
-            $0.array([name]) { $0.value($1) }
+    /// The tables that violate a condition, including dropped ones. It ignores the open transaction.
+    package func tables(violating condition: UnchangedTables) async throws -> [String] {
+        let names = condition.names
+        guard !names.isEmpty else { return [] }
+        let empty = WriteTablesMessage.body([], truncated: [], positions: [], transaction: nil)
+        do {
+            _ = try await client.result(of: "write_tables", condition.added(to: empty))
+            return []
+        } catch {
+            guard [.conflict, .tableNotFound].contains(error.reason) else { throw error }
         }
-        let json: ByteBuffer = try await client.result(of: "positions", body)
-        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView))
-            .positions.first
+        guard names.count > 1 else { return names }
+        var found: [String] = []
+        for half in [names[..<(names.count / 2)], names[(names.count / 2)...]] {
+            found += try await tables(
+                violating: UnchangedTables(Array(half), since: condition.index))
+        }
+        return found
+    }
+
+    /// Unlike SQL, it can move a table to another schema.
+    package func rename(_ table: String, to name: String) async throws {
+        let body = JSONWriter.object {
+            $0.member("table", table)
+            $0.member("rename_to", name)
+        }
+        _ = try await client.result(of: "alter_table", body)
+    }
+
+    /// Unlike SQL, it also finds an index whose name another table uses.
+    package func dropIndex(_ name: String, of table: String) async throws {
+        let body = JSONWriter.object {
+            $0.member("table", table)
+            $0.key("drop_index")
+            $0.object { $0.member("name", name) }
+        }
+        _ = try await client.result(of: "alter_table", body)
     }
 
     /// Commits only a position. Nil removes it.
@@ -124,9 +170,16 @@ package final class IngestTarget: Sendable {
         return batches
     }
 
-    func begin() async throws {
+    /// Passes on the result of a query in batches, so that it need not fit in memory.
+    package func scan(_ sql: String, _ body: (ArrowRecordBatch) -> Void) async throws {
+        let ticket = try ReadRequest.sql(sql, transaction: transaction).ticket()
+        for try await batch in try await client.doGet(ticket).batches { body(batch) }
+    }
+
+    package func begin(isSerializable: Bool = false) async throws {
         guard transaction == nil else { return }
-        guard case .text(let name)? = try await run("BEGIN").first?.columns.first?.value(at: 0)
+        let statement = isSerializable ? "BEGIN ISOLATION LEVEL SERIALIZABLE" : "BEGIN"
+        guard case .text(let name)? = try await run(statement).first?.columns.first?.value(at: 0)
         else {
             throw IngestError(
                 "BEGIN returned no transaction; check that --endpoint is a MarbleDB node")

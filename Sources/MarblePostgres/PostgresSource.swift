@@ -28,27 +28,28 @@ package final class PostgresSource: IngestSource {
                 "warning: other users of this machine can see a password on the command line; use PGPASSFILE or PGPASSWORD"
             )
         }
-        var state: SourceState = try await SourceState(of: name, in: cluster)
+        let state = try await SourceState(of: name, in: cluster)
         progress.update { $0.position = state.checkpoint?.lsn?.description }
         do {
             let control: PostgresConnection = try await PostgresConnection(
                 to: address, isReplication: false,
                 isKnownToWork: hasConnected.load(ordering: .relaxed))
             hasConnected.store(true, ordering: .relaxed)
-            var session: SourceSession = try await session(
-                &state, control: control, cluster: cluster, progress: progress)
+            let session = try await session(
+                state, control: control, cluster: cluster, progress: progress)
             try await session.run()
         } catch {
+            let failure = IngestError(upstream: error)
             // A mistyped second command must not report the source as failed.
-            if state.checkpoint != nil, IngestError(classifying: error).isTransient {
+            if state.checkpoint != nil, failure.isTransient {
                 progress.isActive = true
             }
-            throw error
+            throw failure
         }
     }
 
     package func remove(from cluster: IngestTarget) async throws {
-        var state: SourceState = try await SourceState(of: name, in: cluster)
+        let state = try await SourceState(of: name, in: cluster)
         guard let checkpoint = state.checkpoint else { throw unknown }
         let control: PostgresConnection = try await PostgresConnection(
             to: address, isReplication: false)
@@ -57,14 +58,26 @@ package final class PostgresSource: IngestSource {
                 == checkpoint.upstream
         else {
             throw IngestError(
-                "source \"\(name)\" follows another PostgreSQL server or database, which has its slot \(checkpoint.slot); connect to that one. If it is gone, remove the positions \(name).source, \(name).source_tables and \(name).source_status"
+                "source \"\(name)\" follows another PostgreSQL server or database, which has its slot \(checkpoint.slot); connect to that one. If it is gone, remove the positions whose names begin with \(name).source"
             )
         }
         let slot: ReplicationSlot = ReplicationSlot(name: checkpoint.slot, control: control)
         guard try await slot.lock() else { throw running }
         try await slot.drop()
-        try await state.finish(IngestCommit(cluster), with: nil, records: [])
+        try await state.store(nil, records: [])
         withExtendedLifetime(control) {}
+    }
+
+    /// Compares the tables on both sides at one position, and returns whether all are equal. It changes neither side's data.
+    package func verify(in cluster: IngestTarget, print: @escaping (String) throws -> Void)
+        async throws -> Bool
+    {
+        guard let checkpoint = try await SourceState(of: name, in: cluster).checkpoint else {
+            throw unknown
+        }
+        return try await Verification(
+            source: name, checkpoint: checkpoint, address: address, cluster: cluster, print: print
+        ).run()
     }
 
     private var unknown: IngestError {
@@ -76,35 +89,40 @@ package final class PostgresSource: IngestSource {
 
     /// Registers a new source, and waits until no other copy of the command follows it.
     private func session(
-        _ state: inout SourceState, control: PostgresConnection, cluster: IngestTarget,
+        _ earlier: SourceState, control: PostgresConnection, cluster: IngestTarget,
         progress: SourceProgress
     ) async throws -> SourceSession {
         let upstream: Upstream = try await Upstream(control, publication: publication)
         let fresh: Checkpoint = Checkpoint(
             upstream: upstream.identity, publication: publication, schema: schema,
-            slot: state.checkpoint?.slot ?? ReplicationSlot.newName(for: name))
+            slot: earlier.checkpoint?.slot ?? ReplicationSlot.newName(for: name))
         let resets: Bool = recopies && !hasReset.load(ordering: .relaxed)
-        if state.checkpoint == nil || resets {
-            let tables: [PublishedTable] = try await PublishedTable.all(
-                in: publication, on: control)
-            try upstream.check(tables, publication: publication, isNew: state.checkpoint == nil)
+        if earlier.checkpoint == nil || resets {
+            let catalog = PublicationCatalog(publication: publication, connection: control)
+            let tables =
+                try await upstream.publishesAll == nil ? catalog.candidates() : catalog.tables()
+            if let report = Prerequisites(upstream: upstream, publication: publication).report(
+                for: tables, isNew: earlier.checkpoint == nil)
+            {
+                throw IngestError(report)
+            }
         }
-        if state.checkpoint == nil { try await state.finish(IngestCommit(cluster), with: fresh) }
+        if earlier.checkpoint == nil { try await earlier.store(fresh) }
         let slot: ReplicationSlot = ReplicationSlot(name: fresh.slot, control: control)
         while try await !slot.lock() {
             guard !resets else { throw running }
             progress.isActive = false
             progress.notice("another command follows source \"\(name)\"; waiting to take over")
         }
-        state = try await SourceState(of: name, in: cluster)
+        let state = try await SourceState(of: name, in: cluster)
         guard var checkpoint = state.checkpoint, checkpoint.slot == fresh.slot else {
             throw unknown
         }
         if resets || checkpoint.lsn == nil {
-            checkpoint = fresh
-            try await state.finish(
-                IngestCommit(cluster), with: fresh,
-                records: state.records.map { TableRecord(name: $0.name, oid: $0.oid) })
+            // Another database's OIDs and column numbers mean nothing here.
+            let isSame = exchange(&checkpoint, with: fresh).upstream == fresh.upstream
+            try await state.store(
+                fresh, records: state.records.map { isSame ? $0.unfollowed : $0.assigned(to: 0) })
             hasReset.store(true, ordering: .relaxed)
         }
         guard checkpoint.upstream == fresh.upstream else {
@@ -120,8 +138,10 @@ package final class PostgresSource: IngestSource {
         }
         progress.update { $0.state = checkpoint.lsn == nil ? .copying : $0.state }
         progress.isActive = true
+        let link = try await UpstreamLink(
+            address: address, slot: slot, checkpoint: checkpoint, upstream: upstream)
         return SourceSession(
-            address: address, slot: slot, cluster: cluster, progress: progress, recopies: recopies,
-            state: state, checkpoint: checkpoint)
+            link: link, ledger: SourceLedger(state, checkpoint: checkpoint, progress: progress),
+            recopies: recopies)
     }
 }

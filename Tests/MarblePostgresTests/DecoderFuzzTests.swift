@@ -25,7 +25,7 @@ struct DecoderFuzzTests {
     private static let cells: [Cell] = [.text([0x34, 0x32]), .null, .unchanged]
     private static let nine = "\0\0\0\0\0\0\0\u{9}"
     private static let changes: [(String, ReplicationMessage)] = [
-        ("B\(nine)\(nine)xxxx", .begin(commit: LSN(9))),
+        ("B\(nine)\(nine)xxxx", .begin(commit: LSN(9), transaction: 0x7878_7878)),
         ("C\0\(nine)\(nine)\(nine)", .commit(end: LSN(9), age: .zero)),
         (
             "R\0\0\0\u{7}public\0t\0d\0\u{1}\u{1}id\0\0\0\0\u{17}\0\0\0\0",

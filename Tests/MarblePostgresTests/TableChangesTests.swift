@@ -12,7 +12,8 @@ struct TableChangesTests {
         let schema = ArrowSchema(names.map { ArrowField($0, .utf8) })
         var changes = TableChanges(
             TargetTable(TableName(schema: "main", table: "t"), schema: schema, key: ["id"]),
-            expecting: nil)
+            layout: StreamLayout(
+                candidates: names.enumerated().map { .init(name: $1, types: [25], position: $0) }))
         changes.describe(
             names.map { .init(name: $0, type: 25, modifier: -1, isIdentity: $0 == "id") })
         var (upstream, copy): ([Cell: [Cell]], [Cell: [Cell]]) = ([:], [:])

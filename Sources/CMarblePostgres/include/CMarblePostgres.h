@@ -18,6 +18,7 @@ typedef struct {
   X(void, finish, (PGconn *))                                                   \
   X(int, status, (const PGconn *))                                              \
   X(int, socket, (const PGconn *))                                              \
+  X(int, backendPID, (const PGconn *))                                          \
   X(int, serverVersion, (const PGconn *))                                       \
   X(char *, errorMessage, (const PGconn *))                                     \
   X(int, sendQuery, (PGconn *, const char *))                                   \

@@ -1,10 +1,35 @@
 internal import Foundation
 internal import MarbleIngest
 
-/// Reads whole upstream transactions from a slot into a commit.
+/// Reads whole upstream transactions from a slot and passes on their net changes.
 struct ChangeStream {
     /// A change is for an unknown table, or doesn't fit its table.
-    struct Mismatch: Error { var oid: UInt32 }
+    struct Mismatch: Error {
+        var oid: UInt32
+        /// Why the target can't store the change; nil if the change lacks values or has other columns.
+        var cause: String?
+    }
+
+    /// Which changes the stream passes on.
+    struct Selection {
+        var tables: [UInt32: TableChanges] = [:]
+        /// The published tables that aren't followed.
+        var ignored: Set<UInt32> = []
+        /// The tables that already have the transactions of a snapshot.
+        var copied: (tables: Set<UInt32>, visible: Visibility)?
+        /// Where the stream ends. Up to there, it skips unknown tables, which have since left the publication.
+        var end: LSN?
+    }
+
+    /// What the stream has read.
+    struct Tally {
+        var changeCount: UInt64 = 0
+        var transactions: [UInt32] = []
+        /// The transactions that have changed an ignored table.
+        var ignored: Set<UInt32> = []
+    }
+
+    typealias Sink = (UInt32, TargetTable, TableChanges.Net) async throws -> Void
 
     /// All transactions before it have been read.
     private(set) var position: LSN
@@ -14,11 +39,13 @@ struct ChangeStream {
     private(set) var needsReply: Bool = false
 
     private let connection: PostgresConnection
-    private let commit: IngestCommit
-    private let progress: SourceProgress
+    private let sink: Sink
     private var tables: [UInt32: TableChanges]
-    /// Where the stream ends. Up to there, it skips unknown tables, because a snapshot has their rows.
+    private let ignored: Set<UInt32>
+    private let copied: (tables: Set<UInt32>, visible: Visibility)?
     private let end: LSN?
+    private var tally: Tally = Tally()
+    private var transaction: UInt32 = 0
     private var messages: PostgresConnection.Messages = PostgresConnection.Messages()
     private var nextMessage: Int = 0
     private var isInTransaction: Bool = false
@@ -36,15 +63,15 @@ struct ChangeStream {
     private static let batchTimeMax: Duration = .milliseconds(500)
 
     init(
-        _ checkpoint: Checkpoint, from start: LSN, to end: LSN?, tables: [UInt32: TableChanges],
-        at address: PostgresAddress, into commit: IngestCommit, progress: SourceProgress
+        slot: String, publication: String, from start: LSN, _ selection: Selection,
+        on connection: PostgresConnection, sink: @escaping Sink
     ) async throws {
-        (position, self.end, self.tables, self.commit, self.progress) = (
-            start, end, tables, commit, progress
+        (position, self.connection, self.sink) = (start, connection, sink)
+        (tables, ignored, copied, end) = (
+            selection.tables, selection.ignored, selection.copied, selection.end
         )
-        connection = try await PostgresConnection(to: address, isReplication: true)
         try await connection.run(
-            "START_REPLICATION SLOT \(checkpoint.slot.identifier) LOGICAL \(start) (proto_version '1', publication_names \(checkpoint.publication.identifier.literal))"
+            "START_REPLICATION SLOT \(slot.identifier) LOGICAL \(start) (proto_version '1', publication_names \(publication.identifier.literal))"
         )
         try await confirm(start)
     }
@@ -57,8 +84,8 @@ struct ChangeStream {
                 of: committed, unixMicroseconds: Int64(Date().timeIntervalSince1970 * 1e6)))
     }
 
-    /// Reads for a short time, and returns whether the commit has got changes.
-    mutating func advance() async throws -> Bool {
+    /// Reads for a short time.
+    mutating func advance() async throws -> Tally {
         var deadline: ContinuousClock.Instant = .now + Self.batchTimeMax
         var (hasChanges, isDue): (Bool, Bool) = (false, false)
         while isInTransaction || !isDue && !needsReply && position != end {
@@ -96,7 +123,7 @@ struct ChangeStream {
             isDue = true
         }
         try await write()
-        return hasChanges
+        return exchange(&tally, with: Tally())
     }
 
     /// Returns `TableChanges.hasMovedRow`.
@@ -108,14 +135,21 @@ struct ChangeStream {
             guard !isInTransaction else { break }
             isBehind = false
             reach(sent)
-        case .begin(let commit):
-            if let end, commit >= end { reach(end) } else { isInTransaction = true }
+        case .begin(let commit, let id):
+            if let end, commit >= end {
+                reach(end)
+            } else {
+                (isInTransaction, transaction) = (true, id)
+                tally.transactions.append(id)
+            }
         case .commit(let sent, let age):
             (isInTransaction, self.age, isBehind) = (false, age, age >= Self.batchTimeMax)
             reach(sent)
         case .relation(let oid, let columns):
             // A partition is described after its root. One that has already been dropped took its rows with it.
-            if let parent, tables[oid] == nil, tables[parent]?.partitions?.contains(oid) == false {
+            if let parent, tables[oid] == nil, tables[parent]?.partitions?.contains(oid) == false,
+                !isCopied(parent)
+            {
                 throw Mismatch(oid: parent)
             }
             described = oid
@@ -135,6 +169,11 @@ struct ChangeStream {
         return false
     }
 
+    private func isCopied(_ oid: UInt32) -> Bool {
+        guard let copied else { return false }
+        return copied.tables.contains(oid) && copied.visible.contains(transaction)
+    }
+
     private mutating func reach(_ sent: LSN) {
         position = min(max(position, sent), end ?? LSN(.max))
     }
@@ -144,9 +183,11 @@ struct ChangeStream {
     ) throws -> Bool {
         guard isInTransaction else { throw ReplicationMessage.malformed }
         guard let index = tables.index(forKey: oid) else {
-            guard end != nil else { throw Mismatch(oid: oid) }
+            guard end != nil || ignored.contains(oid) else { throw Mismatch(oid: oid) }
+            tally.ignored.insert(transaction)
             return false
         }
+        guard !isCopied(oid) else { return false }
         do { try body(&tables.values[index]) } catch { throw Mismatch(oid: oid) }
         buffered.count += 1
         // A row's key and its entries take about four cells.
@@ -157,13 +198,13 @@ struct ChangeStream {
     private mutating func write() async throws {
         let count: UInt64 = exchange(&buffered, with: (0, 0)).count
         guard count > 0 else { return }
-        progress.update { $0.rows += count }
+        tally.changeCount += count
         for oid in tables.keys.sorted() {
             guard let net = tables[oid]?.take(), net != TableChanges.Net(),
                 let target = tables[oid]?.target
             else { continue }
             do {
-                try await ChangeWriter(table: target, commit: commit).write(net)
+                try await sink(oid, target, net)
             } catch is TableChanges.Mismatch { throw Mismatch(oid: oid) }
         }
     }

@@ -1,77 +1,69 @@
 internal import MarbleArrow
 internal import MarbleIngest
 
-/// The upstream database with exactly the transactions that commit before a position. Its slot is temporary, so an interrupted copy
-/// leaves nothing behind.
+/// A transaction in the upstream database that reads tables.
 struct Snapshot {
     let connection: PostgresConnection
-    let slot: String = ReplicationSlot.newName(for: "copy")
+    /// All visible transactions have committed before it.
     let position: LSN
+    /// Which of the transactions before the position it has.
+    let visible: Visibility
+    /// The temporary slot that continues from the position, if there is one.
+    private(set) var slot: String?
 
-    private static let logInterval: Duration = .seconds(5)
+    private static let begin: String = "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ"
 
-    /// Waits for the upstream transactions that have written anything.
-    init(of address: PostgresAddress) async throws {
-        connection = try await PostgresConnection(to: address, isReplication: true)
-        try await connection.run("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
-        let created: [[String]] = try await connection.run(
+    /// Has exactly the transactions before its position, but waits for all open transactions that have written anything.
+    init(creatingSlotOn connection: PostgresConnection) async throws {
+        let slot = ReplicationSlot.newName(for: "copy")
+        try await connection.run(Self.begin)
+        let created = try await connection.run(
             "CREATE_REPLICATION_SLOT \(slot) TEMPORARY LOGICAL pgoutput USE_SNAPSHOT")
         guard let position = created.first?.dropFirst().first.flatMap(LSN.init(rawValue:)) else {
             throw ReplicationMessage.malformed
         }
-        self.position = position
+        (self.connection, self.position, visible, self.slot) = (connection, position, .all, slot)
     }
 
-    /// A table that is truncated or rewritten after a snapshot appears empty in it. Locks prevent that from now on.
-    func lock(_ tables: [PublishedTable]) async throws {
-        for table in tables {
-            let checks: [String] =
-                ["to_regclass(\(table.sql.literal))::oid = \(table.oid)"]
-                + table.storage.map { "pg_relation_filenode(\($0.oid)::oid) = \($0.file)" }
-            guard
-                try await connection.run(
-                    "\(table.query) LIMIT 0; SELECT \(checks.joined(separator: " AND "))") == [
-                        ["t"]
-                    ]
-            else {
-                throw IngestError(
-                    "\(table.sql) was truncated or rewritten when its copy began", isTransient: true
-                )
-            }
-        }
+    /// Waits for nothing. It requires a primary, because a standby doesn't list the running transactions.
+    init(through link: UpstreamLink) async throws {
+        connection = try await PostgresConnection(to: link.address, isReplication: false)
+        visible = try await Visibility(
+            connection.run(Self.begin + "; SELECT pg_current_snapshot()").joined().joined())
+        position = try await link.endOfLog()
     }
 
-    /// Replaces the rows of a table.
-    func copy(
-        _ table: PublishedTable, to target: TargetTable, in commit: IngestCommit,
-        progress: SourceProgress
+    /// Prevents changes of a table's definition and files from now on. The caller must detect earlier ones.
+    func lock(_ table: PublishedTable) async throws {
+        try await connection.run(
+            "SET LOCAL lock_timeout = '1s'; \(table.query(where: nil)) LIMIT 0")
+    }
+
+    func estimatedRowCount(of table: PublishedTable) async throws -> Int {
+        try await connection.run(
+            "SELECT sum(greatest(reltuples, 0))::int8 FROM pg_class WHERE oid = ANY (\(table.storage.map(\.oid).oidArray))"
+        ).joined().compactMap { Int($0) }.first ?? 0
+    }
+
+    /// Passes on the published rows of a locked table in batches, with the target's types.
+    func read(
+        _ table: PublishedTable, as target: TargetTable,
+        _ body: (ArrowRecordBatch) async throws -> Void
     ) async throws {
-        let estimate: Int =
-            try await connection.run(
-                "SELECT sum(greatest(reltuples, 0))::int8 FROM pg_class WHERE oid = ANY ('{\(table.storage.map { "\($0.oid)" }.joined(separator: ","))}')"
-            ).joined().compactMap { Int($0) }.first ?? 0
-        let columns: [Int] = table.columns.compactMap { target.position(of: $0.name) }
-        var (rowCount, logged, isAtEnd): (Int, ContinuousClock.Instant, Bool) = (0, .now, false)
-        commit.truncate(target.name.stored)
-        try await connection.run("COPY (\(table.query)) TO STDOUT")
+        let target = target.reading(TableShape(table))
+        let columns = table.columns.compactMap { target.position(of: $0.name) }
+        let filter = try await PublicationCatalog.filter(of: table, on: connection)
+        try await connection.run("COPY (\(table.query(where: filter))) TO STDOUT")
+        var isAtEnd = false
         while !isAtEnd {
-            let decoder: RowDecoder = RowDecoder(target, columns: columns)
-            var byteCount: Int = 0
+            let decoder = RowDecoder(target, columns: columns)
+            var byteCount = 0
             while !isAtEnd, byteCount < IngestCommit.byteCountMax / 2 {
-                let lines: PostgresConnection.Messages = try await connection.read(
-                    waiting: .milliseconds(200))
+                let lines = try await connection.read(waiting: .milliseconds(200))
                 try lines.bytes.withUnsafeBytes { try decoder.append(lines: lines.ranges, of: $0) }
                 (byteCount, isAtEnd) = (byteCount + lines.bytes.count, lines.isAtEnd)
             }
-            let rows: ArrowRecordBatch = try decoder.batch()
-            try await commit.load(rows, into: target.name.stored)
-            rowCount += rows.rowCount
-            progress.update { $0.rows += UInt64(rows.rowCount) }
-            guard isAtEnd || .now - logged >= Self.logInterval else { continue }
-            progress.log(
-                "copying \(table.sql): \(rowCount)\(!isAtEnd && estimate > rowCount ? " of about \(estimate)" : "") rows"
-            )
-            logged = .now
+            try await body(decoder.batch())
         }
     }
 }

@@ -1,5 +1,3 @@
-internal import MarbleIngest
-
 /// Reduces the changes of one table to their net effect: one operation for each key.
 struct TableChanges {
     struct Row: Equatable {
@@ -26,9 +24,12 @@ struct TableChanges {
     /// added before `take`.
     var hasMovedRow: Bool { movedPlace != nil }
 
-    private let expected: [PublishedTable.Column]?
-    /// For each column of the stream, its position in the target; nil if they don't fit.
-    private var positions: [Int]?
+    /// The valid values of the enum columns whose labels may have been renamed since a change, by position in the target.
+    var labels: [(position: Int, values: Set<Cell>)] = []
+
+    private let layout: StreamLayout
+    /// See `StreamLayout.positions`.
+    private var positions: [Int?]?
     private var isInOrder: Bool = false
     /// Whether old rows identify the target's.
     private var hasIdentity: Bool = false
@@ -39,23 +40,17 @@ struct TableChanges {
     private var places: [[Cell]: Int] = [:]
     private var movedPlace: Int?
 
-    /// - Parameter expected: earlier changes may lack the last of these columns.
-    init(_ target: TargetTable, expecting expected: [PublishedTable.Column]?) {
-        (self.target, self.expected) = (target, expected)
+    init(_ target: TargetTable, layout: StreamLayout) {
+        (self.target, self.layout) = (target, layout)
     }
 
     mutating func describe(_ columns: [ReplicationMessage.Column]) {
-        let found: [Int] = columns.compactMap { target.position(of: $0.name) }
-        let isExpected: Bool =
-            expected?.starts(with: columns) {
-                ($0.name, $0.type, $0.modifier) == ($1.name, $1.type, $1.modifier)
-            } ?? true
-        positions =
-            isExpected && found.count == columns.count && target.key.allSatisfy(found.contains)
-            ? found : nil
-        isInOrder = found.elementsEqual(target.fields.indices)
-        identity = zip(found, columns).filter(\.1.isIdentity).map(\.0)
-        hasIdentity = (target.key.isEmpty ? found : target.key).allSatisfy(identity.contains)
+        positions = layout.positions(of: columns)
+        let found = positions ?? []
+        isInOrder = labels.isEmpty && found.elementsEqual(target.fields.indices) { $0 == $1 }
+        identity = zip(found, columns).filter(\.1.isIdentity).compactMap(\.0)
+        hasIdentity = (target.key.isEmpty ? found.compactMap(\.self) : target.key).allSatisfy(
+            identity.contains)
     }
 
     mutating func truncate() { (net, latest, places) = (Net(isTruncated: true), [], [:]) }
@@ -133,7 +128,8 @@ struct TableChanges {
         guard let positions, positions.count == cells.count else { throw Mismatch() }
         guard !isInOrder else { return cells }
         var row: [Cell] = Array(repeating: .null, count: target.fields.count)
-        for (position, cell) in zip(positions, cells) { row[position] = cell }
+        for case (let position?, let cell) in zip(positions, cells) { row[position] = cell }
+        guard labels.allSatisfy({ $0.values.contains(row[$0.position]) }) else { throw Mismatch() }
         return row
     }
 

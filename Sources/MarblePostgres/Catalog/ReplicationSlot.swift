@@ -6,10 +6,14 @@ struct ReplicationSlot {
         var confirmed: LSN?
         var isLost: Bool
         var isActive: Bool
+        /// Whether it is a standby's copy of a failover slot.
+        var awaitsPromotion: Bool
     }
 
     let name: String
     let control: PostgresConnection
+
+    private var hasFailover: Bool { control.version >= 170_000 }
 
     /// Sources of different clusters may have the same name.
     static func newName(for source: String) -> String {
@@ -40,6 +44,11 @@ struct ReplicationSlot {
                 "the replication slot \(name) is lost: it was dropped, or the server has failed over"
             )
         }
+        guard !state.awaitsPromotion else {
+            throw IngestError(
+                "the server is a standby, whose copy of the slot \(name) is usable only after a promotion",
+                isTransient: true)
+        }
         guard !state.isLost, let confirmed = state.confirmed else {
             throw Self.gap(
                 "the replication slot \(name) is lost: PostgreSQL has invalidated it, usually because of max_slot_wal_keep_size"
@@ -57,6 +66,16 @@ struct ReplicationSlot {
             "SELECT pg_copy_logical_replication_slot(\(temporary.literal), \(name.literal), false)")
     }
 
+    /// Lets standbys synchronize the slot, which must be idle. A copied slot doesn't inherit this property.
+    func enableFailover(on replication: PostgresConnection) async throws {
+        guard hasFailover,
+            try await control.run(
+                "SELECT failover OR pg_is_in_recovery() FROM pg_replication_slots WHERE slot_name = \(name.literal)"
+            ) == [["f"]]
+        else { return }
+        try await replication.run("ALTER_REPLICATION_SLOT \(name.identifier) (FAILOVER true)")
+    }
+
     func drop() async throws {
         guard try await state() != nil else { return }
         try await control.run("SELECT pg_drop_replication_slot(\(name.literal))")
@@ -67,7 +86,8 @@ struct ReplicationSlot {
         for _ in 0..<40 {
             let states: [State] = try await control.rows(
                 of: """
-                    SELECT confirmed_flush_lsn AS confirmed, (wal_status = 'lost') IS TRUE AS "isLost", active AS "isActive"
+                    SELECT confirmed_flush_lsn AS confirmed, (wal_status = 'lost') IS TRUE AS "isLost", active AS "isActive",
+                      \(hasFailover ? "synced" : "false") AND pg_is_in_recovery() AS "awaitsPromotion"
                     FROM pg_replication_slots WHERE slot_name = \(name.literal)
                     """
             )

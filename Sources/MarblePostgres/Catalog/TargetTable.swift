@@ -7,25 +7,27 @@ struct TableName: Codable, Hashable, Sendable {
     var table: String
 
     var stored: String { schema == "main" ? table : "\(schema).\(table)" }
+    /// Two tables can't have names that differ only in case.
+    var folded: String { stored.lowercased() }
     var sql: String { "\(schema.identifier).\(table.identifier)" }
 }
 
 /// A table in MarbleDB that receives an upstream table's rows.
-struct TargetTable: Sendable {
+struct TargetTable: Equatable, Sendable {
     let name: TableName
     let fields: [ArrowField]
-    let types: [ValueType?]
+    private(set) var types: [ValueType?]
     /// The positions of the primary key's columns.
     let key: [Int]
     private let schema: ArrowSchema
-    private let hasVersionColumn: Bool
+    let options: [String: String]
 
-    init(_ name: TableName, schema: ArrowSchema, key: [String], hasVersionColumn: Bool = false) {
+    init(_ name: TableName, schema: ArrowSchema, key: [String], options: [String: String] = [:]) {
         (self.name, self.schema, fields, types) = (
             name, schema, schema.fields, schema.fields.map(ValueType.init)
         )
         self.key = key.compactMap { schema.index(of: $0) }
-        self.hasVersionColumn = hasVersionColumn
+        self.options = options
     }
 
     /// Nil if the table doesn't exist.
@@ -39,7 +41,7 @@ struct TargetTable: Sendable {
         else { return nil }
         self.init(
             name, schema: schema, key: definition.key,
-            hasVersionColumn: definition.options?["version_column"] != nil)
+            options: definition.options ?? [:])
     }
 
     func position(of column: String) -> Int? { schema.index(of: column) }
@@ -68,42 +70,29 @@ struct TargetTable: Sendable {
             "CREATE OR REPLACE TABLE \(name.sql) (\(columns.joined(separator: ", ")), PRIMARY KEY (\(names)))"
     }
 
-    /// The statements that add the missing columns. Throws if the table differs in a way that only its owner may resolve.
-    func additions(for table: PublishedTable) throws -> [String] {
-        func incompatible(_ cause: String, _ remedy: String) -> IngestError {
-            IngestError(
-                "table \(name.sql) is incompatible with \(table.sql) upstream: \(cause). Run this in MarbleDB, and start the command again, which copies the table: \(remedy);"
-            )
+    var keyName: String { schema.metadata["marble.primary_key_name"] ?? "\(name.table)_pkey" }
+
+    /// The indexes that users have created on a column.
+    func indexes(on column: String) -> [String] {
+        struct Index: Decodable {
+            var name: String
+            var columns: [String]
         }
-        guard key.map({ fields[$0].name }).sorted() == table.key.sorted() else {
-            throw incompatible("its primary key differs", "DROP TABLE \(name.sql)")
-        }
-        guard !hasVersionColumn else {
-            throw incompatible(
-                "its version column would discard updates",
-                "ALTER TABLE \(name.sql) RESET (version_column)")
-        }
-        for (position, field) in fields.enumerated() {
-            let quoted: String = field.name.identifier
-            let removal: String =
-                key.contains(position) || fields.count == 1
-                ? "DROP TABLE \(name.sql)" : "ALTER TABLE \(name.sql) DROP COLUMN \(quoted)"
-            guard
-                let column = table.columns.first(where: {
-                    $0.name.utf8.elementsEqual(field.name.utf8)
-                })
-            else {
-                throw incompatible(
-                    "column \(quoted) was dropped or renamed there, or isn't published", removal)
+        let all: [Index] = options["indexes"].flatMap { PositionJSON.value(of: $0) } ?? []
+        return all.filter { $0.columns.contains(column) && !$0.name.hasPrefix("marble_") }.map(
+            \.name)
+    }
+
+    /// Adds what the Arrow types don't show: which columns are `char(n)` upstream.
+    func reading(_ shape: TableShape) -> TargetTable {
+        var table = self
+        for column in shape.columns {
+            guard column.isPadded == true, let position = position(of: column.name) else {
+                continue
             }
-            guard [table.type(of: column), .varchar].contains(types[position]) else {
-                throw incompatible(
-                    "the type of column \(quoted) must now be \(table.type(of: column).sql)",
-                    removal)
-            }
+            if types[position] == .varchar { table.types[position] = .character }
+            if types[position] == .list(.varchar) { table.types[position] = .list(.character) }
         }
-        return table.columns.filter { position(of: $0.name) == nil }.map {
-            "ALTER TABLE \(name.sql) ADD COLUMN \($0.name.identifier) \(table.type(of: $0).sql)"
-        }
+        return table
     }
 }

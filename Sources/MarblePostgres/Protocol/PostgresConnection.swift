@@ -20,18 +20,17 @@ final class PostgresConnection: @unchecked Sendable {
     private let isCancelled: Atomic<Bool> = Atomic(false)
     /// As `server_version_num`.
     private(set) var version: Int = 0
+    /// The ID of the server's process.
+    private(set) var process: Int32 = 0
 
     static let readByteCountMax: Int = 1 << 20
-    /// Classes and codes of SQLSTATE.
-    private static let transientStates: [String] = [
-        "08", "40", "53100", "53200", "53300", "53400", "42P01", "55006", "55P03", "57",
-    ]
     /// A slow cluster may keep the command from reading for any time, so TCP detects a lost client instead of a timeout.
     private static let settings: String = """
         SELECT pg_catalog.set_config(name, wanted, false) FROM pg_catalog.pg_settings JOIN (VALUES
         ('search_path', ''), ('standard_conforming_strings', 'on'), ('quote_all_identifiers', 'off'), ('DateStyle', 'ISO, YMD'),
         ('TimeZone', 'UTC'), ('IntervalStyle', 'iso_8601'), ('extra_float_digits', '3'), ('bytea_output', 'hex'),
-        ('lc_monetary', 'C'), ('row_security', 'off'), ('jit', 'off'), ('client_min_messages', 'error'),
+        ('lc_monetary', 'C'), ('row_security', 'off'), ('jit', 'off'), ('synchronous_commit', 'local'),
+        ('default_transaction_isolation', 'read committed'), ('client_min_messages', 'error'),
         ('statement_timeout', '0'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
         ('idle_in_transaction_session_timeout', '0'), ('wal_sender_timeout', '0'), ('tcp_keepalives_idle', '15'),
         ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '3'), ('client_connection_check_interval', '1000')
@@ -41,14 +40,44 @@ final class PostgresConnection: @unchecked Sendable {
 
     init(to address: PostgresAddress, isReplication: Bool, isKnownToWork: Bool = true) async throws
     {
-        try await blocking { [self] in
-            handle = try address.connect(isReplication: isReplication, isKnownToWork: isKnownToWork)
-            version = Int(libpq.serverVersion(handle))
+        if try await !connect(
+            to: address, isReplication: isReplication, isKnownToWork: isKnownToWork)
+        {
+            // A pooler would pass settings and locks on to other clients, but it never shares a replication connection.
+            do {
+                if !isReplication {
+                    _ = try await connect(
+                        to: address, isReplication: true, isKnownToWork: isKnownToWork)
+                }
+                try await run("IDENTIFY_SYSTEM")
+            } catch let error where !IngestError(upstream: error).isTransient {
+                throw IngestError(
+                    "the connection passes through a pooler or proxy, such as PgBouncer, that provides no replication connection (\(error)); connect directly to PostgreSQL"
+                )
+            }
         }
         try await run(Self.settings)
     }
 
+    /// Returns whether the connection is direct. A pooler announces a process ID of its own.
+    private func connect(to address: PostgresAddress, isReplication: Bool, isKnownToWork: Bool)
+        async throws -> Bool
+    {
+        let announced = try await blocking { [self] in
+            libpq.finish(handle.take())
+            handle = try address.connect(isReplication: isReplication, isKnownToWork: isKnownToWork)
+            version = Int(libpq.serverVersion(handle))
+            return libpq.backendPID(handle)
+        }
+        process =
+            try await run("SELECT pg_catalog.pg_backend_pid()").joined().first.flatMap { Int32($0) }
+            ?? 0
+        return process == announced
+    }
+
     deinit { libpq.finish(handle) }
+
+    func close() async throws { try await blocking { [self] in libpq.finish(handle.take()) } }
 
     /// Returns the last statement's rows, with empty strings for nulls. After `COPY` or `START_REPLICATION`, call `read`.
     @discardableResult
@@ -64,6 +93,15 @@ final class PostgresConnection: @unchecked Sendable {
         try await run("SELECT row_to_json(own) FROM (\(query)) AS own").joined().map {
             try JSONDecoder().decode(Row.self, from: Data($0.utf8))
         }
+    }
+
+    /// The only row of a query.
+    func row<Row: Decodable>(of query: String) async throws -> Row {
+        let all: [Row] = try await rows(of: query)
+        guard let row = all.first else {
+            throw ReplicationMessage.malformed
+        }
+        return row
     }
 
     /// Returns what has arrived, or else what arrives first within some time.
@@ -144,9 +182,12 @@ final class PostgresConnection: @unchecked Sendable {
                     libpq.resultErrorField(result, Int32($0)).map { String(cString: $0) }
                 }
                 guard let state = fields[0] else { throw Self.failure(of: handle) }
-                throw IngestError(
-                    "PostgreSQL: " + fields.dropFirst().compactMap(\.self).joined(separator: "; "),
-                    isTransient: Self.transientStates.contains(where: state.hasPrefix))
+                // The connection accepts another statement only after the end of this one.
+                _ = try? results()
+                throw PostgresError(
+                    state: state,
+                    description: "PostgreSQL: "
+                        + fields.dropFirst().compactMap(\.self).joined(separator: "; "))
             }
         }
     }
@@ -163,4 +204,9 @@ final class PostgresConnection: @unchecked Sendable {
 extension String {
     var identifier: String { quoted(with: UInt8(ascii: "\"")) }
     var literal: String { quoted(with: UInt8(ascii: "'")) }
+}
+
+extension Sequence<UInt32> {
+    /// An array of OIDs in PostgreSQL.
+    var oidArray: String { "'{\(map { "\($0)" }.joined(separator: ","))}'::oid[]" }
 }

@@ -20,7 +20,7 @@ enum ReplicationMessage: Equatable, Sendable {
 
     /// All transactions that commit before `end` have been sent.
     case keepalive(end: LSN, needsReply: Bool)
-    case begin(commit: LSN)
+    case begin(commit: LSN, transaction: UInt32)
     /// - age: by the server's clock, when it sent the message.
     case commit(end: LSN, age: Duration)
     case relation(UInt32, [Column])
@@ -76,8 +76,8 @@ private struct Reader {
         switch try tag() {
         case "B":
             let commit: LSN = try LSN(integer())
-            _ = try take(12)
-            return .begin(commit: commit)
+            _ = try take(8)
+            return .begin(commit: commit, transaction: try integer())
         case "C":
             _ = try take(9)
             return try .commit(end: LSN(integer()), age: .microseconds(max(sentAt &- integer(), 0)))

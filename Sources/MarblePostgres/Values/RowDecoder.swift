@@ -99,12 +99,13 @@ struct RowDecoder {
             switch types[column] {
             case .decimal: ", such as NaN"
             case .list: ", such as an array with several dimensions or a lower bound other than 1"
+            case .json: ", such as half of a surrogate pair"
             case .time: ", such as 24:00"
             default: ""
             }
         let name: String = schema.fields[column].name.identifier
         return IngestError(
-            "column \(name) of table \(table.name.sql) has a value upstream that \(types[column].sql) can't represent\(examples); to store its text, run this in MarbleDB and start the command again: \(table.conversionToText(of: schema.fields[column].name));"
+            "column \(name) of table \(table.name.sql) has a value upstream that \(types[column].sql) can't represent\(examples); to store its text, run this in MarbleDB: \(table.conversionToText(of: schema.fields[column].name));"
         )
     }
 }

@@ -1,3 +1,4 @@
+internal import Foundation
 internal import MarbleArrow
 
 /// A value has no exact equivalent in its column's type.
@@ -15,7 +16,14 @@ struct ValueText {
     ) throws(Misfit) {
         var text: ValueText = ValueText(bytes: bytes)
         switch type {
-        case .varchar, .uuid, .json: return builder.append(bytes: bytes)
+        case .varchar, .uuid: return builder.append(bytes: bytes)
+        case .character:
+            var end = bytes.count
+            while end > 0, bytes[end - 1] == 0x20 { end -= 1 }
+            return builder.append(bytes: UnsafeRawBufferPointer(rebasing: bytes[..<end]))
+        case .json:
+            try text.checkSurrogates()
+            return builder.append(bytes: bytes)
         case .float, .double:
             let string: String = String(decoding: bytes, as: UTF8.self)
             guard let number = type == .float ? Float(string).map({ Double($0) }) : Double(string)
@@ -62,6 +70,28 @@ struct ValueText {
 
     private mutating func expect(_ word: StaticString) throws(Misfit) {
         if !skip(word) { throw Misfit() }
+    }
+
+    // MARK: JSON
+
+    /// PostgreSQL's `json` accepts half of a surrogate pair, unlike MarbleDB's.
+    private mutating func checkSurrogates() throws(Misfit) {
+        guard let base = bytes.baseAddress else { return }
+        while let escape = memchr(base + position, 0x5C, bytes.count - position) {
+            position = UnsafeRawPointer(escape) - base + 1
+            guard try take() == UInt8(ascii: "u"), let isHigh = try isHighSurrogate() else {
+                continue
+            }
+            _ = try (take(), take())
+            guard isHigh, skip("\\u"), try isHighSurrogate() == false else { throw Misfit() }
+        }
+    }
+
+    /// Reads the first two digits of an escape. Returns nil unless it is a surrogate.
+    private mutating func isHighSurrogate() throws(Misfit) -> Bool? {
+        let (first, second) = try (take() | 0x20, take() | 0x20)
+        guard first == UInt8(ascii: "d"), second >= UInt8(ascii: "8") else { return nil }
+        return second < UInt8(ascii: "c")
     }
 
     // MARK: Numbers

@@ -4,6 +4,8 @@ internal import MarbleArrow
 enum ValueType: Equatable, Sendable {
     case boolean, smallint, integer, bigint, uinteger, float, double
     case varchar, uuid, json, blob
+    /// A `varchar` without the trailing spaces of `char(n)`, which PostgreSQL ignores in comparisons.
+    case character
     case date, time, timestamp, timestamptz, interval
     case decimal(precision: Int, scale: Int)
     indirect case list(ValueType)
@@ -12,10 +14,11 @@ enum ValueType: Equatable, Sendable {
     private static let builtIn: [UInt32: ValueType] = [
         16: .boolean, 17: .blob, 20: .bigint, 21: .smallint, 23: .integer, 26: .uinteger,
         114: .json, 700: .float, 701: .double, 790: .bigint,
-        1082: .date, 1083: .time, 1114: .timestamp, 1184: .timestamptz, 1186: .interval,
+        1042: .character, 1082: .date, 1083: .time, 1114: .timestamp, 1184: .timestamptz,
+        1186: .interval,
         2950: .uuid, 3802: .json,
     ]
-    private static let numeric: UInt32 = 1700
+    static let numeric: UInt32 = 1700
 
     /// For a type that is neither a domain nor an array.
     init(oid: UInt32, modifier: Int32) {
@@ -59,7 +62,19 @@ enum ValueType: Equatable, Sendable {
         switch self {
         case .decimal(let precision, let scale): "decimal(\(precision), \(scale))"
         case .list(let item): item.sql + "[]"
+        case .character: "varchar"
         default: "\(self)"
+        }
+    }
+
+    /// Whether every value of another exact numeric type fits.
+    func includes(_ other: ValueType) -> Bool {
+        switch (self, other) {
+        case (.bigint, .integer), (.bigint, .smallint), (.integer, .smallint): true
+        case (.decimal(let precision, let scale), .decimal(let otherPrecision, let otherScale)):
+            scale >= otherScale && precision - scale >= otherPrecision - otherScale
+        case (.list(let item), .list(let otherItem)): item.includes(otherItem)
+        default: false
         }
     }
 
@@ -76,6 +91,7 @@ enum ValueType: Equatable, Sendable {
         var text: String = String(decoding: bytes, as: UTF8.self)
         switch self {
         case .blob: return "from_hex(\(String(text.dropFirst(2)).literal))"
+        case .character: while text.unicodeScalars.last == " " { text.unicodeScalars.removeLast() }
         case .bigint: text.removeAll { "$,.".contains($0) }
         case .date, .timestamp, .timestamptz:
             if text.hasSuffix(" BC") {

@@ -1,5 +1,8 @@
 import ArgumentParser
+import MarbleFlight
+import MarbleIngest
 import MarblePostgres
+import MarbleServer
 
 /// Follows a publication of PostgreSQL.
 struct PostgresCommand: AsyncParsableCommand {
@@ -22,22 +25,46 @@ struct PostgresCommand: AsyncParsableCommand {
     @Flag(help: "Replace the rows of all tables with a new snapshot, and continue from there.")
     var recopy: Bool = false
 
+    @Flag(
+        help:
+            "Compare all tables with PostgreSQL's at one position, and exit; with 1 unless all are equal."
+    )
+    var verify: Bool = false
+
     @OptionGroup var source: SourceOptions
 
     func validate() throws {
-        guard publication != nil || source.remove else {
+        guard publication != nil || source.remove || verify else {
             throw ValidationError("--publication is required")
         }
-        guard !(recopy && source.remove) else {
-            throw ValidationError("--recopy and --remove exclude each other")
+        guard [recopy, source.remove, verify].count(where: \.self) <= 1 else {
+            throw ValidationError("--recopy, --remove and --verify exclude each other")
         }
     }
 
     func run() async throws {
-        try await source.run {
-            try PostgresSource(
-                name: source.name, url: url, publication: publication ?? "", schema: schema,
-                recopies: recopy)
+        guard verify else { return try await source.run(postgres) }
+        _ = try (source.cluster.endpoints(), source.access.configuration())
+        do {
+            let node = try await SourceNodes(source.cluster, access: source.access).next()
+            let isEqual = try await FlightClient.with(node) {
+                try await postgres().verify(in: IngestTarget($0)) { try StandardOutput.line($0) }
+            }
+            guard isEqual else {
+                throw IngestError(
+                    "some tables differ or weren't compared; --recopy replaces the rows of all tables"
+                )
+            }
+        } catch {
+            throw ServerError(
+                .process, ClientAccess.explain(IngestError(classifying: error).description),
+                cause: error)
         }
+    }
+
+    private func postgres() throws -> PostgresSource {
+        try PostgresSource(
+            name: source.name, url: url, publication: publication ?? "", schema: schema,
+            recopies: recopy)
     }
 }

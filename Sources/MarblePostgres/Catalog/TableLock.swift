@@ -1,0 +1,37 @@
+/// A lock that a transaction holds or awaits in order to change a table.
+struct TableLock: Decodable, Sendable {
+    var relation: UInt32
+    var mode: String
+    /// Nil for a prepared transaction.
+    var process: Int32?
+    /// Nil if it has written nothing yet. Each subtransaction has an entry of its own.
+    var transaction: UInt32?
+
+    var isWrite: Bool { mode == "RowExclusiveLock" }
+    var blocksReads: Bool { mode == "AccessExclusiveLock" }
+
+    static func holder(_ process: Int32?) -> String {
+        guard let process, process != 0 else {
+            return "a client that has prepared it (see pg_prepared_xacts)"
+        }
+        return "PostgreSQL's process \(process) (see pg_stat_activity)"
+    }
+
+    static func all(on connection: PostgresConnection) async throws -> [TableLock] {
+        try await connection.rows(
+            of: """
+                WITH locks AS MATERIALIZED (TABLE pg_locks)
+                SELECT l.relation::int8, l.mode, l.pid AS process, x.transactionid::text::int8 AS transaction
+                FROM locks l LEFT JOIN locks x ON x.virtualtransaction = l.virtualtransaction
+                  AND x.locktype = 'transactionid' AND x.mode = 'ExclusiveLock'
+                WHERE l.locktype = 'relation' AND l.mode IN ('RowExclusiveLock', 'ShareUpdateExclusiveLock', 'AccessExclusiveLock')
+                  AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+                ORDER BY l.granted DESC, l.pid
+                """)
+    }
+
+    /// The unfinished transactions that may have changed a table's definition.
+    static func migrations(on connection: PostgresConnection) async throws -> Set<UInt32> {
+        try await Set(all(on: connection).filter { !$0.isWrite }.compactMap(\.transaction))
+    }
+}

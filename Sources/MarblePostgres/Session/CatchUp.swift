@@ -1,0 +1,134 @@
+internal import MarbleArrow
+internal import MarbleIngest
+
+/// Brings all tables to the position of a new catalog in one commit: some by a copy, and the others by the stream.
+struct CatchUp {
+    let link: UpstreamLink
+    let ledger: SourceLedger
+    let monitor: WaitMonitor
+    let plan: TablePlan
+    /// The matching targets of the tables that take part, by OID.
+    let targets: [UInt32: TargetTable]
+    /// The tables that have left the publication, and still get their changes from before that.
+    let leaving: [UInt32: TableChanges]
+    let writer: BatchWriter
+
+    private static let logInterval: Duration = .seconds(5)
+
+    private var entries: [TablePlan.Entry] { plan.entries.filter { targets[$0.table.oid] != nil } }
+    private var copies: [TablePlan.Entry] { entries.filter(\.needsCopy) }
+
+    /// - Parameter note: receives what the stream reads.
+    func run(note: (ChangeStream.Tally) -> Void) async throws {
+        let (position, visible, migrations) = try await copy()
+        if let start = ledger.checkpoint.lsn, start < position {
+            var selection = ChangeStream.Selection(
+                tables: leaving, copied: (Set(copies.map(\.table.oid)), visible), end: position)
+            for entry in entries {
+                selection.tables[entry.table.oid] = targets[entry.table.oid].map {
+                    TableChanges(entry.table, in: $0, since: entry.record?.shape)
+                }
+            }
+            var stream = try await link.stream(from: start, selection, sink: writer.write)
+            while stream.position < position {
+                try await stream.confirm(start)
+                let tally = try await stream.advance()
+                note(tally)
+                // Such a migration has committed before the position, but the catalog may not have shown it.
+                guard migrations.isDisjoint(with: tally.transactions) else { throw OutdatedPlan() }
+            }
+        }
+        let shapes = Dictionary(entries.map { ($0.name, TableShape($0.table)) }) { first, _ in first
+        }
+        try await ledger.finish(
+            writer.commit, at: max(position, ledger.checkpoint.lsn ?? position),
+            records: ledger.records.map {
+                var record = $0.unfollowed
+                record.shape = shapes[record.name]
+                return record
+            })
+    }
+
+    /// Chooses the position, and adds the copies to the commit. Its locks upstream end when it returns.
+    private func copy() async throws -> (LSN, Visibility, migrations: Set<UInt32>) {
+        let isFirst = ledger.checkpoint.lsn == nil
+        guard isFirst || !copies.isEmpty else {
+            return try await (link.endOfLog(), .all, validate())
+        }
+        ledger.progress.update { $0.state = .copying }
+        if isFirst { try await link.slot.drop() }
+        let snapshot =
+            try await isFirst || link.isStandby ? slotSnapshot() : Snapshot(through: link)
+        defer { withExtendedLifetime(snapshot) {} }
+        for entry in copies {
+            do { try await snapshot.lock(entry.table) } catch let error as PostgresError {
+                _ = try await validate()
+                // The queue finds the holder of a lock on the table itself, but not on one of its indexes.
+                if error.isLockTimeout,
+                    try await TableLock.all(on: link.control).contains(where: {
+                        $0.blocksReads && entry.table.tree.contains($0.relation)
+                    })
+                {
+                    throw OutdatedPlan()
+                }
+                guard !error.isTransient || error.isLockTimeout && !isFirst else { throw error }
+                throw TableFailure(
+                    entry: entry,
+                    message:
+                        "\(entry.table.sql) can't be read, and is copied once it can: \(error)",
+                    cost: .milliseconds(250))
+            }
+        }
+        let migrations = try await validate()
+        for entry in copies {
+            guard let target = targets[entry.table.oid] else { continue }
+            try await TableFailure.attributing(to: entry) {
+                try await copy(entry.table, from: snapshot, to: target)
+            }
+        }
+        if isFirst, let slot = snapshot.slot { try await link.slot.create(copying: slot) }
+        return (snapshot.position, snapshot.visible, migrations)
+    }
+
+    private func slotSnapshot() async throws -> Snapshot {
+        ledger.progress.log(
+            "taking a snapshot, which waits for the transactions that are open in PostgreSQL")
+        let connection = try await link.replicationConnection()
+        monitor.watch(snapshot: connection)
+        return try await Snapshot(creatingSlotOn: connection)
+    }
+
+    /// The plan holds at the position if the catalog is the same before and after it. Returns the unfinished migrations.
+    private func validate() async throws -> Set<UInt32> {
+        let migrations = try await TableLock.migrations(on: link.control)
+        guard
+            try await plan.holds(for: link.catalog.tables(), copying: Set(copies.map(\.table.oid)))
+        else { throw OutdatedPlan() }
+        return migrations
+    }
+
+    private func copy(_ table: PublishedTable, from snapshot: Snapshot, to target: TargetTable)
+        async throws
+    {
+        let (estimate, progress) = (
+            try await snapshot.estimatedRowCount(of: table), ledger.progress
+        )
+        var (rowCount, logged) = (0, ContinuousClock.now)
+        writer.commit.truncate(target.name.stored)
+        try await snapshot.read(table, as: target) { rows in
+            try await writer.commit.load(rows, into: target.name.stored)
+            rowCount += rows.rowCount
+            progress.update { $0.rows += UInt64(rows.rowCount) }
+            guard .now - logged >= Self.logInterval else { return }
+            progress.log(
+                "copying \(table.sql): \(rowCount)\(estimate > rowCount ? " of about \(estimate)" : "") rows"
+            )
+            logged = .now
+        }
+        // An error of these rows must not appear during the next table's copy.
+        if writer.isolatesTables || ledger.cluster.transaction != nil || copies.count > 1 {
+            try await writer.commit.flush()
+        }
+        progress.log("copying \(table.sql): \(rowCount) rows")
+    }
+}

@@ -1,0 +1,112 @@
+internal import MarbleIngest
+
+/// Commits the progress of an active source, on the condition that no other client has changed a followed table.
+final class SourceLedger {
+    let progress: SourceProgress
+    var checkpoint: Checkpoint
+    private let state: SourceState
+    /// The targets with a retention period. An expiry counts as a change, so they can't be part of the condition.
+    private var expiring: Set<String> = []
+
+    init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
+        (self.state, self.checkpoint, self.progress) = (state, checkpoint, progress)
+    }
+
+    var cluster: IngestTarget { state.cluster }
+    var records: [TableRecord] { state.records }
+
+    func begin() -> IngestCommit { IngestCommit(cluster, isSerializable: true) }
+
+    /// - Parameter altered: a target that the source itself has just changed.
+    func finish(
+        _ commit: IngestCommit, at position: LSN? = nil, records: [TableRecord]? = nil,
+        altered: TableName? = nil
+    ) async throws {
+        var next = checkpoint
+        next.lsn = position ?? next.lsn
+        if position != nil, records != nil || !commit.writtenTables.isEmpty {
+            next.lastChange = position
+        }
+        var guarded = self.records.filter {
+            $0.isFollowed && $0.name != altered && !expiring.contains($0.name.stored)
+        }.map(\.name)
+        if let records {
+            guarded = guarded.filter(Set(records.filter(\.isFollowed).map(\.name)).contains)
+        }
+        let (index, written) = (state.index, commit.writtenTables)
+        let isTransaction = cluster.transaction != nil
+        try await state.store(next, records: records, in: commit) {
+            let condition = UnchangedTables(guarded.map(\.stored), since: index)
+            guard isTransaction else { return try await commit.finish(if: condition) }
+            try await finishTransaction(
+                commit, writing: guarded.filter { written.contains($0.stored) }, if: condition)
+            return nil
+        }
+        checkpoint = next
+        progress.update { $0.position = next.lsn?.description }
+        guard isTransaction else { return }
+        let others = UnchangedTables(
+            guarded.map(\.stored).filter { !written.contains($0) }, since: index)
+        if try await unfollow(changed: cluster.tables(violating: others)) { throw OutdatedPlan() }
+    }
+
+    /// A transaction can't have a condition. The condition is tested first, and serializable reads cover the time after that.
+    private func finishTransaction(
+        _ commit: IngestCommit, writing tables: [TableName], if condition: UnchangedTables
+    ) async throws {
+        try await commit.flush()
+        if !tables.isEmpty {
+            try await cluster.run(
+                tables.map { "(SELECT 1 FROM \($0.sql) LIMIT 1)" }.joined(separator: " UNION ALL "))
+        }
+        guard try await cluster.tables(violating: condition).isEmpty else { throw OutdatedPlan() }
+        try await commit.finish()
+    }
+
+    func store(_ records: [TableRecord]) async throws {
+        if records != self.records { try await finish(begin(), records: records) }
+    }
+
+    /// Adds or replaces one record.
+    ///
+    /// - Parameter altered: the earlier name of its target, if the source has just changed the target.
+    func store(_ record: TableRecord, altered: TableName? = nil) async throws {
+        guard altered != nil || !records.contains(record) else { return }
+        var records = records
+        let place = records.firstIndex { $0.name == altered ?? record.name }
+        if let place { records[place] = record } else { records.append(record) }
+        try await finish(begin(), records: records, altered: altered)
+    }
+
+    func unfollow(where isMeant: (TableRecord) -> Bool) async throws {
+        try await store(records.map { isMeant($0) ? $0.unfollowed : $0 })
+    }
+
+    /// Marks the targets that another client has changed since the last commit for a copy.
+    func audit() async throws {
+        let followed = records.filter(\.isFollowed).map(\.name.stored)
+        guard !followed.isEmpty else { return }
+        expiring = try await Set(
+            cluster.definitions().filter { $0.options?["retention"] != nil }.map(\.name)
+        ).intersection(followed)
+        var changed = try await cluster.tables(
+            violating: UnchangedTables(
+                followed.filter { !expiring.contains($0) }, since: state.index))
+        if !expiring.isEmpty {
+            changed += try await cluster.tablesReplaced(after: state.index).intersection(expiring)
+        }
+        _ = try await unfollow(changed: changed)
+    }
+
+    private func unfollow(changed: [String]) async throws -> Bool {
+        guard !changed.isEmpty else { return false }
+        try await unfollow { changed.contains($0.name.stored) }
+        for name in changed {
+            let message =
+                "another client has written to table \(name.identifier), or altered or dropped it, so it needs a new copy; only the source may change its tables"
+            progress.log(message)
+            progress.update { $0.error = message }
+        }
+        return true
+    }
+}

@@ -1,0 +1,108 @@
+internal import MarbleIngest
+
+/// The value of the position that each commit of a source compares and sets (`docs/formats/sources.md`).
+struct Checkpoint: Codable, Sendable {
+    /// `Upstream.identity`.
+    var upstream: String
+    var publication: String
+    var schema: String?
+    /// It is stored before the slot exists, so removing the source always finds the slot.
+    var slot: String
+    /// The tables have exactly the transactions before it; nil until the first copy is committed.
+    var lsn: LSN?
+    /// It differs for each first copy, so that an abandoned one can't commit.
+    var attempt: UInt32 = .random(in: .min ... .max)
+    /// Set once the upstream's log was seen to end before `lsn`, which doesn't show after the log has grown again.
+    var isRewound: Bool?
+    /// The timeline whose history has `lsn`; nil in a checkpoint of 0.4.0.
+    var timeline: Timeline?
+    /// No followed table has changed between this position and `lsn`.
+    var lastChange: LSN?
+}
+
+/// The positions of a source.
+final class SourceState {
+    let cluster: IngestTarget
+    private(set) var checkpoint: Checkpoint?
+    private(set) var records: [TableRecord]
+    private let source: String
+    private var stored: StoredPosition
+    /// The consecutive parts of the records' text.
+    private var pages: [StoredPosition]
+
+    private static let pageByteCount: Int = 60 << 10
+
+    /// The log index of the last commit.
+    var index: UInt64 { stored.index }
+
+    init(of source: String, in cluster: IngestTarget) async throws {
+        var all: [StoredPosition] = []
+        repeat {
+            all = try await cluster.positions(
+                [source + ".source"] + (0..<all.count + 8).map { Self.name(ofPage: $0, of: source) }
+            )
+        } while all.last?.value != nil
+        let pages = Array(all.dropFirst().prefix { $0.value != nil })
+        var whole = all[1]
+        if !pages.isEmpty { whole.value = pages.compactMap(\.value).joined() }
+        (self.source, self.cluster, stored, self.pages) = (source, cluster, all[0], pages)
+        (checkpoint, records) = try (all[0].decoded(), whole.decoded() ?? [])
+    }
+
+    func isCurrent() async throws -> Bool { try await cluster.position(stored.name).index == index }
+
+    /// Commits only new values. A checkpoint of nil removes the source.
+    func store(_ checkpoint: Checkpoint?, records: [TableRecord]? = nil) async throws {
+        let commit = IngestCommit(cluster)
+        try await store(checkpoint, records: records, in: commit) {
+            try await commit.finish(if: UnchangedTables([], since: 0))
+        }
+    }
+
+    /// Adds new values to a commit.
+    ///
+    /// - Parameter finish: finishes the commit, and returns its log index if that is known.
+    func store(
+        _ checkpoint: Checkpoint?, records: [TableRecord]?, in commit: IngestCommit,
+        finish: () async throws -> UInt64?
+    ) async throws {
+        var (stored, pages) = (stored, pages)
+        commit.set(&stored, to: try checkpoint.map(PositionJSON.text))
+        if let records, records != self.records {
+            let texts = try Self.texts(of: records)
+            if texts.count > pages.count {
+                pages += try await cluster.positions(
+                    (pages.count..<texts.count).map { Self.name(ofPage: $0, of: source) })
+            }
+            for page in pages.indices {
+                let text = page < texts.count ? texts[page] : nil
+                if text != pages[page].value { commit.set(&pages[page], to: text) }
+            }
+        }
+        if let index = try await finish() {
+            stored.index = index
+        } else {
+            stored.index = try await cluster.position(stored.name).index
+        }
+        (self.stored, self.pages, self.checkpoint, self.records) = (
+            stored, pages, checkpoint, records ?? self.records
+        )
+    }
+
+    private static func name(ofPage page: Int, of source: String) -> String {
+        "\(source).source_tables" + (page == 0 ? "" : "_\(page + 1)")
+    }
+
+    private static func texts(of records: [TableRecord]) throws -> [String] {
+        var rest = records.isEmpty ? [] : try ArraySlice(PositionJSON.text(of: records).utf8)
+        var texts: [String] = []
+        while !rest.isEmpty {
+            let count =
+                pageByteCount
+                + rest.dropFirst(pageByteCount).prefix(while: UTF8.isContinuation).count
+            texts.append(String(decoding: rest.prefix(count), as: UTF8.self))
+            rest = rest.dropFirst(count)
+        }
+        return texts
+    }
+}

@@ -1,0 +1,159 @@
+internal import MarbleEnvironment
+internal import MarbleFlight
+internal import MarbleIngest
+
+/// Creates, renames and alters targets. MarbleDB's DDL isn't transactional, so it stores the record after each change.
+final class TargetEditor {
+    private let ledger: SourceLedger
+    /// Whether tables that aren't the source's may lose their rows.
+    private let replacesRows: Bool
+    private var definitions: [TableDefinition]
+
+    private var cluster: IngestTarget { ledger.cluster }
+
+    init(_ ledger: SourceLedger, replacesRows: Bool = false) async throws {
+        (self.ledger, self.replacesRows) = (ledger, replacesRows)
+        definitions = try await ledger.cluster.definitions()
+    }
+
+    func exists(_ name: TableName) -> Bool { definitions.contains { $0.name == name.stored } }
+
+    func target(_ name: TableName) async throws -> TargetTable? {
+        try await TargetTable(name, among: definitions, in: cluster)
+    }
+
+    /// Gives a table a matching target, or throws a `TableFailure`. A target that then needs a copy is no longer followed.
+    func prepare(_ entry: TablePlan.Entry) async throws -> TargetTable {
+        try await TableFailure.attributing(to: entry) {
+            var record = try await claim(entry)
+            while true {
+                guard let target = try await target(entry.name) else { throw OutdatedPlan() }
+                let change = TargetChange(record, table: entry.table, target: target)
+                try await ledger.store(change.record)
+                guard let difference = change.next else { return target }
+                record = try await resolve(difference, of: entry)
+                definitions = try await cluster.definitions()
+                // A statement without an effect would otherwise be repeated forever.
+                if record == change.record, try await self.target(entry.name) == target {
+                    throw Self.failure(difference, of: entry, refusal: nil)
+                }
+            }
+        }
+    }
+
+    /// Returns the record of an existing target with the entry's name.
+    private func claim(_ entry: TablePlan.Entry) async throws -> TableRecord {
+        if let record = entry.record, record.name != entry.name {
+            if let renamed = try await rename(record, to: entry.name) { return renamed }
+            try await ledger.store(record.assigned(to: 0))
+        } else if let record = entry.record, exists(entry.name) {
+            return record
+        }
+        var record = TableRecord(name: entry.name, oid: entry.table.oid, bindings: [])
+        if exists(entry.name) {
+            if !replacesRows,
+                try await !cluster.run("SELECT 1 FROM \(entry.name.sql) LIMIT 1").isEmpty
+            {
+                throw IngestError(
+                    "table \(entry.name.sql) exists in MarbleDB, and has rows that aren't from this source; drop it, choose another --schema, or replace its rows with --recopy"
+                )
+            }
+            return record
+        }
+        // A new, empty table must not pass for a followed one after a crash.
+        try await ledger.unfollow { $0.name == entry.name }
+        try await createSchema(entry.name.schema)
+        try await cluster.run(TargetTable.creation(of: entry.name, for: entry.table))
+        definitions = try await cluster.definitions()
+        record.bindings = TargetChange.bindings(for: entry.table)
+        return record
+    }
+
+    /// Returns nil if the table needs another target instead.
+    private func rename(_ record: TableRecord, to name: TableName) async throws -> TableRecord? {
+        var next = record
+        if exists(record.name) {
+            // A first copy into another `--schema` leaves the earlier tables alone.
+            guard !exists(name), ledger.checkpoint.lsn != nil || name.schema == record.name.schema
+            else { return nil }
+            next.nextName = name
+            try await ledger.store(next)
+            try await createSchema(name.schema)
+            do {
+                if name.schema == record.name.schema {
+                    try await cluster.run(
+                        "ALTER TABLE \(record.name.sql) RENAME TO \(name.table.identifier)")
+                } else {
+                    try await cluster.rename(record.name.stored, to: name.stored)
+                }
+            } catch let error as FlightError where !IngestError(classifying: error).isTransient {
+                ledger.progress.log(
+                    "table \(record.name.sql) can't be renamed, so it is copied as \(name.sql): \(error.message)"
+                )
+                return nil
+            }
+            ledger.progress.log("renamed table \(record.name.sql) to \(name.sql)")
+            definitions = try await cluster.definitions()
+        }
+        guard next.nextName == name, exists(name) else { return nil }
+        (next.name, next.nextName) = (name, nil)
+        try await ledger.store(next, altered: record.name)
+        return next
+    }
+
+    private func createSchema(_ schema: String) async throws {
+        // Even `IF NOT EXISTS` requires the permission to create the schema.
+        guard schema != "main",
+            !ledger.records.contains(where: { $0.name.schema == schema && exists($0.name) }),
+            try await cluster.run(
+                "SELECT 1 FROM information_schema.schemata WHERE schema_name = \(schema.literal)"
+            ).isEmpty
+        else { return }
+        try await cluster.run("CREATE SCHEMA \(schema.identifier)")
+    }
+
+    private func resolve(_ difference: TargetChange.Difference, of entry: TablePlan.Entry)
+        async throws -> TableRecord
+    {
+        var refusal: FlightError?
+        for attempt in difference.attempts {
+            do {
+                if let objection = attempt.objection, try await !cluster.run(objection).isEmpty {
+                    continue
+                }
+                for index in attempt.droppedIndexes {
+                    try await cluster.dropIndex(index, of: entry.name.stored)
+                    ledger.progress.log(
+                        "dropped index \(index.identifier), whose column was dropped upstream")
+                }
+                for statement in attempt.statements {
+                    try await cluster.run(statement)
+                    ledger.progress.log("following a schema change: \(statement)")
+                }
+            } catch let error as FlightError where !IngestError(classifying: error).isTransient {
+                refusal = refusal ?? error
+                continue
+            }
+            try await ledger.store(attempt.record, altered: entry.name)
+            return attempt.record
+        }
+        throw Self.failure(difference, of: entry, refusal: refusal)
+    }
+
+    private static func failure(
+        _ difference: TargetChange.Difference, of entry: TablePlan.Entry, refusal: FlightError?
+    ) -> IngestError {
+        let remedy =
+            if refusal?.reason == .objectInUse {
+                "Drop or replace what depends on it, and the source copies the table"
+            } else if refusal?.code == .permissionDenied {
+                "Give the source the role admin for the table"
+            } else {
+                "Run this in MarbleDB, and the source copies the table: \(difference.remedy);"
+            }
+        let detail = refusal.map { " (\($0.message))" } ?? ""
+        return IngestError(
+            "table \(entry.name.sql) is incompatible with \(entry.table.sql) upstream: \(difference.cause)\(detail). \(remedy)"
+        )
+    }
+}
