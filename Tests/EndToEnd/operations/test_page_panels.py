@@ -161,9 +161,10 @@ def test_a_source_with_problems_is_not_shown_as_healthy(cluster, open_page):
     page = open_page(node)
     page.wait(lambda: page.table("#ingest-list"), "the sources")
     assert [(row["State"], row["Problems and last error"]) for row in page.table("#ingest-list")] == [
-        ("degraded", f"t: {HOSTILE}\nand 2 more in the command's log"),
+        ("degraded", f"t: {HOSTILE}"),
         ("following", "a lock"),
     ]
+    assert f"t: {HOSTILE}\nand 2 more in the command's log" in page.texts("#ingest-list td div")
     assert {"3 tables stopped", "waiting"} <= set(page.texts("#ingest-list small"))
     assert not page.browser.find_elements("css selector", "img, #ingest-list .good")
     store(node, {})

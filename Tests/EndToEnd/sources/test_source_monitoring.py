@@ -159,6 +159,27 @@ def test_a_node_reads_the_report_of_a_real_command(make_cluster, server):
     assert None not in (row["position"], row["lag_seconds"], row["backlog"])
 
 
+def test_a_real_command_logs_each_stopped_table_once_and_lists_some(make_cluster, server):
+    cluster, upstream = make_cluster(size=1), server.create_database("shrinking")
+    node, tables = cluster.leader(), [f"{'t' * 60}{number}" for number in range(25)]
+    upstream.sql(*(f"create table {each} (id int primary key)" for each in ["kept", *tables]))
+    upstream.sql(f"create publication p for table kept, {', '.join(tables)}")
+    with Ingest(cluster, "real", "postgres", upstream.url, "--publication", "p") as ingest:
+        ingest.wait_state("following")
+        upstream.sql(f"alter publication p drop table {', '.join(tables)}")
+        ingest.wait_until(lambda: rows(node)["real"]["state"] == "degraded", "the source is degraded")
+        row = rows(node)["real"]
+        assert row["stopped_tables"] == len(tables)
+        assert row["problems"].startswith(row["error"])
+        assert row["problems"].endswith("more in the command's log")
+        upstream.sql(f"alter publication p add table {', '.join(tables)}")
+        ingest.wait_until(lambda: rows(node)["real"]["state"] == "following", "the source has recovered")
+        assert rows(node)["real"]["error"] is rows(node)["real"]["problems"] is None
+        for table in tables:
+            heading = f'stopped (table "{table}")'
+            assert ingest.output().count(f"{heading}: ") == ingest.output().count(f"resolved: {heading}") == 1
+
+
 def test_a_failed_source_is_among_the_hundred_with_series(follower):
     store(follower, {f"a{number}": report() for number in range(120)} | {"y": report(lagSeconds=61), "z": report("failed")})
     observed = series(follower, "source_state")
