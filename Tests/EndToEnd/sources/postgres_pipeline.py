@@ -137,13 +137,32 @@ class Pipeline:
         assert [each for each in words if each not in output] == [], output
         return output
 
-    def apply_remedy(self, *words):
-        """Runs the statements that the failed command has printed, and starts it again."""
-        statements = re.findall(r"(?:ALTER|CREATE OR REPLACE|DROP) TABLE [^;]*", self.fails(*words).splitlines()[-1])
-        assert statements
-        for statement in statements:
-            self.sql(statement)
-        self.start()
+    def problem(self, *words, kind="stopped_table"):
+        """Waits until the running command reports a problem with all the words, and returns its message."""
+
+        def find():
+            messages = (each["message"] for each in self.command.status().get("problems", []) if each["kind"] == kind)
+            return next((message for message in messages if all(word in message for word in words)), None)
+
+        self.command.wait_until(find, f"a problem with {words} is reported")
+        return find()
+
+    def wait_healthy(self):
+        self.command.wait_until(lambda: (found := self.command.status()) and "problems" not in found, "no problem remains")
+
+    def apply_remedy(self, *words, has_exited=False):
+        """Runs the statement that ends a problem's message. Only a command that has exited is started again."""
+        message = self.fails(*words).splitlines()[-1] if has_exited else self.problem(*words)
+        self.sql(re.findall(r"(?:ALTER|CREATE OR REPLACE|DROP|TRUNCATE) TABLE [^;]*", message)[-1])
+        if has_exited:
+            self.start()
+
+    def copy_count(self, table="t"):
+        return self.command.output().count(f'copying "public"."{table}"')
+
+    def verify(self, code=0):
+        with Ingest(self.cluster, self.name, "postgres", self.url, "--verify", environment=self.environment) as command:
+            return command.wait_exit(code)
 
     def key(self, table):
         (found,) = (each for each in act(self.node, "tables")["tables"] if each["name"] == f"{self.schema}.{table}")

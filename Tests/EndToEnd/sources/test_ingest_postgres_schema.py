@@ -21,10 +21,6 @@ def cases(changes, quick):
     ]
 
 
-def copy_count(pipeline):
-    return pipeline.command.output().count('copying "public"."t"')
-
-
 TABLE_CHANGES = {
     "default": ["alter table t add c int default 7", "alter table t alter c drop default"],
     "volatile default": ["alter table t add c serial"],
@@ -96,7 +92,7 @@ def test_new_partitions_and_columns_without_a_default_need_no_copy(pipeline):
         "update t set id = 12 where id = 2; alter table t add c date; update t set c = now() where id = 1",
     )
     pipeline.check()
-    assert copy_count(pipeline) == 1
+    assert pipeline.copy_count() == 1
 
 
 @pytest.mark.slow
@@ -107,7 +103,7 @@ def test_maintenance_needs_no_copy(pipeline):
             "vacuum full freeze analyze", "create index on t (v)", "reindex table t", "grant select on t to public"
         )
     pipeline.check()
-    assert copy_count(pipeline) == 0
+    assert pipeline.copy_count() == 0
 
 
 @pytest.mark.slow
@@ -143,6 +139,7 @@ def test_a_table_joins_leaves_and_joins_again(pipeline):
         pipeline.upstream("insert into u values (3)", "alter publication p drop table u", "insert into u values (4)")
     pipeline.check()
     assert pipeline.rows("u") == [(1,), (2,), (3,)]
+    pipeline.problem('"u"', "no longer followed")
     pipeline.upstream("alter publication p add table u", "insert into u values (5)")
     pipeline.check("u")
     with pipeline.stopped():
@@ -172,32 +169,6 @@ def test_values_that_change_through_the_catalog_arrive(pipeline, column, change)
     with pipeline.stopped():
         pipeline.upstream(change)
     pipeline.check()
-
-
-INCOMPATIBLE = {
-    "drop": "drop v",
-    "rename": "rename v to w",
-    "rename key": "rename id to k",
-    "retype key": "alter id type bigint",
-    "retype": "alter n type numeric(9, 2)",
-    "other key": "drop constraint t_pkey, add primary key (id, n)",
-    "no key": "drop constraint t_pkey",
-}
-
-
-@pytest.mark.parametrize("change", cases(INCOMPATIBLE, quick=["rename"]))
-def test_an_incompatible_change_stops_the_source_until_its_remedy_is_applied(pipeline, change):
-    pipeline.follow(TABLE, "alter table t add n int default 5; create table u (n int)")
-    pipeline.upstream(f"alter table t {change}; insert into t values (3); insert into u values (1)")
-    pipeline.fails("incompatible")
-    assert pipeline.report()["state"] == "failed" and "incompatible" in pipeline.report()["error"]
-    pipeline.apply_remedy()
-    pipeline.check("u")
-    pipeline.check(
-        columns=pipeline.database.value(
-            "select string_agg(attname, ',') from pg_attribute where attrelid = 't'::regclass and attnum > 0 and not attisdropped"
-        )
-    )
 
 
 def test_only_targets_that_were_emptied_while_the_command_was_stopped_are_copied(pipeline):

@@ -29,10 +29,11 @@ NATIVE = {
     "interval": ("interval", ["0 days", "-1 microsecond", "-14 months 3 days -4 hours -5 microseconds", "2000000 hours",
                               "2147483647 months", "-2147483647 days", "1 year -1 day 61 seconds"]),
     "uuid": ("uuid", ["00000000-0000-0000-0000-000000000001", "ffeeddcc-bbaa-9988-7766-554433221100"]),
-    "json": ("json", ['{"b": 1,\n "b":  2}', "null", '"\\u0000"', "1e400"]),
+    "json": ("json", ['{"b": 1,\n "b":  2}', "null", '"\\u0000"', "1e400", '"\\uD83D\\ude00 \\\\ud83d"']),
     "jsonb": ("json", ['{"a": [1.10, "\\n"]}', "null", "1" + "0" * 50]),
     "bytea": ("blob", ["", ("\\x00ff5c27", "\\x00\\xFF\\x5C\\x27")]),
     "text": ("varchar", STRINGS),
+    "char(3)": ("varchar", ["a", "", " b", "c\t"]),
     "nested_price": ("decimal(6, 2)", ["1234.56"]),
 }  # fmt: skip
 #: These arrive in PostgreSQL's canonical text.
@@ -40,7 +41,6 @@ TEXTUAL = {
     "numeric": [*INFINITE, "NaN", "1.500", "1e200", "-1e-200"],
     "numeric(39)": ["9" * 39],
     "varchar(30)": STRINGS,
-    "char(3)": ["a", ""],
     '"char"': ["a", "", "\\377"],
     "name": ["a b"],
     "mood": ["sad", "NULL", "so, so"],
@@ -143,6 +143,7 @@ def test_extreme_values_and_their_arrays_arrive_exactly_under_any_settings(pipel
         expected = described(row(number, 1))
         for table in ("t", "streamed"):
             assert described(names, f"from {pipeline.target(table)} where id = {number}") == expected, table
+    pipeline.verify()
     # Without a key, each value must match the stored one.
     for change in ("update t set id = id + 100", "delete from t"):
         pipeline.upstream(change)
@@ -217,17 +218,18 @@ def test_unusual_declarations_keep_their_values(pipeline):
         ("timestamp", "infinity", "294247-01-10 04:00:54.775807"),
     ],
 )
-def test_a_value_that_does_not_fit_stops_the_source_until_its_column_is_text(
+def test_a_value_that_does_not_fit_stops_its_table_until_its_column_is_text(
     pipeline, kind, fitting, unfit, is_streamed
 ):
     pipeline.publish(f"create table odd (id int primary key, unusual {kind}); insert into odd values (1, '{fitting}')")
+    pipeline.may_fall_back = True
     if is_streamed:
         pipeline.start()
         pipeline.catch_up()
         pipeline.command.stop()
     pipeline.upstream(f"insert into odd values (2, '{unfit}')")
     pipeline.start()
-    pipeline.apply_remedy("odd", "unusual")
+    pipeline.apply_remedy("odd", "unusual", has_exited=not is_streamed)
     pipeline.wait_rows([(1, fitting), (2, unfit)], "odd")
 
 
@@ -235,7 +237,7 @@ def test_a_value_that_does_not_fit_stops_the_source_until_its_column_is_text(
 def test_a_key_that_does_not_fit_has_a_remedy(pipeline):
     pipeline.publish("create table t (k time primary key); insert into t values ('24:00')")
     pipeline.start()
-    pipeline.apply_remedy('"k"')
+    pipeline.apply_remedy('"k"', has_exited=True)
     pipeline.wait_rows([("24:00:00",)])
 
 

@@ -1,0 +1,176 @@
+"""`marble ingest postgres` follows a migration without an operator, or stops only its table."""
+
+import contextlib
+
+import pytest
+from postgres_pipeline import TABLE, shared_pipeline, single_node  # noqa: F401
+from rig.commits import repeating
+
+#: For each table, whether it needs a copy, and its migrations. Each table begins with the columns id, v, w and n.
+MIGRATIONS = {
+    "dropped": (False, ["drop v"]),
+    "renamed": (False, ["rename v to x", "rename x to y", "rename id to k", 'rename w to "W"']),
+    "exchanged": (False, ["rename v to x", "rename w to v", "rename x to w"]),
+    "name_reused": (False, ["rename v to old", "add v text"]),
+    "mixed": (False, ["add c date", "drop v", "rename c to d", "add e int", "rename w to x"]),
+    "longer": (False, ["alter v type varchar(20)", "alter v type text", "alter n type numeric(12, 2)"]),
+    "ambiguous": (None, ["add c text", "drop w", "add d text", "drop c"]),
+    "wider_key": (True, ["alter id type bigint"]),
+    "text_key": (True, ["alter id type text"]),
+    "rescaled": (True, ["alter n type bigint using n * 100"]),
+    "other_key": (True, ["replica identity full", "drop constraint other_key_pkey, add primary key (n, id)"]),
+    "no_key": (True, ["replica identity full", "drop id"]),
+}
+
+
+def columns(pipeline, table):
+    query = "select attname from pg_attribute where attrelid = '{}'::regclass and attnum > 0 and not attisdropped order by attnum"
+    return [name for (name,) in pipeline.upstream(query.format(table))]
+
+
+@pytest.mark.parametrize("timing", ["down", "one transaction", pytest.param("running", marks=pytest.mark.slow)])
+def test_columns_and_keys_are_followed_with_writes_between_the_migrations(pipeline, timing):
+    definition = "create table {0} (id int primary key, v varchar(9), n numeric(9, 2), w text); insert into {0} select i, 'v' || i, i, 'w' || i from generate_series(1, 9) i"
+    pipeline.may_fall_back = True
+    pipeline.follow(*map(definition.format, MIGRATIONS))
+    statements = []
+    for table, (_, actions) in MIGRATIONS.items():
+        statements.append(f"update {table} set n = -n where n = 9")
+        for number, action in enumerate(actions, 1):
+            statements += [f"alter table {table} {action}", f"update {table} set n = -n where n = {number}"]
+    with pipeline.stopped() if timing == "down" else contextlib.nullcontext():
+        pipeline.upstream(*([";".join(statements)] if timing == "one transaction" else statements))
+    pipeline.check(*MIGRATIONS)
+    for table, (needs_copy, _) in MIGRATIONS.items():
+        assert [row[0] for row in pipeline.sql(f"describe {pipeline.target(table)}")] == sorted(
+            columns(pipeline, table)
+        )
+        assert needs_copy in (None, pipeline.copy_count(table) > (timing != "down")), table
+    assert (pipeline.key("renamed"), pipeline.key("other_key"), pipeline.key("no_key")) == (["k"], ["n", "id"], [])
+
+
+def test_views_and_indexes_survive_renames_and_widening(pipeline):
+    pipeline.follow(TABLE, "alter table t add n int default 5, add unused int")
+    pipeline.sql(f"create index by_n on {pipeline.target('t')} (n)")
+    pipeline.sql(f"create index by_unused on {pipeline.target('t')} (unused)")
+    pipeline.sql(
+        f"create materialized view {pipeline.target('m')} as select v, max(id), sum(n) from {pipeline.target('t')} group by v"
+    )
+    pipeline.upstream(
+        "alter table t rename v to w; alter table t alter id type bigint, alter n type bigint, drop unused",
+        "alter table t rename to u; insert into u values (3000000000, 'one', 3000000000)",
+    )
+    pipeline.check("u")
+    pipeline.wait_rows([("one", 3000000000, 3000000005), ("two", 2, 5)], "m")
+
+
+def test_a_view_keeps_a_column_that_a_migration_replaces_with_a_wider_one(pipeline):
+    pipeline.follow(TABLE, "alter table t add next bigint; update t set next = id")
+    pipeline.sql(f"create materialized view {pipeline.target('m')} as select max(id) from {pipeline.target('t')}")
+    pipeline.upstream(
+        "alter table t drop id, add primary key (next); alter table t rename next to id",
+        "insert into t (id) values (3000000000)",
+    )
+    pipeline.check(columns="id, v")
+    pipeline.wait_rows([(3000000000,)], "m")
+
+
+def test_a_table_is_created_renamed_and_dropped(pipeline):
+    pipeline.follow(TABLE)
+    pipeline.upstream("create table u as table t", "alter table t rename to s; delete from s where id = 1")
+    pipeline.check("s", "u")
+    assert pipeline.rows("t") is None and pipeline.copy_count("s") == 0
+    pipeline.upstream("drop table s")
+    pipeline.check("u")
+    assert pipeline.rows("s") == [(2, "two")]
+    pipeline.apply_remedy('"s"', "no longer followed")
+    pipeline.wait_healthy()
+
+
+def test_each_obstacle_stops_only_its_table_until_its_remedy_is_applied(pipeline):
+    changes = {
+        "viewed": "alter table viewed drop n",
+        "rounded": "alter table rounded alter n type int",
+        "unfit": """update unfit set j = '"\\ud83d"'""",
+        "checked": "update checked set n = -1",
+        "rekeyed": "alter table rekeyed drop constraint rekeyed_pkey, add k serial primary key",
+    }
+    definition = "create table {0} (id int primary key, n float8, j json); insert into {0} values (1, 1.5)"
+    pipeline.may_fall_back = True
+    pipeline.follow(TABLE, *map(definition.format, changes))
+    pipeline.sql(f"create materialized view {pipeline.target('m')} as select sum(n) from {pipeline.target('viewed')}")
+    pipeline.sql(f"alter table {pipeline.target('checked')} add constraint positive check (n > 0)")
+    pipeline.catch_up()
+    pipeline.upstream(
+        *(f"insert into {table} values (2); {change}" for table, change in changes.items()), "delete from t"
+    )
+    pipeline.check()
+    assert [pipeline.rows(table) for table in changes] == [[(1, 1.5, None)]] * len(changes)
+    assert "viewed: not compared" in pipeline.verify(1)
+    pipeline.problem('"viewed"', "materialized view")
+    pipeline.sql(f"drop materialized view {pipeline.target('m')}")
+    pipeline.problem("checked", "positive")
+    pipeline.sql(f"alter table {pipeline.target('checked')} drop constraint positive")
+    for table in ("rounded", "unfit", "rekeyed"):
+        pipeline.apply_remedy(f'"{table}"')
+    pipeline.wait_healthy()
+    pipeline.check(*changes, columns="id")
+    pipeline.verify()
+
+
+def test_a_new_table_is_copied_once_it_is_readable(pipeline):
+    pipeline.url, pipeline.environment = pipeline.url.replace("postgres@", "limited@"), {"PGPASSWORD": "x"}
+    pipeline.follow(TABLE, "create role limited login replication password 'x'; grant select on t, marker to limited")
+    pipeline.upstream("create table u as table t; delete from t")
+    pipeline.check()
+    pipeline.upstream(pipeline.problem('"u"', "may not read").rsplit(": ", 1)[1])
+    pipeline.wait_rows(table="u")
+
+
+def test_no_reader_sees_part_of_a_transaction_while_tables_are_rewritten(pipeline):
+    pipeline.follow(
+        "create table a (n int); insert into a values (0); alter table a replica identity full; create table b as table a"
+    )
+    total = f"(select sum(n) from {pipeline.target('a')}) + sum(n)"
+    with pipeline.database.connect() as writer:
+        transfer = "update a set n = n + 1; insert into b values (-1); select pg_sleep(0.01)"
+        with (
+            repeating(lambda _: writer.execute(transfer, prepare=False)),
+            repeating(lambda _: pipeline.rows("b", total)[0]) as seen,
+        ):
+            for _ in range(4):
+                pipeline.upstream("alter table a alter n type int using n + 1000; insert into b values (-1000)")
+                pipeline.catch_up()
+    assert set(seen) == {(0,)}
+    # The stream has no message about the rewritten table.
+    pipeline.upstream("alter table a alter n type int using 7")
+    pipeline.check("a", "b")
+
+
+def test_an_enum_label_that_was_added_and_renamed_during_a_backlog_arrives(pipeline):
+    pipeline.may_fall_back = True
+    pipeline.follow("create type mood as enum ('sad'); create table t (c mood)")
+    with pipeline.stopped():
+        pipeline.upstream(
+            "alter type mood add value 'ok'",
+            "insert into t values ('ok')",
+            "alter type mood rename value 'ok' to 'fine'",
+        )
+    pipeline.check()
+
+
+def test_a_publication_can_be_recreated_without_a_table(pipeline):
+    pipeline.may_fall_back = True
+    pipeline.follow(TABLE, "create table u (n int)", tables="t, u")
+    with pipeline.stopped():
+        pipeline.publish("drop publication p", "delete from t where id = 1", tables="t")
+    pipeline.check()
+
+
+def test_records_can_exceed_one_position(pipeline):
+    wide = ", ".join(f"{'é' * 25}{number} int" for number in range(300))
+    pipeline.follow(f"create table t ({wide})")
+    with pipeline.stopped():
+        pipeline.upstream("insert into t values (1)")
+    pipeline.check()
+    assert pipeline.copy_count() == 0

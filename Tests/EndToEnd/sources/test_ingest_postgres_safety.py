@@ -1,0 +1,201 @@
+"""`marble ingest postgres` never diverges silently, does no harm upstream, and reports what it waits for."""
+
+import json
+
+import pytest
+from postgres_pipeline import TABLE, isolated_pipeline, shared_pipeline, single_node  # noqa: F401
+from rig.client import act
+from rig.commits import repeating
+from rig.postgres import Standby, major_version, pgbouncer
+from rig.processes import wait_until
+
+KEYLESS = "create table u as table t; alter table u replica identity full"
+
+
+def test_stray_writes_are_reported_and_repaired(pipeline):
+    pipeline.follow(TABLE, KEYLESS)
+    pipeline.sql(f"update {pipeline.target('t')} set v = 'stray'")
+    pipeline.check()
+    assert "another client" in pipeline.command.output()
+    # The changes of a table without a key commit in transactions.
+    with pipeline.database.connect() as writer:
+        with repeating(lambda _: writer.execute("update u set id = id + 1; select pg_sleep(0.01)", prepare=False)):
+            for table in "utu":
+                pipeline.catch_up()
+                pipeline.sql(f"insert into {pipeline.target(table)} values (-1, 'stray')")
+                pipeline.check(table, columns="v")
+    with pipeline.stopped():
+        pipeline.sql(f"delete from {pipeline.target('t')} where id = 1")
+    pipeline.check("t", "u")
+    assert pipeline.copy_count("u") == 0
+
+
+def test_verify_compares_at_one_position_under_writes_and_with_a_backlog(pipeline):
+    pipeline.follow(TABLE, KEYLESS)
+    change = "update t set id = id + 1 where id > 1; update u set id = id + 1 where id > 1; select pg_sleep(0.005)"
+    with pipeline.database.connect() as writer, repeating(lambda _: writer.execute(change, prepare=False)):
+        assert "3 of 3 tables are equal" in pipeline.verify()
+    pipeline.command.stop()
+    pipeline.upstream(change, "truncate marker")
+    pipeline.verify()
+    pipeline.sql(f"update {pipeline.target('t')} set v = 'stray' where id = 1")
+    pipeline.sql(f"delete from {pipeline.target('u')} where id = 1")
+    output = pipeline.verify(1)
+    assert 't: differs in the values of "v"' in output and "u: differs: 2 rows in PostgreSQL, and 1" in output
+
+
+def test_locks_and_open_transactions_delay_only_the_copy_of_their_table(pipeline):
+    others = "; ".join(f"create table {name} as select 1 as n" for name in ("locked", "written", "held"))
+    pipeline.follow(TABLE, others, tables="t, locked where (n > 0)")
+    with pipeline.database.connect() as blocker:
+        blocker.execute("begin; lock table locked; insert into written values (2)")
+        with pipeline.stopped():
+            pipeline.upstream("alter table t add c int default 7; alter publication p add table written, held")
+            blocker.execute("lock table held")
+        pipeline.check()
+        pipeline.problem('"written"', "open transaction", str(blocker.info.backend_pid), kind="waiting")
+        pipeline.problem('"held"', "a lock", kind="waiting")
+        assert pipeline.report()["lag_seconds"] > 0
+        pipeline.upstream("insert into written values (3); delete from t")
+        pipeline.check()
+        blocker.execute("commit")
+    pipeline.wait_rows(table="written")
+    pipeline.check("held", "locked")
+    pipeline.wait_healthy()
+
+
+def test_the_first_copy_names_the_transaction_that_it_waits_for(pipeline):
+    pipeline.publish(TABLE)
+    with pipeline.database.connect() as writer:
+        writer.execute("begin; delete from t where id = 1")
+        pipeline.start()
+        pipeline.problem(str(writer.info.backend_pid), kind="waiting")
+        writer.execute("commit")
+    pipeline.check()
+
+
+@pytest.mark.parametrize("is_lagging", [True, pytest.param(False, marks=pytest.mark.slow)])
+def test_a_failover_continues_only_if_the_standby_has_all_applied_changes(isolated, is_lagging):
+    with Standby(isolated.server, wal_keep_size="128MB") as standby:
+        isolated.follow(TABLE)
+        standby.catch_up()
+        standby.stop()
+        standby.copy_slot(isolated.slots("not temporary")[0])
+        if is_lagging:
+            isolated.upstream("insert into t values (3, 'lost')")
+            isolated.check()
+        isolated.server.crash()
+        standby.start()
+        standby.promote()
+        standby.database.sql("create table growth as select generate_series(1, 10000)")
+        standby.move_to(isolated.server.port)
+        isolated.upstream("insert into t values (4, 'new')")
+        if is_lagging:
+            isolated.fails("timeline", "--recopy")
+            isolated.start("--recopy")
+        isolated.check()
+        assert isolated.copy_count() == 1
+
+
+@pytest.mark.slow
+def test_a_failover_slot_continues_on_the_promoted_standby(isolated):
+    if major_version() < 17:
+        pytest.skip("failover slots require PostgreSQL 17")
+    with Standby(isolated.server) as standby:
+        isolated.upstream(f"alter system set synchronized_standby_slots = '{standby.slot}'", "select pg_reload_conf()")
+        isolated.follow(TABLE)
+        standby.stop()
+        isolated.upstream("insert into t values (3, 'held')")
+        isolated.problem("synchronized_standby_slots", kind="waiting")
+        standby.start()
+        with standby.database.connect() as session:
+
+            def is_synchronized():
+                isolated.upstream("select pg_log_standby_snapshot()")
+                isolated.catch_up()
+                session.execute("select pg_sync_replication_slots()")
+                return session.execute("select 1 from pg_replication_slots where synced and not temporary").fetchall()
+
+            wait_until(is_synchronized, 60, "the standby has the slot")
+        isolated.server.crash()
+        standby.promote()
+        standby.move_to(isolated.server.port)
+        isolated.upstream("delete from t where id = 1")
+        isolated.check()
+        assert isolated.copy_count() == 1
+
+
+def test_no_setting_or_lock_remains_in_a_pooled_session(pipeline):
+    pipeline.publish(TABLE)
+    query = "select current_setting('search_path'), count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()"
+    with pgbouncer(pipeline.server, pipeline.database, default_pool_size=1) as pooled:
+        before, pipeline.url = pooled.sql(query), pooled.url
+        command = pipeline.start()
+        # PgBouncer passes on replication connections from version 1.23 on.
+        command.wait_until(
+            lambda: "connect directly" in command.output() or "following" in command.output(), "it has connected"
+        )
+        assert pooled.sql(query) == before
+
+
+def test_one_start_prints_all_prerequisites_and_they_break_no_write(pipeline):
+    pipeline.upstream(
+        TABLE,
+        "create table u as table t; create table parted (like t) partition by list (id); create table part partition of parted default",
+        "create table computed (n int, twice int generated always as (n * 2) stored); create role plain login password 'x'",
+    )
+    pipeline.url, pipeline.environment = pipeline.url.replace("postgres@", "plain@"), {"PGPASSWORD": "x"}
+    pipeline.start()
+    pipeline.upstream(
+        *(line for line in pipeline.fails('omits "public"."computed"').splitlines() if line.startswith("    "))
+    )
+    pipeline.start()
+    pipeline.catch_up()
+    pipeline.upstream("create table later as table t; insert into parted table t; delete from computed")
+    pipeline.upstream(*(f"delete from {table} where id = 1" for table in ("t", "u", "parted", "later")))
+    pipeline.check("t", "u", "parted")
+
+
+def digest(items):
+    number, digits = 0xCBF29CE484222325, ""
+    for byte in b"".join(item.encode() + b"\0" for item in items):
+        number = (number ^ byte) * 0x100000001B3 % 2**64
+    while number:
+        number, digit = divmod(number, 36)
+        digits = "0123456789abcdefghijklmnopqrstuvwxyz"[digit] + digits
+    return f"{len(items)}:{digits}"
+
+
+def earlier_record(record):
+    """The record as release 0.4.0 stores it."""
+    shape = record["shape"]
+    columns = [
+        f"{shape['membership']}  {each['number']} {each['name']} {each['type']} {each['modifier']} {{}} {binding['type']} "
+        + json.dumps(each["number"] in shape["key"])
+        for each, binding in zip(shape["columns"], record["bindings"], strict=True)
+    ]
+    digests = {
+        "columns": digest(columns),
+        "versions": digest([each["version"] for each in shape["columns"]]),
+        "labels": digest([]),
+    }
+    return {"name": record["name"], "oid": record["oid"], "storage": shape["storage"], "last": shape["last"], **digests}
+
+
+def test_the_state_of_release_0_4_continues_and_only_padded_or_changed_tables_are_copied(pipeline):
+    pipeline.follow(TABLE, KEYLESS, "create table padded as select 'a'::char(3) as c")
+    with pipeline.stopped():
+        for suffix, convert in {
+            "source": lambda found: {key: found[key] for key in found.keys() - {"timeline", "lastChange"}},
+            "source_tables": lambda found: list(map(earlier_record, found)),
+        }.items():
+            (old,) = act(pipeline.node, "positions", {"names": [f"{pipeline.name}.{suffix}"]})["positions"]
+            change = {
+                "name": old["name"],
+                "expected": old["value"],
+                "value": json.dumps(convert(json.loads(old["value"]))),
+            }
+            act(pipeline.node, "write_tables", {"positions": [change]})
+        pipeline.upstream("delete from t where id = 1; alter table u drop v")
+    pipeline.check("t", "u")
+    assert [pipeline.copy_count(table) for table in ("t", "u", "padded")] == [0, 1, 1]
