@@ -531,6 +531,47 @@ def test_both_versions_journal_large_changes_and_expire_rows(make_cluster, earli
 
 
 @release_0_4
+def test_earlier_views_follow_their_sources_only_after_the_upgrade(make_cluster, earlier):
+    cluster = old_cluster(make_cluster, earlier)
+    new, *others = cluster.nodes
+    for statement in (
+        "create schema s",
+        "create table s.t as select date '2001-01-01' as day, 1 as n",
+        "create materialized view s.copied (seen) as from t",
+        "alter table s.t add note text",
+        "create view plain as select day, n, note from s.t",
+        "create materialized view daily with (freeze_after = '1 day') as select day, max(n) n from plain group by all",
+        "create materialized view whole with (refresh = 'full') as select n from s.t",
+        "delete from s.t",
+    ):
+        sql(new, statement)
+    restart_with(new, None)
+
+    def is_renamed():
+        try:
+            return sql(new, "alter table s.t rename n to m") is not None
+        except pa.ArrowException as error:
+            if "depends on it" not in str(error):
+                raise
+            return False
+
+    for leader in (new, others[0]):
+        make_leader(cluster, leader)
+        assert not is_renamed()
+    for node in others:
+        restart_with(node, None)
+    make_leader(cluster, new)
+    wait_until(is_renamed, 60, "all nodes know of the upgrade")
+    for action_text in ("drop note", "alter m type bigint", "rename to u"):
+        sql(new, f"alter table s.t {action_text}")
+    sql(new, "insert into s.u values ('2200-01-01', 5000000000)")
+    for node in cluster.nodes:
+        for view, frozen in {"s.copied": [], "daily": [(1,)], "whole": []}.items():
+            sql(node, f"refresh materialized view {view}")
+            assert sql(node, f"select n from {view}") == [*frozen, (5_000_000_000,)]
+
+
+@release_0_4
 def test_the_retention_of_a_rollup_waits_for_the_upgrade(make_cluster, earlier):
     cluster = old_cluster(make_cluster, earlier)
     new, *others = cluster.nodes

@@ -110,6 +110,11 @@ def continue_views(node):
     for view, definition in VIEWS.items():
         texts(node, f"refresh materialized view {view}")
         assert rows_in(node, view) == rows_in(node, f"({definition})"), view
+    # The views are planned again from the texts of their queries.
+    for action in ("rename v to renamed", "alter renamed type decimal(30, 0)", "rename renamed to v"):
+        sql(node, f"alter table e {action}")
+    for view, definition in VIEWS.items():
+        assert rows_in(node, view) == rows_in(node, f"({definition})"), view
 
 
 def continue_frozen_rollup(node):

@@ -149,7 +149,9 @@ import Testing
         // Only the definition of a materialized view, which is a strict entry, may have that flag.
         let fields: [UInt16] = operations.filter { !$0.isWrite }.map {
             $0.traits.fields.subtracting($0 == .defineObject ? .limitsPerSchema : [])
-                .subtracting($0 == .timed ? .opensTail : []).rawValue
+                .subtracting($0 == .timed ? .opensTail : []).subtracting(
+                    $0 == .pin ? [] : .followed
+                ).rawValue
         }
         let released: [UInt16] = [
             0x6001, 0x2000, 0x4100, 0x03FF, 0x0100, 0x0100, 0x0300, 0x9403, 0xE100, 0x0100, 0x2101,
@@ -195,6 +197,10 @@ import Testing
             (CommandEncoder.changeObject(.drop(.view, name: "v", isCascading: false)), false),
             (CommandEncoder.changeObject(view.creation), true),
             (CommandEncoder.changeObject(view.removal), true),
+            (
+                CommandEncoder.publishTable(
+                    .init(tableID: 1, name: "t", isReplacing: true, isFollowed: true)), true
+            ),
         ]
         for (command, isLater) in commands {
             let wrapped = CommandEncoder.timed(

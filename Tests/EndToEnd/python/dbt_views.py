@@ -140,6 +140,13 @@ def upstream_models_are_rebuilt(project):
     project.model("middle", "view", f"{TOTAL} where n > 3")
     project.run()
     assert project.rows("summit") == [(None,)]
+    reader = project.identity("summit")
+    project.model("top", VIEW, "select coalesce(n, 0) as n from {{ ref('middle') }}")
+    project.run("run --select top")
+    assert project.identity("summit") == reader and project.rows("summit") == [(0,)]
+    project.model("top", VIEW, "select 5 as other from {{ ref('middle') }}")
+    project.run()
+    assert project.rows("summit", "other") == [(5,)]
 
 
 def a_table_with_a_contract_is_replaced_if_its_constraints_change(project):

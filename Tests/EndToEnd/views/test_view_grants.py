@@ -158,3 +158,19 @@ def test_the_administrator_of_a_table_can_drop_only_the_views_that_depend_on_it(
     sales.sql("drop materialized view guest.copied")
     sales.sql("alter table sales.visits drop column amount")
     assert list(states(guest)) == ["guest.unrelated"]
+
+
+def test_a_table_s_administrator_needs_no_role_for_the_views_that_follow(callers):
+    sales, guest = callers
+    sales.sql("create table sales.numbers as select 1 as n")
+    guest.sql("create materialized view guest.shifted as select n << 1 as hidden from sales.numbers")
+    sales.sql("alter table sales.numbers rename n to m")
+    sales.sql("alter table sales.numbers alter m type bigint")
+    with pytest.raises(REFUSED, match="shown only to readers"):
+        sales.sql("alter table sales.numbers alter m type double")
+    sales.sql("create materialized view sales.own as from sales.numbers")
+    for action in "set (refresh = 'full')", "rename to taken":
+        with pytest.raises(DENIED):
+            guest.sql(f"alter materialized view sales.own {action}")
+    guest.sql("alter materialized view guest.shifted set (refresh = 'full')")
+    assert states(guest)["guest.shifted"] == "current"

@@ -158,9 +158,7 @@ def test_keys_pass_through_views_and_outlast_changes_of_their_source(db):
     db.create("one", "select max(n) as top from t")
     db.create("far", "select top - n as gap, number from near, one")
     db.create("none", "select n from near")
-    db.refuses("alter table t drop constraint t_pkey", "depends on it")
-    db.refuses("alter table t rename id to other", "depends on it")
-    db.refuses("create or replace table t as from t", "depends on it")
+    db.run("alter table t rename id to other", "alter table t alter n type double")
     keys = dict(db.sql("select view, key from marble.materialized_views"))
     assert [keys[db.stored(each)] for each in db.queries] == ["number", "", "number", None]
     assert 'Key: "number"' in db.sql("explain refresh materialized view far")[0][1]

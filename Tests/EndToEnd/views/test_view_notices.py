@@ -73,7 +73,7 @@ def test_the_listing_has_the_version_of_each_plan(db):
 def test_a_refused_replacement_is_audited_without_a_failed_drop(cluster, db):
     db.create("v", COUNTS)
     db.create("reader", "from v")
-    db.refuses(creation(db), "depends on it")
+    db.refuses("create or replace materialized view v as from reader", "depends on it")
     db.run("drop materialized view reader")
     wait_until(lambda: lines(cluster, "marble.audit", "drop_object", db.stored("reader")), 30, "the drop is logged")
     assert lines(cluster, "marble.audit", "action=drop_object", "error=") == []

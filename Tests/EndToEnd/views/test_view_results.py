@@ -89,6 +89,29 @@ def test_rollups_on_generated_views_keep_their_history_and_follow_random_writes(
     assert db.status("rollup")["ignored_changes"] == 0
 
 
+@pytest.mark.parametrize(("seed", "step_count"), [(0, 3), *(slow(seed, 9) for seed in range(1, 9))])
+def test_generated_chains_follow_renames_wider_types_and_replacements(db, seed, step_count):
+    random = Random(SEED + seed)
+    fill(db, random, is_partitioned=seed % 2 == 1)
+    for view in network(random, 4):
+        db.create(*view)
+    for step in range(step_count):
+        table, column = random.choice(TABLES), random.choice(["id", "k", "v"])
+        db.run(write(random))
+        if step % 3 == 2:
+            name = random.choice(list(db.queries))
+            db.replace(name, f"from ({db.queries[name]}) where k is distinct from {random.randrange(6)}")
+        else:
+            db.run(f"alter table {table} rename {column} to other", f"alter table {table} rename to moved")
+            db.run("alter table moved alter other type bigint" if step % 3 else "delete from moved where other = 1")
+            for name in db.queries:
+                assert bag(db.refreshed(name)) == bag(db.sql(db.status(name)["query"])), db.queries[name]
+            db.run(f"alter table moved rename other to {column}", f"alter table moved rename to {table}")
+        db.run(write(random), insertion(random, table, 2))
+        for name, query in db.queries.items():
+            assert bag(db.refreshed(name)) == bag(db.sql(query)), query
+
+
 def observe(db, seen):
     """Records the rows of the views whose positions don't change while they are read."""
     before = {each["view"]: each["position"] for each in db.statuses()}

@@ -252,6 +252,8 @@ package final class CommandBuilder: Sendable {
         let rename: ByteBuffer = try renameTableCommand(name: name, to: other)
         let table: Table = try catalog.find(name)
         try catalog.current.checkRename(of: table, to: other)
+        // A view accepts no writes.
+        guard catalog.views.owner(of: table.name) == nil else { return [rename] }
         return [CommandEncoder.write(.upsert, .empty(table.schema), to: table), rename]
     }
 

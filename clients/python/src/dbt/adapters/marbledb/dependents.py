@@ -1,6 +1,6 @@
-"""Rebuilds a relation that materialized views read. The server refuses to replace, rename or drop such a relation."""
+"""Rebuilds a relation that materialized views read. They would follow its rename, and prevent its removal."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from dbt.adapters.events.logging import AdapterLogger
@@ -27,6 +27,7 @@ class Dependents:
         #: Each view comes before the views that it reads.
         self._names: list[str] = []
         self._frozen: set[str] = set()
+        self.has_followed = False
         if relation is not None:
             views = self._list_views()
             self._frozen = {each["view"].lower() for each in views if each["freezes"]}
@@ -71,12 +72,26 @@ class Dependents:
     def prepare_reload(self) -> None:
         """Drops the table's indexes and foreign keys as a replacement would, because the model and its hooks add them."""
         self._adapter.foreign_keys(self._relation).drop_own()
+        self.drop_indexes()
+        for name in sorted(self._frozen.intersection(self._names)):
+            _LOGGER.info(f"The frozen buckets of {name} don't follow the new rows of {self._relation}")
+
+    def drop_indexes(self) -> None:
+        """Drops the relation's indexes, except for those that the server has added."""
         for index in self._catalog("index_name", "duckdb_indexes()", self._relation):
             if not index["index_name"].startswith(VIEW_INDEX_PREFIXES):
                 name = f"{quoted_name(self._relation.schema)}.{quoted_name(index['index_name'])}"
                 self._adapter.execute(f"{self._adapter.idempotent()} drop index if exists {name}")
-        for name in sorted(self._frozen.intersection(self._names)):
-            _LOGGER.info(f"The frozen buckets of {name} don't follow the new rows of {self._relation}")
+
+    def try_following(self, caller: Callable[[], str]) -> str:
+        """Runs the body of a Jinja call, which replaces the relation. Sets `has_followed` unless a view prevents that."""
+        try:
+            caller()
+            self.has_followed = True
+        except DbtRuntimeError as error:
+            if getattr(error.__cause__, "reason", None) != "object_in_use":
+                raise
+        return ""
 
     def _catalog(self, columns: str, source: str, relation: Any, name: str = "table_name") -> list[dict[str, Any]]:
         query = f"""select {columns} from {source}

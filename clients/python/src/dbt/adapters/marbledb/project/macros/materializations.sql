@@ -88,7 +88,7 @@
       {% do create_indexes(swap.staging) if has_indexes %}
       {% set staged.is_applied = dependents and dependents.update_in_place(swap.staging) %}
       {% if existing is not none and not staged.is_applied %}
-        {# A materialized view can't be renamed to a backup. #}
+        {# Release 0.4.0 can't rename a materialized view to a backup. #}
         {% do marbledb_drop_dependents(dependents, with_relation=existing.is_materialized_view) %}
       {% endif %}
     {% endcall %}

@@ -20,18 +20,27 @@
   {% elif is_skipped %}
     {% do exceptions.warn(notice) %}
   {% endif %}
-  {# Rebuilding an unchanged view gives the same rows, which isn't worth dropping its dependents. #}
+  {# Rebuilding an unchanged view gives the same rows, which isn't worth rebuilding its dependents. #}
   {% if (is_changed and not is_skipped) or (should_full_refresh() and not dependents) %}
     {% do log('Applying ' ~ ('CREATE' if existing is none else 'REPLACE') ~ ' to: ' ~ target) %}
-    {% if dependents %}
+    {% if dependents and exists %}
+      {% call dependents.try_following() %}
+        {% call statement('main') %}{{ create }}{% endcall %}
+      {% endcall %}
+    {% endif %}
+    {% if dependents and not dependents.has_followed %}
       {# A query that can't be maintained fails before anything is dropped. #}
       {% do run_query('explain ' ~ create) %}
       {% do marbledb_drop_dependents(dependents) %}
     {% endif %}
     {% if existing is none or exists %}
-      {% call statement('main') %}{{ create }}{% endcall %}
+      {% if not dependents.has_followed %}
+        {% call statement('main') %}{{ create }}{% endcall %}
+      {% endif %}
+      {# A replacement inherits the indexes, but the model and its hooks add their own. #}
+      {% do dependents.drop_indexes() if exists %}
     {% else %}
-      {# A materialized view can't be renamed, so it can't be staged. #}
+      {# Release 0.4.0 can't rename a materialized view, so it isn't staged. #}
       {% call adapter.foreign_keys(existing).detached() %}
         {% call adapter.swap(target).rebuild() %}
           {% call statement('main') %}{{ create }}{% endcall %}

@@ -1,0 +1,302 @@
+"""Materialized views follow renames, wider types and replacements of what they read."""
+
+import base64
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pyarrow as pa
+import pytest
+from pyarrow import flight
+from rig.client import TIMEOUT, act
+from rig.processes import wait_until
+from rig.sql import REFUSED
+from view_session import OFTEN, RARELY, TOTALS, in_new_schema, session
+
+pytestmark = pytest.mark.cluster(size=1)
+FULL = "with (refresh = 'full')"
+FROZEN = "with (freeze_after = '2 days')"
+IN_USE = "depends on it"
+each_refresh = pytest.mark.parametrize("clauses", [RARELY, FULL], ids=["incremental", "full"])
+
+
+@pytest.fixture
+def db(cluster, table):
+    with in_new_schema(cluster.nodes[0], table) as own:
+        yield own
+
+
+def columns(db, relation):
+    return [(each["column_name"], each["column_type"]) for each in db.query(f"describe {relation}").to_pylist()]
+
+
+def check_shown(db):
+    for name in db.queries:
+        assert db.refreshed(name) == db.sql(db.status(name)["query"]), name
+
+
+@each_refresh
+def test_a_view_follows_swapped_names_with_changes_pending(db, clauses):
+    db.fill()
+    db.run("create table u as select 1::bigint as k")
+    db.create("v", TOTALS, clauses)
+    db.create("joined", "select t.* from t join u using (k)", clauses)
+    db.hold("delete from t where id = 0")
+    before = columns(db, "joined")
+    for old, new in ("k", "spare"), ("n", "k"), ("spare", "n"):
+        db.run(f"update t set {old} = {old} + 1 where id % 2 = 0", f"alter table t rename {old} to {new}")
+    db.run("alter table t rename to x", "alter table u rename to t", "alter table x rename to u", "delete from u where id = 1")
+    db.queries["v"] = "select n, count(*), sum(k), max(k) from u group by n"
+    db.queries["joined"] = "select u.* from u join t on u.n = t.k"
+    db.check()
+    check_shown(db)
+    assert columns(db, "joined") == before
+    assert db.status("joined")["key"] is None and db.status()["key"] == "k"
+    assert clauses == FULL or db.status()["builds"] == db.status("joined")["builds"] == 1
+    db.run("alter table u alter k type double", "update u set k = k + 0.5")
+    db.check()
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "small", "large"),
+    [
+        ("int", "bigint", "1", "1 + 5000000000"),
+        ("int", "double", "1", "5.5"),
+        ("decimal(5, 2)", "decimal(20, 4)", "1.25", "123456.7891"),
+        pytest.param("float", "double", "0.5", "1e100", marks=pytest.mark.slow),
+    ],
+)
+def test_a_wider_type_passes_down_a_chain_and_keeps_frozen_rows(db, old, new, small, large):
+    db.run(f"create table t (taken timestamptz, n {old})", f"insert into t values ('2020-01-01', {small})")
+    db.create("copied", "from t", RARELY)
+    db.create("daily", "select taken::date as day, sum(n) as total, max(n) as top from copied group by all", FROZEN)
+    db.create("last", "select max(top) as top from daily, t", FULL)
+    frozen = db.sql("from daily")
+    db.run("delete from t", f"alter table t alter n type {new}", f"insert into t values ('2200-01-01', {large})")
+    for name, query in db.queries.items():
+        assert columns(db, name) == columns(db, query)
+    assert db.refreshed("daily") == frozen + db.sql(db.queries["daily"])
+    db.check("copied", "last")
+
+
+@pytest.mark.parametrize("layout", ["", "partitioned by (id)"])
+def test_keys_of_tables_and_joins_are_widened(db, layout):
+    db.run(f"create table p (id int primary key, name text) {layout}", "create table c (id int primary key, p int)")
+    db.run("insert into p values (1, 'a')", "insert into c values (1, 1)")
+    db.create("v", "select p.id, name, count(*) as n from p join c on c.p = p.id group by all")
+    db.run("create index by_name on v (name)", "alter table v set (keep_changes = '1 hour')")
+    db.run("alter table p alter id type bigint", "alter table c alter p type bigint")
+    db.run("insert into p values (5000000000, 'b')", "insert into c values (2, 5000000000)")
+    assert db.refreshed() == [(1, "a", 1), (5_000_000_000, "b", 1)]
+    assert ["name"] in db.indexes("v") and db.indexes("c") == [["p"]]
+
+
+@each_refresh
+def test_a_struct_gains_a_field(db, clauses):
+    db.run("create table t as select {a: 1} as s, timestamp '2020-01-01' as taken")
+    db.create("whole", "select s from t", clauses)
+    db.create("spread", "select s.* from whole", FULL)
+    db.create("daily", "select taken::date as day, max(s) as s from t group by all", FROZEN)
+    db.run("alter table t add column s.b text", "update t set s = {a: 2, b: 'x'}")
+    assert db.refreshed("whole") == [({"a": 2, "b": "x"},)]
+    assert db.refreshed("spread") == [(2,)]
+    assert db.sql("select s from daily") == [({"a": 1, "b": None},)]
+
+
+@each_refresh
+def test_unused_columns_change_freely(db, clauses):
+    db.fill()
+    db.run("create view plain as select k, n, upper(note) as note from t")
+    db.create("v", TOTALS.replace("from t", "from plain"), clauses)
+    db.queries["v"] = TOTALS
+    for action in (
+        "alter note type int using length(note)",
+        "rename note to remark",
+        "drop remark",
+        "add total int",
+        "alter n type double",
+    ):
+        db.run(f"alter table t {action}")
+        db.change()
+        db.check()
+        check_shown(db)
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "from t",
+        "select t from t",
+        "select x.to_json() from t x",
+        "select d from t x (a, b, c, d)",
+        "select count(*) from t natural join t u",
+        "select distinct on (k) * from t",
+        "select columns('no.*') from t",
+        "select note from query('from t')",
+    ],
+)
+def test_a_full_refresh_keeps_the_columns_that_it_reads_without_naming_them(db, query):
+    db.fill(3)
+    db.create("v", f"{query} where random() < 2", FULL)
+    rows = db.query("from v order by all")
+    db.refuses("alter table t drop note", IN_USE)
+    db.run("alter table t rename note to remark", "alter table t rename to other", "refresh materialized view v")
+    assert db.query("from v order by all") == rows
+
+
+def test_a_change_that_a_view_cannot_follow_is_refused(db):
+    db.run("create table t as select 1 as n")
+    db.create("near", "from t")
+    db.create("far", "select n << 1 from near")
+    for statement in (
+        "alter table t alter n type double",
+        "alter table t alter n type smallint",
+        "create or replace table t as select 1.5::double as n",
+        "create or replace materialized view near as select n as m from t",
+        "create or replace materialized view near as select [n] as n from t",
+        "create or replace materialized view near as select 1 as n from far",
+    ):
+        db.refuses(statement, IN_USE)
+    db.check()
+
+
+def test_a_rollup_follows_its_time_column_and_a_replaced_table(db):
+    db.run("create table t as select timestamp '2020-01-01' as taken, 1 as n")
+    db.create("copied", "from t")
+    for name, source in ("direct", "t"), ("behind", "copied"):
+        db.create(name, f"select taken::date as day, sum(n) as n from {source} group by all", FROZEN)
+    db.run("alter table t rename taken to seen", "alter table t rename to u", "alter materialized view copied rename to copy")
+    db.run("create or replace table u as select 2::bigint as n, timestamp '2200-01-01' as seen")
+    db.run("insert into u values (7, '2020-01-01'), (3, '2200-01-01')")
+    for name in "direct", "behind":
+        assert [n for _, n in db.refreshed(name)] == [1, 5]
+        db.refuses("alter table u set (retention = '1 day', retention_column = 'seen')", "would expire")
+        db.run(f"drop materialized view {name}")
+
+
+def subscribe(db, name, **options):
+    ticket = {"changes": db.stored(name), **options}
+    return db.client.do_get(flight.Ticket(json.dumps(ticket)), TIMEOUT)
+
+
+def next_changes(stream, count):
+    rows = []
+    while len(rows) < count:
+        batch = stream.read_chunk().data
+        rows += [tuple(row.values())[:-1] for row in (batch.to_pylist() if batch else [])]
+    return rows
+
+
+@pytest.mark.parametrize("clauses", ["", "with (keep_changes = '1 hour')"])
+def test_subscriptions_indexes_and_readers_survive_a_compatible_replacement(db, clauses):
+    db.fill(3)
+    db.create("v", "select id, n from t", clauses)
+    db.create("total", "select sum(n) from v", RARELY)
+    db.run("create index by_n on v (n)")
+    plain, keyed = subscribe(db, "v"), subscribe(db, "v", keyed=True)
+    db.replace("v", "select id, n from t where id <> 1", clauses)
+    assert db.sql("from total") == [(2,)]
+    db.run("insert into t values (7, 7, 7, null)")
+    assert [row[-1] for row in next_changes(plain, 4)] == ["truncate", "upsert", "upsert", "upsert"]
+    assert [(row[0], row[-1]) for row in next_changes(keyed, 2)] == [(1, "delete"), (7, "upsert")]
+    db.replace("v", "select note, n / 2 as n from t")
+    for stream in plain, keyed:
+        with pytest.raises(REFUSED, match="replaced"):
+            stream.read_all()
+    assert ["n"] in db.indexes("v")
+    db.change()
+    db.check()
+
+
+def test_a_keyed_subscription_ends_if_its_view_loses_its_key(db):
+    db.fill(3)
+    db.create("v", "select id, n from t")
+    keyed = subscribe(db, "v", keyed=True)
+    db.run("create or replace table t as from t union all from t")
+    with pytest.raises(REFUSED, match="replaced"):
+        keyed.read_all()
+    db.check()
+
+
+@each_refresh
+def test_an_ordinary_view_is_replaced_unless_it_reads_a_further_table(db, clauses):
+    db.fill()
+    db.run("create view plain as select k, n from t", "create table secret as from t")
+    db.create("v", "from plain", clauses)
+    db.run("alter table t rename n to m", "create or replace view plain as select id, m as n, k from t where id > 9")
+    assert db.sql("from v") == db.sql("select k, n from plain")
+    db.refuses("create or replace view plain as select k, n from secret", "further table")
+    db.refuses("create or replace view plain as select k from t", IN_USE)
+
+
+def test_options_are_set_and_reset(db):
+    db.run("create table t as select timestamp '2020-01-01' as taken")
+    db.create("v", "select taken::date as day, count(*) as n from t group by all")
+    db.create("reader", "select n from v")
+    alter = "alter materialized view v"
+    db.run(f"{alter} set (refresh_interval = '5 seconds', keep_changes = '1 hour')")
+    assert (db.status()["refresh_interval_seconds"], db.status()["builds"]) == (5, 1)
+    db.run(f"{alter} set (refresh = 'full')")
+    assert (db.status()["refresh_interval_seconds"], db.status()["refresh"]) == (5, "full")
+    db.refuses(f"{alter} set (freeze_after = '2 days')", "requires")
+    db.run(f"{alter} reset (refresh, refresh_interval)", f"{alter} set (freeze_after = '2 days')", "delete from t")
+    db.run(f"{alter} set (freeze_after = '1 day')", "alter materialized view if exists missing reset (refresh)")
+    assert db.refreshed("reader") == [(1,)]
+    assert db.sql("from v")[0][1] == 1 and db.status()["refresh_interval_seconds"] == 1
+    db.refuses(f"{alter} reset (freeze_after)", "frozen buckets")
+    db.refuses(f"{alter} set (refresh_interval = 'soon')", "specify an interval")
+    db.refuses("alter materialized view t reset (refresh)", "not a materialized view")
+    db.run(f"{alter} set (retention = '30 days')")
+    db.wait_count("reader", 0)
+    db.run(f"{alter} reset (retention)")
+
+
+def test_other_nodes_finish_after_the_leader_dies(make_cluster):
+    cluster = make_cluster(size=3)
+    leader = cluster.leader()
+    with session(leader) as db:
+        db.run("create table t as select 1 as n")
+        db.create("near", "from t", RARELY)
+        db.create("far", "select max(n) as n from near", RARELY)
+        # Unlike the statement, the action doesn't wait for the views.
+        schema = base64.b64encode(pa.schema({"n": pa.int64()}).serialize()).decode()
+        act(leader, "alter_table", {"table": "t", "schema": schema})
+    leader.kill()
+    with db.on(cluster.leader()) as other:
+        assert other.sql("from far") == [(1,)]
+        wait_until(lambda: columns(other, "far") == [("n", "BIGINT")], 90, "the chain is rebuilt")
+        other.run("insert into t values (5000000000)")
+        other.check()
+
+
+@pytest.mark.slow
+def test_writes_reads_and_refreshes_continue_through_migrations(make_cluster):
+    cluster, done = make_cluster(size=3), threading.Event()
+    with session(cluster.nodes[0]) as db, ThreadPoolExecutor() as pool:
+        db.run("create table t (taken timestamptz, k decimal(9), n decimal(9))")
+        db.create("near", "from t", OFTEN)
+        db.create("recent", "from near where taken > now() - interval 1 day", OFTEN)
+        db.create("daily", "select taken::date as day, k, max(n) as n, count(*) as c from near group by all", FROZEN)
+        db.create("joined", "select k, max(daily.n), count(*) from daily join recent using (k) group by all", OFTEN)
+
+        def repeat(node, *statements):
+            with db.on(node) as own:
+                while not done.wait(0.02):
+                    own.run(*statements)
+
+        clients = [
+            pool.submit(repeat, cluster.nodes[1], "insert into t values (now(), random() * 5, random() * 99)"),
+            pool.submit(repeat, cluster.nodes[2], "refresh materialized view joined", "from daily, joined"),
+        ]
+        try:
+            for digits in range(10, 16):
+                column = "kn"[digits % 2]
+                db.run(f"alter table t rename {column} to other", f"alter table t alter other type decimal({digits})")
+                db.run(f"alter table t rename other to {column}")
+                db.replace("near", f"from t where n <> {digits}", OFTEN)
+        finally:
+            done.set()
+        for client in clients:
+            client.result()
+        db.check()
+        assert columns(db, "joined") == columns(db, db.queries["joined"])
