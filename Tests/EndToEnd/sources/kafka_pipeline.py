@@ -53,6 +53,23 @@ class Pipeline:
         self.kafka.produce(self.topic, map(encoded, messages), **options)
         self.count += len(messages)
 
+    def load_with_headers(self, key, value, **headers):
+        producer = self.kafka.producer()
+        producer.list_topics(self.topic, 60)
+        producer.produce(self.topic, value, key, headers=headers)
+        assert producer.flush(60) == 0
+        self.count += 1
+        self.load()
+
+    def replay(self, *options):
+        """Runs `--replay` beside the current command, and returns its output."""
+        output = self.start("--replay", *options).wait_exit(0)
+        self.commands.insert(0, self.commands.pop())
+        return output
+
+    def types(self):
+        return {row[0]: row[1] for row in self.sql("describe $t")}
+
     def offsets(self):
         found = act(self.node, "positions", {"names": [f"{self.name}.source"]})["positions"]
         return [each["next"] for position in found for each in json.loads(position["value"])["partitions"]]

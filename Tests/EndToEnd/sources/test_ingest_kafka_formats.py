@@ -2,72 +2,16 @@
 
 import base64
 import datetime
-import http.server
-import io
 import json
 import random
-import threading
-import urllib.parse
+import uuid
 from decimal import Decimal
 
-import fastavro
 import pytest
 from kafka_pipeline import new_pipeline, single_node  # noqa: F401
+from kafka_schemas import avro, logical, new_registry, record, struct, wrapped  # noqa: F401
 
 MOMENT = datetime.datetime(1969, 12, 31, 1, 2, 3, 4000)
-
-
-class Lookup(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        entry = self.server.entries.get(urllib.parse.unquote(self.path.partition("?")[0]))
-        status = self.server.failure or (200 if entry else 404)
-        if self.headers["Authorization"] != self.server.authorization:
-            status = 401
-        self.send_response(status)
-        self.end_headers()
-        code = 40403 if status == 404 and self.path.startswith("/schemas/") else status
-        self.wfile.write(json.dumps(entry if status == 200 else {"error_code": code}).encode())
-
-    def log_message(self, *_):
-        pass
-
-
-class Registry(http.server.HTTPServer):
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), Lookup)
-        self.entries, self.failure, self.authorization = {}, None, None
-        self.url = f"http://127.0.0.1:{self.server_port}"
-        self.options = ["--format", "avro", "--schema-registry", self.url]
-
-    def header(self, schema, **others):
-        number = len(self.entries) + 1
-        self.entries[f"/schemas/ids/{number}"] = {"schema": json.dumps(schema), **others}
-        return number.to_bytes(5)
-
-    def message(self, schema, value):
-        return self.header(schema) + avro(schema, value)
-
-
-@pytest.fixture
-def registry():
-    with Registry() as server:
-        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        yield server
-        server.shutdown()
-
-
-def avro(schema, value):
-    fastavro.schemaless_writer(stream := io.BytesIO(), schema, value)
-    return stream.getvalue()
-
-
-def record(name="Row", /, **fields):
-    return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
-
-
-def logical(base, name, /, **others):
-    return {"type": base, "logicalType": name, **others}
-
 
 # The type, the value, and the stored value if it differs.
 TYPES = [
@@ -177,10 +121,6 @@ def test_a_failing_registry_rejects_no_messages(pipe, registry, tmp_path):
     assert "hunter2" not in pipe.command.output()
 
 
-def struct(**fields):
-    return {"type": "struct", "fields": [{"field": name, **kind} for name, kind in fields.items()]}
-
-
 def connect(payload):
     row = struct(
         id={"type": "int32"},
@@ -278,3 +218,139 @@ def test_every_mutated_message_is_stored_or_rejected(pipe, registry, kind, count
     pipe.load(seed)
     pipe.load(*messages)
     assert pipe.sql("select (select count(*) from $t) + (select count(*) from $t_errors)") == [(count + 1,)]
+
+
+def test_avro_names_can_have_any_letters(pipe, registry):
+    schema = record("Größe", größe="int", část=record("Část", číslo="int"), jiná="Část")
+    pipe.start(*registry.options)
+    pipe.load(registry.message(schema, {"größe": 1, "část": {"číslo": 2}, "jiná": {"číslo": 3}}))
+    assert pipe.rows("größe, část.číslo, jiná.číslo") == [(1, 2, 3)]
+
+
+def test_schema_ids_and_guids_can_be_in_headers(pipe, registry):
+    schema, guid = record(n="int", s="string"), uuid.uuid4()
+    registry.entries[f"/schemas/guids/{guid}"] = {"schema": json.dumps(schema)}
+    # This value looks as if it began with a schema ID.
+    value, key = avro(schema, {"n": 0, "s": "text"}), registry.header("long")
+    pipe.start(*registry.options, "--key", "id")
+    for n, header in enumerate([b"\1" + guid.bytes, registry.header(schema), registry.header(schema), b"\1short"]):
+        pipe.load_with_headers(avro("long", n), value, __key_schema_id=key, __value_schema_id=header)
+    pipe.load_with_headers(avro("long", 2), None, __key_schema_id=key)
+    pipe.load((b"4", b"\1" + guid.bytes + value))
+    assert pipe.rows("id, s") == [(0, "text"), (1, "text"), (4, "text")]
+    pipe.assert_rejected((value, "no valid schema ID"))
+
+
+def test_the_types_of_keys_and_of_unions_of_records_are_not_guessed(pipe, registry):
+    pipe.start(*registry.options, "--key", "id")
+    key = registry.message(record(ID="string"), {"ID": "2026-01-01"})
+    pipe.load((key, registry.message([record("A", s="string"), record("B", n="int")], {"s": "10:00:00"})))
+    pipe.load((key, registry.message({"type": "map", "values": "float"}, {"m": 1})))
+    assert pipe.types() == {"ID": "VARCHAR", "s": "VARCHAR", "n": "INTEGER", "m": "FLOAT"}
+
+
+def test_connect_json_is_unwrapped_and_keeps_its_types(pipe):
+    schema = struct(payload={"type": "string"}, n={"type": "double"}, later={"type": "boolean"})
+    keys = [wrapped(struct(id={"type": "int32"}), {"id": n}) for n in range(4)]
+    pipe.start("--key", "id")
+    pipe.load(*[(key, wrapped(schema, {"payload": "2026-01-01", "n": 1})) for key in keys])
+    pipe.load((keys[0], None), (keys[1], wrapped(None, None)), (b"Struct{id=2}", None))
+    pipe.load((wrapped({"type": "int32"}, 3), wrapped(schema, {"payload": "a"})), (4, wrapped(None, {"n": 2})))
+    assert pipe.types() == {"id": "INTEGER", "payload": "VARCHAR", "n": "DOUBLE", "later": "BOOLEAN"}
+    assert pipe.rows("id, payload, n") == [(3, "a", None), (4, None, 2)]
+    pipe.assert_rejected()
+
+
+def test_a_table_with_columns_for_the_wrapper_still_receives_it(pipe):
+    pipe.start()
+    pipe.load(wrapped("v1", {"n": 1}))
+    pipe.load(wrapped(struct(n={"type": "int32"}), {"n": 2}))
+    assert pipe.rows("payload.n") == [(1,), (2,)]
+
+
+def test_a_debezium_delete_removes_the_row_of_its_event_whatever_the_key(pipe):
+    keys = [b"Struct{id=0}", b"\xff\0", b"\0\0\0\0\7\2", b"{id=3}", None, {"id": "kept"}, b"kept"]
+    pipe.start("--envelope", "debezium", "--key", "id")
+    pipe.load(*[{"op": "c", "after": {"id": str(n)}} for n in [*range(len(keys)), "kept"]])
+    deletes = [[(key, {"op": "d", "before": {"id": str(n)}}), (key, None)] for n, key in enumerate(keys)]
+    *messages, tombstone = [message for pair in deletes for message in pair]
+    pipe.load(*messages)
+    pipe.command.stop()
+    pipe.command.start()
+    unnamed = {"op": "d", "before": {"id": None, "other": "kept"}}
+    pipe.load(tombstone, (b"kept", unnamed))
+    assert pipe.rows() == [("kept",)]
+    pipe.assert_rejected((unnamed, "requires a message key"))
+
+
+def test_the_keys_of_the_string_converter_name_their_columns(pipe):
+    def change(op, n, v):
+        return b"Struct{shop=a,b,id=%d}" % n, {"op": op, "after": v and {"shop": "a,b", "id": n, "v": v}}
+
+    pipe.start("--envelope", "debezium")
+    pipe.load(*[change("c", n, 1) for n in range(3)], change("u", 0, 2), change("d", 1, None))
+    pipe.load((b"Struct{shop=a,b,id=2}", None), (b"Struct{shop=a,b,c=d,id=0}", None))
+    assert pipe.rows() == [("a,b", 0, 2)]
+    pipe.assert_rejected((None, "ambiguous"))
+
+
+# Debezium's name, the value, and the column's type and value.
+TIMES = [
+    ("Date", 1, "date", "1970-01-02"),
+    ("Date", -2147472692, "date", "infinity"),
+    ("Time", 1, "time", "00:00:00.001"),
+    ("MicroTime", 1, "time", "00:00:00.000001"),
+    ("NanoTime", 100, "time_ns", "00:00:00.0000001"),
+    ("Timestamp", -1, "timestamp", "1969-12-31 23:59:59.999"),
+    ("Timestamp", -9223372036832400000, "timestamp", "-infinity"),
+    ("MicroTimestamp", 9223372036825200000, "timestamp", "infinity"),
+    ("NanoTimestamp", 100, "timestamp_ns", "1970-01-01 00:00:00.0000001"),
+    ("ZonedTimestamp", "9999-12-31T23:59:59.9999999+01:00", "timestamptz", "9999-12-31 22:59:59.999999+00"),
+    ("ZonedTimestamp", "+10000-01-01T00:00:00Z", "timestamptz", "10000-01-01 00:00:00+00"),
+    ("ZonedTimestamp", "-infinity", "timestamptz", "-infinity"),
+    ("ZonedTime", "10:00:00.5Z", "timetz", "10:00:00.5+00"),
+    ("ZonedTime", "10:00:00+05:30", "timetz", "10:00:00+05:30"),
+    ("IsoDate", "2026-01-02Z", "date", "2026-01-02"),
+    ("IsoTime", "10:00:00.5Z", "time", "10:00:00.5"),
+    ("IsoTimestamp", "2026-01-02T10:00:00Z", "timestamp", "2026-01-02 10:00:00"),
+    ("MicroDuration", -1500000, "interval", "-1.5 seconds"),
+    ("MicroDuration", 2e6, "interval", "2 seconds"),
+    ("MicroDuration", 200_000 * 86_400_000_000, "interval", "200000 days"),
+    ("NanoDuration", 1000, "interval", "1 microsecond"),
+    ("Interval", "P1Y2M-3DT4H5M-0.5S", "interval", "14 months -3 days 04:04:59.5"),
+    ("Year", 2026, "bigint", "2026"),
+]
+CHOSEN_TIMES = [
+    ("MicroTime", 25 * 3600 * 10**6, "varchar", "25:00:00"),
+    ("MicroTime", -3600 * 10**6, "interval", "-1 hour"),
+    ("MicroDuration", 5, "bigint", "5"),
+    ("Timestamp", 5, "bigint", "5"),
+    ("IsoDate", "2026-01-02Z", "varchar", "2026-01-02Z"),
+    ("ZonedTime", "10:00:00Z", "varchar", "10:00:00Z"),
+    ("IsoTimestamp", "2026-01-02T10:00:00.1234567Z", "timestamp_ns", "2026-01-02 10:00:00.1234567"),
+]
+
+
+@pytest.mark.parametrize("is_avro", [False, True])
+@pytest.mark.parametrize("times", [TIMES, CHOSEN_TIMES])
+def test_all_of_debeziums_time_types_arrive(pipe, registry, times, is_avro):
+    bases = {int: "long" if is_avro else "int64", float: "double", str: "string"}
+    columns = {f"c{n}": each for n, each in enumerate(times)}
+    fields = {
+        column: {"type": bases[type(value)], "connect.name" if is_avro else "name": f"io.debezium.time.{name}"}
+        for column, (name, value, *_) in columns.items()
+    }
+    change = {"op": "c", "after": {column: each[1] for column, each in columns.items()}}
+    if times is CHOSEN_TIMES:
+        pipe.sql(f"create table $t ({', '.join(f'{column} {each[2]}' for column, each in columns.items())})")
+    pipe.start("--envelope", "debezium", *(registry.options if is_avro else []))
+    pipe.load(
+        registry.message(record("Envelope", op="string", after=record(**fields)), change)
+        if is_avro
+        else wrapped(struct(op={"type": "string"}, after=struct(**fields)), change)
+    )
+    pipe.assert_rejected()
+    for column, (_, _, kind, text) in columns.items():
+        expected = pipe.sql(f"select typeof(v), v::varchar from (select '{text}'::{kind} as v)")
+        assert pipe.rows(f"typeof({column}), {column}::varchar") == expected
+    assert ("truncated to microseconds" in pipe.command.output()) == (times is TIMES)

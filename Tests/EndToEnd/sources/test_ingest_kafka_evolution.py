@@ -1,0 +1,104 @@
+"""`marble ingest kafka`: tables follow compatible changes of their messages."""
+
+from decimal import Decimal
+
+import pytest
+from kafka_pipeline import new_pipeline, single_node  # noqa: F401
+from kafka_schemas import logical, new_registry, record  # noqa: F401
+
+
+def test_nested_avro_records_gain_fields_at_any_depth(pipe, registry):
+    def message(n, part, **fields):
+        inner = record("Inner", parts={"type": "array", "items": {"type": "map", "values": record("Part", **fields)}})
+        return registry.message(record(id="int", inner=["null", inner]), {"id": n, "inner": {"parts": [{"k": part}]}})
+
+    pipe.start(*registry.options, "--key", "id")
+    pipe.load(message(1, {"a": 1}, a="int"))
+    pipe.load(
+        message(2, {"a": 2**40, "b": "2026-01-01"}, b=["null", "string"], a="long"), message(3, {"a": 3}, a="int")
+    )
+    assert pipe.rows("id, unnest(\"inner\".parts[1]['k'])") == [(1, 1, None), (2, 2**40, "2026-01-01"), (3, 3, None)]
+
+
+# The old type and value, the new ones, and the old value after the change.
+PROMOTIONS = [
+    ("int", 2**31 - 1, "long", 2**40, 2**31 - 1),
+    ("int", 2**24 + 1, "float", 0.5, 2**24 + 1),
+    ("long", 1, "double", 1e300, 1),
+    ("long", 2**53 + 1, "double", 0.5, 2**53 + 1),
+    ("float", 0.1, "double", 0.1, 0.10000000149011612),
+    ("string", "é\\x41", "bytes", b"\xff", "é\\x41".encode()),
+    ("bytes", b"\xff", "string", "é", b"\xff"),
+    (
+        logical("bytes", "decimal", precision=2),
+        Decimal(99),
+        logical("bytes", "decimal", precision=2, scale=2),
+        Decimal("0.25"),
+        99,
+    ),
+]
+
+
+def test_avros_promotions_keep_all_values(pipe, registry):
+    def message(n, side):
+        columns = {f"c{number}": each[side:] for number, each in enumerate(PROMOTIONS)}
+        schema = record(id="long" if side else "int", **{name: each[0] for name, each in columns.items()})
+        return registry.message(schema, {"id": n} | {name: each[1] for name, each in columns.items()})
+
+    pipe.start(*registry.options, "--key", "id")
+    pipe.load(message(1, 0))
+    pipe.load(message(2**40, 2), message(2, 0))
+    pipe.assert_rejected()
+    old = [each[4] for each in PROMOTIONS]
+    new = [each[3].encode() if each[2] == "string" else each[3] for each in PROMOTIONS]
+    assert sorted(pipe.rows()) == [(1, *old), (2, *old), (2**40, *new)]
+
+
+def test_json_values_widen_columns_without_changing_stored_ones(pipe):
+    large = 2**53 + 1
+    pipe.start("--key", "id")
+    pipe.load({"id": 1, "n": 5, "stored": large, "sent": 1, "items": [{"a": 1}], "kept": 1})
+    bad = [({"id": 1.5}, "1.5"), ({"id": 9, "n": "text", "kept": 0.5}, "text")]
+    pipe.load(
+        {"id": 2, "sent": large},
+        *[value for value, _ in bad],
+        {"id": 3, "n": 5.5, "stored": 0.25, "sent": 0.5, "items": [{"a": 0.5, "b": {"c": True}, "d": None}]},
+    )
+    assert pipe.rows("id, n, stored, sent, items") == [
+        (1, 5, large, 1, [{"a": 1, "b": None}]),
+        (2, None, None, large, None),
+        (3, 5.5, 0.25, 0.5, [{"a": 0.5, "b": {"c": True}}]),
+    ]
+    assert [pipe.types()[name] for name in ("id", "n", "stored", "kept")] == [
+        "BIGINT",
+        "DOUBLE",
+        "DECIMAL(38,18)",
+        "BIGINT",
+    ]
+    pipe.assert_rejected(*bad)
+
+
+def test_columns_widen_under_materialized_views(pipe):
+    pipe.start("--key", "id")
+    pipe.load({"id": 1, "n": 5, "place": {"city": "Brno"}})
+    pipe.sql("create materialized view $t_sums as select place.city as city, sum(n) as total from $t group by all")
+    pipe.sql("create materialized view $t_top as select max(total) as total from $t_sums")
+    pipe.load({"id": 2, "n": 5.5, "place": {"city": "Brno", "floor": 4}})
+    pipe.assert_rejected()
+    pipe.command.wait_until(lambda: pipe.sql("select total from $t_top") == [(10.5,)], "the views follow")
+
+
+def test_a_refused_widening_rejects_only_the_messages_that_need_it(pipe):
+    pipe.start()
+    pipe.load({"n": 10**37})
+    pipe.load({"n": 0.25}, {"n": 2})
+    assert set(pipe.rows()) == {(10**37,), (2,)}
+    pipe.assert_rejected(({"n": 0.25}, "can't be widened"))
+
+
+@pytest.mark.parametrize("options", [[], ["--ignore-unknown-fields"]])
+def test_a_table_without_add_columns_keeps_its_types(pipe, options):
+    pipe.sql("create table $t (s struct(a int))")
+    pipe.start(*options)
+    pipe.load({"s": {"a": 1, "b": None}}, {"s": {"a": 2, "b": 1}}, {"s": {"a": 0.5}})
+    assert pipe.rows("s.a") == ([(1,), (2,)] if options else [(1,)])
