@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFiles
+internal import MarbleQuery
 
 /// What one commit does with a batch.
 struct BatchPlan: Sendable {
@@ -42,6 +43,7 @@ struct BatchPlanner {
                 ? .divide
                 : .commit(BatchPlan(rejections: [0: "the message has too many nested values"]))
         }
+        if !table.hasSQLTypes { set.declared = set.declared.map(\.withoutDeclaredTypes) }
         var converted = try convert(set)
         var refusals: [String] = []
         if table.addsColumns {

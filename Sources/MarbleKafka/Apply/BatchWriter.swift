@@ -176,7 +176,7 @@ final class BatchWriter {
                 (table, addsColumns) = (extended, extended != table)
             case .widen(let field, let old):
                 try await settle()
-                try await widener.widen(to: field, in: old)
+                try await widener.widen(to: field, in: old, at: position)
                 table = try await tables.definition(mustExist: true)
             }
         }

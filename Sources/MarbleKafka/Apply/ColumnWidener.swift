@@ -1,14 +1,10 @@
-internal import Foundation
 internal import MarbleArrow
-internal import MarbleClient
 internal import MarbleFiles
 internal import MarbleFlight
 internal import MarbleIngest
-internal import MarbleJSON
 internal import MarbleQuery
-internal import NIOCore
 
-/// Gives columns wider types, and never changes a stored value. A plain `ALTER COLUMN … TYPE` could round.
+/// Gives columns wider types, and never changes a stored value.
 final class ColumnWidener {
     /// An attempt can read the whole table, so a refused one is not repeated for every batch.
     private static let refusalLifetime: Duration = .seconds(60)
@@ -17,7 +13,8 @@ final class ColumnWidener {
     private let progress: SourceProgress
     private var refusals:
         [String: (type: ArrowType, reason: String, expiry: ContinuousClock.Instant)] = [:]
-    private var client: FlightClient { tables.target.client }
+    private var target: IngestTarget { tables.target }
+    private var name: String { tables.options.table.identifier }
 
     init(_ tables: TargetTables, progress: SourceProgress) {
         (self.tables, self.progress) = (tables, progress)
@@ -31,66 +28,74 @@ final class ColumnWidener {
     }
 
     /// Returns once the table's definition has changed, or the column has a refusal.
-    func widen(to wanted: ArrowField, in table: TableDefinition) async throws {
-        guard let position = table.schema.index(of: wanted.name) else {
+    func widen(to wanted: ArrowField, in table: TableDefinition, at position: StoredPosition)
+        async throws
+    {
+        guard let old = table.schema.fields.first(where: { $0.name == wanted.name }) else {
             preconditionFailure("only an existing column is widened")
         }
-        let old = table.schema.fields[position]
         let subject = "column \"\(old.name)\" of table \"\(tables.options.table)\""
-        let exact = StreamWidening.keepingIntegers(of: old.type, in: wanted.type)
         var reason = "\(subject) can't be widened to \(wanted.type)"
-        for type in exact == wanted.type ? [exact] : [wanted.type, exact] {
-            let index = try await appliedIndex()
-            guard try await tables.definition(mustExist: true) == table else { return }
-            do {
-                try await alter(table, position, to: type, unchangedSince: index)
-                return progress.log("widened \(subject) from \(old.type) to \(type)")
-            } catch let error as FlightError where !IngestError(classifying: error).isTransient {
-                guard error.code != .invalidArgument || type == exact else { continue }
-                reason += ": \(error.message)"
-                break
+        do {
+            let type = try await exactType(for: old, becoming: wanted)
+            if try await alter(old, to: type, in: table, at: position) {
+                progress.log("widened \(subject) to \(type)")
             }
+        } catch {
+            let failure = IngestError(classifying: error)
+            guard !failure.isTransient, !Task.isCancelled else { throw error }
+            reason += ": \(failure)"
         }
+        await target.rollBack()
         guard try await tables.definition(mustExist: true) == table else { return }
         refusals[old.name] = (wanted.type, reason, .now + Self.refusalLifetime)
         progress.notice("warning: messages that don't fit are rejected, because \(reason)")
     }
 
-    private func appliedIndex() async throws -> Int64 {
-        let status = try await JSONValue(
-            parsing: client.result(of: "status", ByteBuffer()), subject: "the status")
-        return status["applied_index"]?.integerValue ?? 0
+    /// SQL's casts round large integers to doubles, and decode escapes in strings. Other widenings are exact or fail.
+    private func exactType(for old: ArrowField, becoming wanted: ArrowField) async throws -> String
+    {
+        var exact = wanted
+        exact.type = StreamWidening.keepingIntegers(of: old.type, in: wanted.type)
+        guard let former = old.sqlTypeName, let type = wanted.sqlTypeName,
+            let exactType = exact.sqlTypeName
+        else {
+            throw IngestError("SQL lacks that type; use the action alter_table")
+        }
+        let column = old.name.identifier
+        if Self.turnsTextToBytes(old.type, wanted.type),
+            try await hasRow(#"contains(\#(column)::VARCHAR, '\x')"#)
+        {
+            throw IngestError(#"a stored string contains \x, which a cast could change"#)
+        }
+        guard exact != wanted else { return type }
+        return try await hasRow(
+            "TRY_CAST(TRY_CAST(\(column) AS \(type)) AS \(former)) IS DISTINCT FROM \(column)")
+            ? exactType : type
     }
 
+    private static func turnsTextToBytes(_ old: ArrowType, _ new: ArrowType) -> Bool {
+        old.isText && !new.isText
+            || zip(old.children, new.children).contains { turnsTextToBytes($0.type, $1.type) }
+    }
+
+    private func hasRow(_ condition: String) async throws -> Bool {
+        try await !target.run("SELECT 1 FROM \(name) WHERE \(condition) LIMIT 1").isEmpty
+    }
+
+    /// False if the table has changed meanwhile.
     private func alter(
-        _ table: TableDefinition, _ position: Int, to type: ArrowType, unchangedSince index: Int64
-    ) async throws {
-        var fields = table.schema.fields
-        fields[position].type = type
-        let schema = ArrowIPC.encodeEncapsulatedSchema(
-            ArrowSchema(fields, metadata: table.schema.metadata))
-        let body = JSONWriter.object {
-            $0.member("table", tables.options.table)
-            $0.member("schema", Data(schema).base64EncodedString())
-            $0.member("columns_unchanged_since", index)
-        }
-        do { _ = try await client.result(of: "alter_table", body) } catch {
-            guard error.code == .failedPrecondition, error.reason != .objectInUse,
-                let name = fields[position].sqlTypeName,
-                try await tables.definition(mustExist: true) == table
-            else { throw error }
-            try await copy(fields[position].name.identifier, as: name)
-        }
-    }
-
-    /// Only SQL can change the type in a table that is too large for a rewrite.
-    private func copy(_ column: String, as type: String) async throws {
-        let value = "CAST(\(column) AS \(type))"
-        try await tables.target.run(
-            """
-            ALTER TABLE \(tables.options.table.identifier) ALTER COLUMN \(column) TYPE \(type) USING \
-            CASE WHEN cast_to_type(\(value), \(column)) IS NOT DISTINCT FROM \(column) THEN \(value) \
-            ELSE error('a stored value would change') END
-            """)
+        _ column: ArrowField, to type: String, in table: TableDefinition,
+        at position: StoredPosition
+    ) async throws -> Bool {
+        // The statement first commits this transaction, so an overtaken copy of the command can't remove newer fields.
+        let fence = IngestCommit(target)
+        var same = position
+        fence.set(&same, to: position.value)
+        try await fence.flush()
+        guard try await tables.definition(mustExist: true) == table else { return false }
+        try await target.run(
+            "ALTER TABLE \(name) ALTER COLUMN \(column.name.identifier) TYPE \(type)")
+        return true
     }
 }

@@ -14,6 +14,7 @@ struct TableDefinition: Sendable, Equatable {
     }
 
     static let addColumnsOption: String = "marble.add_columns"
+    static let sqlTypesOption: String = "marble.sql_types"
     /// Narrower items take little more memory than their text.
     private static let narrowFieldCountMax: Int = 3
 
@@ -27,6 +28,7 @@ struct TableDefinition: Sendable, Equatable {
     }
 
     var addsColumns: Bool { schema.metadata[Self.addColumnsOption] == "true" }
+    var hasSQLTypes: Bool { schema.metadata[Self.sqlTypesOption] == "true" }
     var metadataColumns: [MetadataColumn] {
         MetadataColumn.allCases.filter { schema.index(of: $0.name) != nil }
     }

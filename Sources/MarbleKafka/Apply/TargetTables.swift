@@ -101,7 +101,9 @@ struct TargetTables: Sendable {
             }
             return field.name
         }
-        var metadata: ArrowMetadata = [TableDefinition.addColumnsOption: "true"]
+        var metadata: ArrowMetadata = [
+            TableDefinition.addColumnsOption: "true", TableDefinition.sqlTypesOption: "true",
+        ]
         if !names.isEmpty {
             metadata[ImportTable.primaryKeyMetadataKey] = names.joined(separator: ",")
         }

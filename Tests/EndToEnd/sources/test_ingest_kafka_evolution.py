@@ -27,7 +27,7 @@ PROMOTIONS = [
     ("long", 1, "double", 1e300, 1),
     ("long", 2**53 + 1, "double", 0.5, 2**53 + 1),
     ("float", 0.1, "double", 0.1, 0.10000000149011612),
-    ("string", "é\\x41", "bytes", b"\xff", "é\\x41".encode()),
+    ("string", "é\\n", "bytes", b"\xff", "é\\n".encode()),
     ("bytes", b"\xff", "string", "é", b"\xff"),
     (
         logical("bytes", "decimal", precision=2),
@@ -86,6 +86,20 @@ def test_columns_widen_under_materialized_views(pipe):
     pipe.load({"id": 2, "n": 5.5, "place": {"city": "Brno", "floor": 4}})
     pipe.assert_rejected()
     pipe.command.wait_until(lambda: pipe.sql("select total from $t_top") == [(10.5,)], "the views follow")
+
+
+def test_indexed_columns_and_partition_keys_widen_in_a_schema(pipe, registry):
+    pipe.sql("create schema $t")
+    pipe.name += ".t"
+    pipe.sql(
+        "create table $t (id int primary key, n int check (n > 0), m int) partitioned by (id) with (add_columns = true)"
+    )
+    pipe.sql("create index by_m on $t (m)")
+    pipe.sql("insert into $t values (1, 1, 1)")
+    pipe.start(*registry.options)
+    pipe.load(registry.message(record(id="long", n="double", m="long"), {"id": 2**40, "n": 0.5, "m": 2**40}), b"junk")
+    assert pipe.rows() == [(1, 1, 1), (2**40, 0.5, 2**40)]
+    assert "replayed 0 of 1" in pipe.replay(*registry.options)
 
 
 def test_a_refused_widening_rejects_only_the_messages_that_need_it(pipe):

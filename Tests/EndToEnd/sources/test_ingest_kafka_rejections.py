@@ -89,8 +89,8 @@ def test_a_replay_does_not_undo_later_messages(single):
 def test_a_replay_respects_truncations_and_both_rows_of_a_changed_key(pipe):
     pipe.sql("create table $t (id int primary key, n int)")
     pipe.start("--envelope", "debezium")
+    pipe.load(truncated := {"op": "c", "after": {"id": 0, **BAD}})
     pipe.load(
-        truncated := {"op": "c", "after": {"id": 0, **BAD}},
         {"op": "t"},
         {"op": "c", "after": {"id": 1}},
         {"op": "u", "before": {"id": 1}, "after": {"id": 2, **BAD}},
