@@ -221,7 +221,10 @@ final class BatchWriter {
             try await stop(before: excess - heldCount, in: batch, reason: rejections[excess])
         }
         if mayHold, count > 0, rejections.count == count {
-            return (held, holdingStart) = ((all, rejections), holdingStart ?? .now)
+            // This delays no row, so each further rejection extends the time.
+            if count > heldCount { holdingStart = .now }
+            held = (all, rejections)
+            return
         }
         if mayHold, mayDefer,
             let start = RejectionWindow.suspectStart(rejections, messageCount: count)
