@@ -43,17 +43,21 @@ struct ColumnTypeRun: Sendable {
         let readers = FollowingViews(sql: sql, relation: plan.table.name)
         await readers.releaseUnusedColumns()
         try await readers.check(schema: plan.schema)
-        // The replicas don't convert a column with an index or a constraint, a partition key, or a large table.
+        // The replicas don't convert a column with an index or a constraint, or a large table.
         let needsCopy =
             plan.isWidening && host.database.membersHave(.sqlObjects)
-            && (plan.table.partitionBy?.contains(plan.old.name) == true
-                || (try? plan.conversion.check(in: host.database)) == nil)
+            && (try? plan.conversion.check(in: host.database)) == nil
         if isConversion(plan), !needsCopy {
             try await objects.commitTransaction(before: plan.conversion, isCheckedFirst: true)
             do {
                 if try await convert() { return await readers.waitForRebuilds() }
             } catch let error as FlightError where error.code == .invalidArgument && !plan.isKey {
                 // A value would change, and DuckDB decides whether it is rounded or refused.
+            } catch let error as FlightError
+                where error.code == .failedPrecondition && plan.isWidening
+                && plan.table.partitionBy?.contains(plan.old.name) == true
+            {
+                // The rows would belong on other nodes.
             }
         }
         try await objects.commitTransaction(

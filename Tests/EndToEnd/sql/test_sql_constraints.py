@@ -218,8 +218,8 @@ def test_checks_follow_their_columns(node, table):
         check (extract(year from d) >= year), check (abs("b C") < 9))""",
     )
     sql(node, f'alter table {table} rename year to "first ""year"""')
-    for text in ("drop d", "alter d type timestamp"):
-        with pytest.raises(REFUSED, match="CHECK constraint"):
+    for text in ("drop d", "alter d type varchar"):
+        with pytest.raises(REFUSED, match="constraint.* depends on it"):
             sql(node, f"alter table {table} {text}")
     sql(node, f'alter table {table} drop "B c"')
     assert [each["columns"] for each in declared(node, table)] == [['first "year"'], ["d", 'first "year"']]

@@ -300,3 +300,15 @@ def test_writes_reads_and_refreshes_continue_through_migrations(make_cluster):
             client.result()
         db.check()
         assert columns(db, "joined") == columns(db, db.queries["joined"])
+
+
+@pytest.mark.slow
+def test_a_distributed_table_s_key_is_widened_under_a_partitioned_view(distributed_cluster, table):
+    with in_new_schema(distributed_cluster.nodes[0], table) as db:
+        db.run("create table t (id int primary key) partitioned by (id)", "insert into t from range(100)")
+        db.create("v", "from t", "partitioned by (*)")
+        db.create("top", "select max(id), count(*) from v")
+        db.run("alter table t alter id type bigint", "insert into t values (5000000000)")
+        db.replace("v", "from t where id > 9", "partitioned by (*)")
+        db.run("alter table t rename id to number", "delete from t where number = 10")
+        assert db.refreshed("top") == [(5_000_000_000, 90)]
