@@ -149,6 +149,14 @@ struct TargetChange {
                     ? droppingKey
                     : Attempt(statements: ["\(statement) USING \(cast)"], record: plain.record)
                 copying.objection = plain.objection
+                // A view that computes with the column prevents the usual type of an unbounded `numeric`, which is text.
+                let wide = ValueType.decimal(precision: 38, scale: 9)
+                if new == .varchar, wide.includes(old), Self.can(wide, store: column, as: new) {
+                    attempts.insert(
+                        Attempt(
+                            statements: [alter("ALTER COLUMN \(name) TYPE \(wide.sql)")],
+                            record: keeping.record), at: 0)
+                }
                 attempts = [plain] + attempts + [copying]
             }
             return Difference(cause: cause, attempts: attempts, remedy: truncation)
@@ -231,7 +239,8 @@ struct TargetChange {
         {
             return true
         }
-        return type == .varchar || type?.includes(usual) == true
+        return type == .varchar || type == .timestamp && usual == .timestamptz
+            || type?.includes(usual) == true
     }
 
     private static func interimName(_ number: Int) -> String { "marble_column_\(number)" }

@@ -50,16 +50,18 @@ final class SourceLedger {
         if try await unfollow(changed: cluster.tables(violating: others)) { throw OutdatedPlan() }
     }
 
-    /// A transaction can't have a condition. The condition is tested first, and serializable reads cover the time after that.
+    /// A transaction can't have a condition. A separate test covers the time before its snapshot, and serializable reads the rest.
     private func finishTransaction(
         _ commit: IngestCommit, writing tables: [TableName], if condition: UnchangedTables
     ) async throws {
         try await commit.flush()
+        let cluster = cluster
+        async let changed = cluster.tables(violating: condition)
         if !tables.isEmpty {
             try await cluster.run(
                 tables.map { "(SELECT 1 FROM \($0.sql) LIMIT 1)" }.joined(separator: " UNION ALL "))
         }
-        guard try await cluster.tables(violating: condition).isEmpty else { throw OutdatedPlan() }
+        guard try await changed.isEmpty else { throw OutdatedPlan() }
         try await commit.finish()
     }
 

@@ -31,6 +31,8 @@ final class TargetEditor {
                 let change = TargetChange(record, table: entry.table, target: target)
                 try await ledger.store(change.record)
                 guard let difference = change.next else { return target }
+                // The source's own change would hide an earlier stray write, which this commit detects.
+                if change.record.isFollowed { try await ledger.finish(ledger.begin()) }
                 record = try await resolve(difference, of: entry)
                 definitions = try await cluster.definitions()
                 // A statement without an effect would otherwise be repeated forever.
@@ -133,6 +135,11 @@ final class TargetEditor {
             } catch let error as FlightError where !IngestError(classifying: error).isTransient {
                 refusal = refusal ?? error
                 continue
+            }
+            if attempt.statements.isEmpty, difference.attempts.count > 1 {
+                ledger.progress.log(
+                    "in table \(entry.name.sql), \(difference.cause), but the column can't be converted, so its present type stores the new values"
+                )
             }
             try await ledger.store(attempt.record, altered: entry.name)
             return attempt.record

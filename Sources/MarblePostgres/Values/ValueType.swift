@@ -73,6 +73,8 @@ enum ValueType: Equatable, Sendable {
         case (.bigint, .integer), (.bigint, .smallint), (.integer, .smallint): true
         case (.decimal(let precision, let scale), .decimal(let otherPrecision, let otherScale)):
             scale >= otherScale && precision - scale >= otherPrecision - otherScale
+        case (.decimal, .smallint), (.decimal, .integer), (.decimal, .bigint):
+            includes(.decimal(precision: 19, scale: 0))
         case (.list(let item), .list(let otherItem)): item.includes(otherItem)
         default: false
         }

@@ -167,6 +167,47 @@ def test_a_publication_can_be_recreated_without_a_table(pipeline):
     pipeline.check()
 
 
+def test_a_table_moves_between_schemas(pipeline):
+    pipeline.schema = None
+    pipeline.follow(
+        "create schema a; create schema b; create table a.t as select 1 as n", tables="tables in schema a, b"
+    )
+    pipeline.upstream("alter table a.t set schema b")
+    pipeline.catch_up()
+    with pipeline.stopped():
+        pipeline.upstream("alter table b.t set schema public; insert into t values (2); alter table t set schema b")
+    pipeline.catch_up()
+    assert pipeline.sql("from b.t") == [(1,), (2,)]
+    pipeline.wait_healthy()
+
+
+WIDENINGS = [
+    ("numeric(6, 2)", "numeric", "1.5", "sum(c)"),
+    ("numeric(6, 2)", "numeric(20, 4)", "1.5", "sum(c)"),
+    ("int", "numeric", "1", "sum(c)"),
+    ("int", "float8", "1", "sum(c)"),
+    ("float4", "float8", "1.5", "sum(c)"),
+    ("date", "timestamp", "2024-02-03", "max(c)"),
+    ("timestamp", "timestamptz", "2024-02-03", "count(c)"),
+    ("int[]", "bigint[]", "{1}", "sum(c[1])"),
+    ("char(3)", "text", "a", "max(c)"),
+    ("json", "jsonb", "{}", "count(c)"),
+    ("text", "jsonb", "{}", "count(c)"),
+    ("uuid", "text", "00000000-0000-0000-0000-000000000001", "count(c)"),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("old", "new", "value", "total"), WIDENINGS)
+def test_a_column_is_widened_under_a_view(pipeline, old, new, value, total):
+    insertion = f"insert into t (c) values ('{value}')"
+    pipeline.follow(f"create table t (id serial primary key, c {old})", insertion)
+    pipeline.sql(f"create materialized view {pipeline.target('m')} as select {total} from {pipeline.target('t')}")
+    pipeline.upstream(f"alter table t alter c type {new} using c::{new}", insertion)
+    pipeline.check(columns="id")
+    pipeline.wait_rows(pipeline.expected("t", total), "m")
+
+
 def test_records_can_exceed_one_position(pipeline):
     wide = ", ".join(f"{'é' * 25}{number} int" for number in range(300))
     pipeline.follow(f"create table t ({wide})")

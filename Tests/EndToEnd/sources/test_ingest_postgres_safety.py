@@ -2,8 +2,9 @@
 
 import json
 
+import psycopg
 import pytest
-from postgres_pipeline import TABLE, isolated_pipeline, shared_pipeline, single_node  # noqa: F401
+from postgres_pipeline import TABLE, Pipeline, isolated_pipeline, shared_pipeline, single_node  # noqa: F401
 from rig.client import act
 from rig.commits import repeating
 from rig.postgres import Standby, major_version, pgbouncer
@@ -111,8 +112,10 @@ def test_a_failover_slot_continues_on_the_promoted_standby(isolated):
         with standby.database.connect() as session:
 
             def is_synchronized():
-                isolated.upstream("select pg_log_standby_snapshot()")
-                isolated.catch_up()
+                isolated.upstream("checkpoint")
+                standby.catch_up()
+                caught_up = f"confirmed_flush_lsn >= '{isolated.database.value('select pg_current_wal_flush_lsn()')}'"
+                wait_until(lambda: isolated.slots(caught_up), 60, "the slot has advanced")
                 session.execute("select pg_sync_replication_slots()")
                 return session.execute("select 1 from pg_replication_slots where synced and not temporary").fetchall()
 
@@ -123,6 +126,43 @@ def test_a_failover_slot_continues_on_the_promoted_standby(isolated):
         isolated.upstream("delete from t where id = 1")
         isolated.check()
         assert isolated.copy_count() == 1
+
+
+@pytest.mark.slow
+def test_a_source_follows_a_standby_through_a_migration_and_its_promotion(isolated):
+    if major_version() < 16:
+        pytest.skip("decoding on a standby requires PostgreSQL 16")
+    isolated.publish(TABLE)
+    with Standby(isolated.server) as standby:
+        isolated.url = isolated.url.replace(str(isolated.server.port), str(standby.port))
+        # A standby creates a slot only once the primary has logged its running transactions.
+        with repeating(lambda _: isolated.database.sql("select pg_log_standby_snapshot(), pg_sleep(0.2)")):
+            isolated.start()
+            isolated.check()
+            isolated.upstream("alter table t alter id type bigint using -id")
+            isolated.check()
+        standby.promote()
+        with psycopg.connect(isolated.url, autocommit=True) as session:
+            session.execute("delete from t where id = -1")
+            isolated.command.wait_until(lambda: len(isolated.rows()) == 1, "the delete has arrived")
+            with isolated.stopped():
+                session.execute("delete from t")
+        isolated.command.wait_until(lambda: isolated.rows() == [], "the source has resumed")
+
+
+@pytest.mark.slow
+def test_a_distributed_target_is_copied_again_only_after_a_stray_write(distributed_cluster, server):
+    with Pipeline(distributed_cluster, server) as pipeline:
+        pipeline.sql(f"create schema {pipeline.schema}")
+        pipeline.sql(f"create table {pipeline.target('t')} (id int primary key, v varchar) partitioned by (id)")
+        pipeline.follow(TABLE, KEYLESS)
+        for change in ("update t set id = -id", "update t set v = 'x'; delete from u", "alter table t rename v to w"):
+            pipeline.upstream(change)
+            pipeline.check("t", "u")
+        assert pipeline.copy_count() == 1
+        pipeline.sql(f"insert into {pipeline.target('t')} values (9, 'stray')")
+        pipeline.check()
+        pipeline.verify()
 
 
 def test_no_setting_or_lock_remains_in_a_pooled_session(pipeline):
