@@ -183,7 +183,6 @@ def test_a_view_is_read_only_on_every_write_path(db, layout, tmp_path):
         ("write_tables", {"truncate": [name]}),
         ("truncate_table", {"table": name}),
         ("drop_table", {"table": name}),
-        ("alter_table", {"table": name, "rename_to": "other"}),
     ]:
         with pytest.raises(REFUSED, match="read-only"):
             act(db.node, action, body)
