@@ -34,12 +34,15 @@ package final class KafkaSource: IngestSource {
     }
 
     package func follow(into target: IngestTarget, progress: SourceProgress) async throws {
+        let start = ContinuousClock.now
         do { try await attempt(target, progress) } catch
             where error is Overtaken || (error as? FlightError)?.reason == .positionMismatch
         {
             await target.rollBack()
-            // A replay takes over again at once.
-            if !options.replays { try await standBy(target, progress) }
+            guard options.replays else { return try await standBy(target, progress) }
+            // Another replay needs about as long for a commit. Without the pause, each would undo the other's attempts.
+            progress.isActive = false
+            try await Task.sleep(for: (.now - start) * 2)
         }
     }
 
