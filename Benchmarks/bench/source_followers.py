@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 import pyarrow as pa
-from pyarrow import csv
+from pyarrow import compute, csv
 from rig.ingest import Ingest
 from rig.postgres import Database, Postgres
 
@@ -83,7 +83,11 @@ class MarbleFollower:
 
     def check(self, upstream: Database, table: str) -> None:
         found = self.case.fetch(table=table)
-        require_equal(found, exported(upstream, table, found.schema), table)
+        expected = exported(upstream, table, found.schema)
+        # The source removes the padding of char(n).
+        if (place := expected.schema.get_field_index("filler")) >= 0:
+            expected = expected.set_column(place, "filler", compute.utf8_rtrim(expected["filler"], " "))
+        require_equal(found, expected, table)
 
 
 class Subscriber:
