@@ -3,9 +3,6 @@ struct CatalogWatch {
     private let connection: PostgresConnection
     private var fingerprint: String?
 
-    /// The limit prevents a deadlock if the source itself is the synchronous standby.
-    private static let visibilityPatience: Duration = .seconds(5)
-
     init(_ tables: [PublishedTable], on connection: PostgresConnection) async throws {
         self.connection = connection
         let relations = tables.flatMap(\.tree).oidArray
@@ -32,12 +29,7 @@ struct CatalogWatch {
         var (visible, current) = try await read()
         // A commit is in the log before it becomes visible, especially with a synchronous standby.
         if !transactions.allSatisfy(visible.contains) {
-            let deadline = ContinuousClock.now + Self.visibilityPatience
-            while try await !TableLock.migrations(on: connection).isDisjoint(with: transactions),
-                .now < deadline
-            {
-                try await Task.sleep(for: .milliseconds(10))
-            }
+            try await TableLock.awaitMigrations(among: transactions, on: connection)
             (visible, current) = try await read()
         }
         return exchange(&fingerprint, with: current) != current

@@ -30,8 +30,27 @@ struct TableLock: Decodable, Sendable {
                 """)
     }
 
-    /// The unfinished transactions that may have changed a table's definition.
-    static func migrations(on connection: PostgresConnection) async throws -> Set<UInt32> {
-        try await Set(all(on: connection).filter { !$0.isWrite }.compactMap(\.transaction))
+    /// The locks of unfinished transactions that may have changed a table's definition.
+    static func migrations(on connection: PostgresConnection) async throws -> [TableLock] {
+        try await all(on: connection).filter { !$0.isWrite && $0.transaction != nil }
+    }
+
+    /// Waits until the migrations among some committed transactions are visible, and returns whether they are. The time limit
+    /// prevents a deadlock if the source itself is the synchronous standby.
+    @discardableResult
+    static func awaitMigrations(among transactions: [UInt32], on connection: PostgresConnection)
+        async throws -> Bool
+    {
+        let deadline = ContinuousClock.now + .seconds(5)
+        while try await migrations(on: connection).contains(where: { $0.belongs(to: transactions) })
+        {
+            guard .now < deadline else { return false }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+        return true
+    }
+
+    func belongs(to transactions: [UInt32]) -> Bool {
+        transaction.map(transactions.contains) == true
     }
 }

@@ -34,8 +34,7 @@ struct CatchUp {
                 try await stream.confirm(start)
                 let tally = try await stream.advance()
                 note(tally)
-                // Such a migration has committed before the position, but the catalog may not have shown it.
-                guard migrations.isDisjoint(with: tally.transactions) else { throw OutdatedPlan() }
+                try await check(committed: migrations.filter { $0.belongs(to: tally.transactions) })
             }
         }
         let shapes = Dictionary(entries.map { ($0.name, TableShape($0.table)) }) { first, _ in first
@@ -49,8 +48,25 @@ struct CatchUp {
             })
     }
 
+    /// These migrations have committed before the position, but the catalog may not have shown them.
+    private func check(committed locks: [TableLock]) async throws {
+        let affected = entries.filter { entry in
+            locks.contains { entry.table.tree.contains($0.relation) }
+        }
+        guard !affected.isEmpty else { return }
+        if try await TableLock.awaitMigrations(
+            among: locks.compactMap(\.transaction), on: link.control)
+        {
+            throw OutdatedPlan()
+        }
+        // The snapshot's locks have protected the columns of the copied tables.
+        if let entry = affected.first(where: { !$0.needsCopy }) {
+            throw ChangeStream.Mismatch(oid: entry.table.oid)
+        }
+    }
+
     /// Chooses the position, and adds the copies to the commit. Its locks upstream end when it returns.
-    private func copy() async throws -> (LSN, Visibility, migrations: Set<UInt32>) {
+    private func copy() async throws -> (LSN, Visibility, migrations: [TableLock]) {
         let isFirst = ledger.checkpoint.lsn == nil
         guard isFirst || !copies.isEmpty else {
             return try await (link.endOfLog(), .all, validate())
@@ -99,7 +115,7 @@ struct CatchUp {
     }
 
     /// The plan holds at the position if the catalog is the same before and after it. Returns the unfinished migrations.
-    private func validate() async throws -> Set<UInt32> {
+    private func validate() async throws -> [TableLock] {
         let migrations = try await TableLock.migrations(on: link.control)
         guard
             try await plan.holds(for: link.catalog.tables(), copying: Set(copies.map(\.table.oid)))

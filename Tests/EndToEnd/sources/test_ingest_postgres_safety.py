@@ -165,6 +165,20 @@ def test_a_distributed_target_is_copied_again_only_after_a_stray_write(distribut
         pipeline.verify()
 
 
+def test_a_migration_commits_although_the_source_is_the_synchronous_standby(isolated):
+    isolated.may_fall_back = True
+    isolated.follow(TABLE)
+    isolated.upstream("alter system set synchronous_standby_names = '*'", "select pg_reload_conf()")
+    is_synchronous = "select 1 from pg_stat_replication where sync_state = 'sync'"
+    isolated.command.wait_until(lambda: isolated.upstream(is_synchronous), "commits wait for the source")
+    with isolated.database.connect() as session:
+        session.pgconn.send_query(b"alter table t add c int; update t set c = 1")
+        try:
+            isolated.command.wait_until(lambda: isolated.rows(columns="c") == [(1,), (1,)], "the migration has arrived")
+        finally:
+            session.close()
+
+
 def test_no_setting_or_lock_remains_in_a_pooled_session(pipeline):
     pipeline.publish(TABLE)
     query = "select current_setting('search_path'), count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()"
