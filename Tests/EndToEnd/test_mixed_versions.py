@@ -646,6 +646,28 @@ def test_a_cluster_that_used_the_additions_of_0_5_is_taken_back(make_cluster, tm
         assert (ids(node), sql(node, "select total from daily")) == ([1, 2], [(4,)])
 
 
+@release_0_4
+def test_replaced_views_and_dropped_columns_allow_a_downgrade(make_cluster, earlier):
+    (node,) = make_cluster(size=1).nodes
+    views = {
+        "plain": ("incremental", "select n from t"),
+        "nested": ("full", "select n from (select n, k from t)"),
+        "counted": ("full", "select count(*) from plain"),
+    }
+    sql(node, "create table t (k int primary key, n int, note text)")
+    for view, (mode, query) in views.items():
+        for _ in range(2):
+            sql(node, f"create or replace materialized view {view} with (refresh = '{mode}') as {query}")
+    sql(node, "alter table t drop note")
+    assert sql(node, "from marble.materialized_views where plan_version = 2") == []
+    marble("store", "discard-log", "--forget-imports", *at(node))
+    restart_with(node, earlier)
+    sql(node, "insert into t values (7, 1)")
+    for view in views:
+        sql(node, f"refresh materialized view {view}")
+        assert sql(node, f"from {view}") == [(1,)]
+
+
 #: What 0.4.0 added to the log, apart from large commits and the memtable scale.
 ADDITIONS = [
     get(sql="create materialized view total as select count(*) as n from rows"),

@@ -73,6 +73,9 @@ package struct CatalogService: Sendable {
     /// Throws a `RaftError` if this node doesn't lead.
     package func applyHere(_ change: CatalogChange) async throws -> CatalogReceipt {
         switch change {
+        case .index(let table, let own)
+        where own.kind == .addIndex && database.catalog.views.owner(of: table) != nil:
+            return CatalogReceipt(index: try await add(own.index, toView: table))
         case .object, .drop, .compact, .index:
             return CatalogReceipt(index: try await commit { change }.index)
         case .truncate: return try await commit { change }
@@ -131,6 +134,22 @@ package struct CatalogService: Sendable {
             }
             return CatalogReceipt(index: index)
         }
+    }
+
+    /// An index takes the place of an inherited one with its name, because programs for release 0.4.0 create their indexes again
+    /// after each replacement of a view.
+    private func add(_ index: TableIndex, toView name: String) async throws -> RaftIndex {
+        try await node.barrier.linearize()
+        if database.catalog.views.owner(of: name)?.succession != nil,
+            let table = try? database.catalog.outline(of: name),
+            let inherited = table.options.index(named: index.name),
+            let resolved = try? TableConstraints(
+                checks: [], unique: [], indexes: [index], schema: table.schema, table: name)
+        {
+            if resolved.indexes == [inherited] { return node.appliedIndex }
+            _ = try await commit { .index(table: name, IndexChange(.dropIndex, inherited)) }
+        }
+        return try await commit { .index(table: name, IndexChange(.addIndex, index)) }.index
     }
 
     /// Throws if a column has an infinite date. SQL then has DuckDB convert it.

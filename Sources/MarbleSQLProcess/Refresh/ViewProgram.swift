@@ -17,7 +17,8 @@ package struct ViewProgram: Codable, Sendable {
     package var plan: ViewPlan?
     /// For a full refresh: the views that the query reads, and then the query, with stored names.
     package var views: [SQLView]
-    /// The same for an incremental view, and otherwise empty; nil if the view was created in a cluster with release 0.4.0.
+    /// The same for an incremental view, unless it was created in a cluster with release 0.4.0. For a full refresh, it is nil
+    /// until the view has been planned again, and then empty.
     package var queries: [SQLView]?
     /// That of the session which created the view; nil for UTC.
     package var timeZone: String?

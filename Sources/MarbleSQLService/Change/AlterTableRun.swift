@@ -36,7 +36,8 @@ struct AlterTableRun: Sendable {
             return try await objects.apply(.options(table: table.name, values))
         case .column(let change):
             if change.name == nil {
-                await FollowingViews(sql: sql, relation: table.name).releaseUnusedColumns()
+                await FollowingViews(sql: sql, relation: table.name).releaseUnusedColumns(
+                    where: SQLTableUse(change.action.description).mentions)
             }
             try await perform(change, on: current)
         case .retype(let retyping):

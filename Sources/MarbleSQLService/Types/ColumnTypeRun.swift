@@ -41,7 +41,7 @@ struct ColumnTypeRun: Sendable {
                 isAltered: true)
         }
         let readers = FollowingViews(sql: sql, relation: plan.table.name)
-        await readers.releaseUnusedColumns()
+        await readers.releaseUnusedColumns { $0 == plan.old.name }
         try await readers.check(schema: plan.schema)
         // The replicas don't convert a column with an index or a constraint, or a large table.
         let needsCopy =

@@ -22,10 +22,13 @@ struct FollowingViews {
             .filter(\.isPublished)
     }
 
-    /// Lets the full refreshes from release 0.4.0, which claim all columns of the table, claim only those that they use.
-    func releaseUnusedColumns() async {
+    /// Lets the full refreshes that claim a changing column claim only those that they use. Release 0.4.0 can't refresh them then.
+    func releaseUnusedColumns(where mayChange: (String) -> Bool = { _ in true }) async {
         for view in views
-        where !view.isIncremental && view.relations.contains(relation)
+        where !view.isIncremental
+            && view.sources.contains(where: {
+                $0.table == relation && $0.columns.contains(where: mayChange)
+            })
             && (try? ViewProgram(view))?.queries == nil
         {
             // After a failure, the view prevents the change.
@@ -55,7 +58,9 @@ struct FollowingViews {
                 }
                 var replanner = try ViewReplanner(view, sql: sql)
                 (replanner.schemas, replanner.pending) = (schemas, inlines ? definition : nil)
-                schemas[view.table] = try await replanner.trial().draft.schema
+                let columns = try await replanner.trial().draft.schema
+                try await replanner.checkFrozenRows(fit: columns)
+                schemas[view.table] = columns
             } catch let error as FlightError
                 where [.invalidArgument, .failedPrecondition, .unimplemented, .notFound].contains(
                     error.code)

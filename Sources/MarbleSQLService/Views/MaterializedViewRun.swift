@@ -226,7 +226,7 @@ struct MaterializedViewRun: Sendable {
             try ViewProgram(old).checkFrozenBuckets(
                 of: sql.table(old.name), areKeptBy: compiled.program.plan, compiled.schema,
                 timeZone: compiled.program.timeZone)
-            await readers.releaseUnusedColumns()
+            await readers.releaseUnusedColumns { compiled.schema.index(of: $0) == nil }
             try await readers.check(schema: compiled.schema)
         }
         // A replacement on the same source takes its frozen buckets from its predecessor.

@@ -116,5 +116,4 @@ package final class SQLViewEvaluator: ViewEvaluator {
             pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds,
             expiry: BucketExpiry(of: refresh, sourceCutoff: cutoff))
     }
-
 }

@@ -21,6 +21,9 @@ struct ViewCompiler {
         var basis: MaterializedView?
         /// Whether the frozen rows that it inherits are those that its query would have computed.
         var hasSameResults: Bool
+
+        /// A new full refresh claims all columns that its query needs in order to bind, because release 0.4.0 hides the others.
+        var claimsOnlyUsedColumns: Bool { basis != nil }
     }
 
     struct Compiled {
@@ -140,19 +143,23 @@ struct ViewCompiler {
         } else {
             view.isVolatile = try await planner.isVolatile(draft.queries.map(\.query))
             result = try await keyPlan(of: all, draft.queries, by: planner, bound)
-            let (uses, planned) = (
-                draft.queries.map { SQLTableUse($0.query) }, view.isVolatile ? nil : result?.sources
-            )
+            let uses = draft.queries.map { SQLTableUse($0.query) }
+            // A plan omits the order of a subquery, on which `list` or `LIMIT` can depend.
+            let trustsPlan =
+                draft.claimsOnlyUsedColumns && !view.isVolatile
+                && !uses.contains { $0.mentions("order") }
+            let planned = trustsPlan ? result?.sources : nil
             let readsAll =
                 !isUpgraded || planned == nil && uses.contains(where: \.readsUnnamedColumns)
             view.sources = Dictionary(view.sources.map { ($0.table, $0) }) { first, _ in first }
                 .values.map { source in
                     guard !readsAll, let original = source.original else { return source }
-                    return source.using(
-                        original.columns.filter { column in
-                            planned.map { $0[original.table]?.contains(column) == true }
-                                ?? uses.contains { $0.mentions(column) }
-                        })
+                    let used = original.columns.filter { column in
+                        planned.map { $0[original.table]?.contains(column) == true }
+                            ?? uses.contains { $0.mentions(column) }
+                    }
+                    return used.isEmpty && !draft.claimsOnlyUsedColumns
+                        ? source : source.using(used)
                 }
         }
         view.sources.sort { $0.table < $1.table }
@@ -184,7 +191,9 @@ struct ViewCompiler {
         let isUpgraded = view.sources.first.map { $0.original != nil } ?? isUpgraded(draft)
         var program = ViewProgram(
             views: view.isIncremental ? [] : draft.queries, timeZone: timeZone)
-        if isUpgraded { program.queries = view.isIncremental ? draft.queries : [] }
+        if isUpgraded, view.isIncremental || draft.claimsOnlyUsedColumns {
+            program.queries = view.isIncremental ? draft.queries : []
+        }
         if view.isIncremental, var plan = planned.plan {
             if isUpgraded {
                 plan = PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog))

@@ -1,6 +1,7 @@
 internal import MarbleArrow
 package import MarbleDB
 internal import MarbleSQLProcess
+internal import MarbleSQLSyntax
 internal import MarbleViews
 
 /// Finds the keys of materialized views, from their programs and the current keys of their sources.
@@ -12,7 +13,7 @@ package struct ViewKeys {
         package var key: [String]?
         /// How the view is maintained, in a few words.
         package var strategy: String = "unknown"
-        /// Nil for a full refresh.
+        /// It is 2 if release 0.4.0 can't refresh the view, and otherwise nil for a full refresh.
         package var planVersion: Int?
     }
 
@@ -35,11 +36,19 @@ package struct ViewKeys {
         if let summary = known[view.id] { return summary }
         guard let program = try? ViewProgram(view) else { return Summary() }
         var summary = Summary(strategy: program.strategy, planVersion: program.plan?.version)
+        if Self.hasFollowedChange(view, program) { summary.planVersion = 2 }
         if let table = try? catalog.outline(of: view.table) {
             summary.key = key(of: view, program: program, schema: table.schema)
         }
         known[view.id] = summary
         return summary
+    }
+
+    /// Whether the program fits the catalog only with the members that release 0.4.0 ignores.
+    private static func hasFollowedChange(_ view: MaterializedView, _ program: ViewProgram) -> Bool
+    {
+        view.isOutdated == true || !SourceNames(toCurrent: view.sources).isEmpty
+            || !view.isIncremental && program.views.last?.name.sqlKey != view.name.sqlKey
     }
 
     /// The same for a view that need not be in the catalog.

@@ -113,7 +113,21 @@ struct ViewReplanner {
         return try await trial(of: query, as: next)
     }
 
-    private func trial(of query: StoredQuery, as next: MaterializedView) async throws -> Trial {
+    /// Throws if a rollup has a value that its new types can't hold, as a sum can with a larger scale.
+    func checkFrozenRows(fit schema: ArrowSchema) async throws {
+        guard view.freeze != nil else { return }
+        for (old, new) in zip(table.schema.fields, schema.fields)
+        where !TypeWidening.allows(old, new) {
+            guard let type = new.sqlTypeName else { continue }
+            _ = try await sql.process.texts(
+                of:
+                    "SELECT CAST(max(CAST(\(old.name.sqlName) AS \(type))) AS VARCHAR) FROM \(table.name.sqlName)",
+                from: .refresh(sql.host.state(of: [table.name])))
+        }
+    }
+
+    /// A compiler that sees empty tables in place of those of a query.
+    private func compiler(for query: StoredQuery) async throws -> ViewCompiler {
         var standIns: [DatabaseState] = []
         for table in query.tables { standIns.append(try await table.standIn(by: sql.process)) }
         // The result doesn't depend on these tables, so they aren't sources.
@@ -123,9 +137,13 @@ struct ViewReplanner {
             standIns.append(
                 try DatabaseState(rows: .empty(ArrowSchema(other.schema.fields)), named: name))
         }
-        let compiler = ViewCompiler(
+        return ViewCompiler(
             sql: sql, timeZone: program.timeZone,
             standIns: try sql.host.database.reader.state(of: []).adding(standIns))
+    }
+
+    private func trial(of query: StoredQuery, as next: MaterializedView) async throws -> Trial {
+        let compiler = try await compiler(for: query)
         var queries = query.queries
         let schema = try await schema(of: &queries, isExact: query.isExact, by: compiler)
         let isRounded = zip(table.schema.fields, schema.fields).contains {
@@ -146,20 +164,28 @@ struct ViewReplanner {
     private func schema(of queries: inout [SQLView], isExact: Bool, by compiler: ViewCompiler)
         async throws -> ArrowSchema
     {
-        let (names, all) = (
-            table.schema.fields.map(\.name), "SELECT * FROM \(StoredQuery.name.sqlName) LIMIT 0"
-        )
-        var fields = try await compiler.process(with: queries).storedSchema(of: all).fields
-        // The name of an expression can differ between DuckDB's versions, so only a moved name counts.
-        let isMoved = zip(fields, names).contains { $0.name != $1 && names.contains($0.name) }
-        if fields.count != names.count || isMoved, let own = queries.popLast() {
+        let names = table.schema.fields.map(\.name)
+        // Aliases apply by position, so they would hide that a column has moved.
+        let isAliased = isExact && queries.last?.aliases.isEmpty == false
+        let expected = isAliased ? try await formerNames() : names
+        var fields = try await Self.fields(of: queries, dropsAliases: isAliased, by: compiler)
+        // The name of an expression can differ between DuckDB's versions, and after the rename of a table in it.
+        let hasOtherViews = pending != nil || view.replacedViews != nil
+        let isMoved = zip(fields, expected).contains {
+            $0.name != $1 && (expected.contains($0.name) || hasOtherViews && !$1.contains("("))
+        }
+        if fields.count != expected.count || isMoved, let own = queries.popLast() {
             guard isExact else { throw Self.refusal("its query would have other columns") }
-            let aliases = own.aliases.isEmpty ? "" : " AS marble_result (\(own.aliases.sqlList))"
+            // DuckDB appends a number to a repeated name, so the name may now stand for the added column.
+            let added = Set(fields.map(\.name.sqlKey)).subtracting(expected.map(\.sqlKey))
+            if let name = expected.first(where: { added.contains("\($0)_1".sqlKey) }) {
+                throw Self.refusal("its query would have two columns named \"\(name)\"")
+            }
             queries.append(
                 SQLView(
-                    name: own.name, aliases: [],
-                    query: "SELECT \(names.sqlList) FROM (\(own.query))\(aliases)"))
-            fields = try await compiler.process(with: queries).storedSchema(of: all).fields
+                    name: own.name, aliases: own.aliases,
+                    query: "SELECT \(expected.sqlList) FROM (\(own.query)\n)"))
+            fields = try await Self.fields(of: queries, dropsAliases: false, by: compiler)
         }
         for (position, name) in zip(fields.indices, names) { fields[position].name = name }
         var metadata: ArrowMetadata = [:]
@@ -168,6 +194,34 @@ struct ViewReplanner {
             metadata[name.metadataKey] = table.options.texts[name]
         }
         return ArrowSchema(fields, metadata: metadata)
+    }
+
+    /// The names that the query gave its columns when it was last planned, without the view's aliases.
+    private func formerNames() async throws -> [String] {
+        var query = try StoredQuery(view, program, objects: catalog.objects) {
+            try sql.table($0).schema
+        }
+        for number in query.tables.indices {
+            for (position, column) in query.tables[number].columns.enumerated()
+            where !column.type.isEmpty && column.current?.sqlTypeName != column.type {
+                query.tables[number].columns[position].current = nil
+            }
+        }
+        return try await Self.fields(
+            of: query.queries, dropsAliases: true, by: compiler(for: query)
+        ).map(\.name)
+    }
+
+    /// The columns of the last query.
+    private static func fields(of queries: [SQLView], dropsAliases: Bool, by compiler: ViewCompiler)
+        async throws -> [ArrowField]
+    {
+        let last = queries.suffix(1).map {
+            SQLView(name: $0.name, aliases: dropsAliases ? [] : $0.aliases, query: $0.query)
+        }
+        return try await compiler.process(with: queries.dropLast() + last).storedSchema(
+            of: "SELECT * FROM \(StoredQuery.name.sqlName) LIMIT 0"
+        ).fields
     }
 
     /// The new definitions have the sources' current names, which therefore become the original ones.

@@ -229,6 +229,57 @@ def test_an_ordinary_view_is_replaced_unless_it_reads_a_further_table(db, clause
     db.refuses("create or replace view plain as select k from t", IN_USE)
 
 
+def test_a_script_creates_its_index_again_after_each_replacement(db):
+    db.fill(3)
+    for query, column in ("from t", "n"), ("from t", "n"), ("select k, n from t", "N"), ("from t", "k"):
+        db.replace("v", query, FULL)
+        db.run(f"create index own on v ({column})")
+        assert db.indexes("v") == [[column.lower()]]
+    act(db.node, "alter_table", {"table": db.stored("v"), "add_index": {"name": "own", "columns": ["k"]}})
+    db.refuses("create index own on v (missing)", "exists already")
+    assert db.indexes("v") == [["k"]]
+
+
+@each_refresh
+def test_a_column_never_takes_the_values_of_another(db, clauses):
+    db.run("create table t as select 1 as a, 2 as b, {x: 3} as s", "create view plain as select a, b from t")
+    db.create("v", "from plain", clauses)
+    db.refuses("create or replace view plain as select a, 5 as other from t", IN_USE)
+    db.create("aliased (one, two)", "from plain", clauses)
+    db.create("spread (one, two)", "select s.*, b from t", FULL)
+    db.refuses("alter table t add s.b int", "two columns")
+    db.run("create or replace view plain as select 7 as z, b, a from t", "alter table t add s.y int")
+    db.run("alter table t alter b type bigint")
+    assert [db.refreshed(name) for name in ("v", "aliased", "spread")] == [[(1, 2)], [(1, 2)], [(3, 2)]]
+
+
+def test_a_full_refresh_keeps_the_column_that_orders_a_subquery(db):
+    db.fill(3)
+    db.create("v", "select list(n) from (select n from t order by note desc)", FULL)
+    db.refuses("alter table t drop note", IN_USE)
+    db.run("alter table t drop k")
+    db.check()
+
+
+def test_a_type_that_frozen_rows_would_overflow_is_refused(db):
+    db.run("create table t as select timestamp '2020-01-01' as taken, 9000000000000000000 as n from range(3)")
+    db.create("v", "select taken::date as day, sum(n) from t group by all", FROZEN)
+    db.refuses("alter table t alter n type decimal(38, 19)", IN_USE)
+    db.run("alter table t alter n type decimal(38, 18)")
+    db.check()
+
+
+@each_refresh
+def test_the_listing_shows_which_changes_prevent_a_downgrade(db, clauses):
+    db.fill(3)
+    db.create("v", "select k from t", clauses)
+    db.replace("v", "select n from t", clauses)
+    db.run("alter table t drop note")
+    assert db.status()["plan_version"] != 2
+    db.run("alter table t rename to u")
+    assert db.status()["plan_version"] == 2
+
+
 def test_options_are_set_and_reset(db):
     db.run("create table t as select timestamp '2020-01-01' as taken")
     db.create("v", "select taken::date as day, count(*) as n from t group by all")
