@@ -24,8 +24,30 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
     var rejections: RejectionWindow?
     /// The number of commits of replays. They advance no offset, but must change the position.
     var replays: UInt64?
+    /// The messages that `--stop-on-rejections` has rejected since the last stored one.
+    var provisional: [MessagePlace]?
 
-    mutating func countReplay() { replays = (replays ?? 0) &+ 1 }
+    /// A replay may store provisional rejections, so they must not be read again.
+    mutating func countReplay() { (replays, provisional) = ((replays ?? 0) &+ 1, nil) }
+
+    mutating func markProvisional(_ rejections: [Int: String], of batch: MessageBatch) {
+        let stored = batch.messages.indices.last { rejections[$0] == nil }
+        let earlier = stored == nil ? provisional ?? [] : []
+        let places = earlier + batch.messages.dropFirst((stored ?? -1) + 1).map(\.place)
+        provisional = places.isEmpty ? nil : places
+    }
+
+    /// Moves before the provisional rejections that have not expired, and returns them.
+    mutating func withdrawRejections(retainedFrom starts: [Int64]) -> [MessagePlace] {
+        let places = (provisional.take() ?? []).filter {
+            hasRead($0) && $0.partition < starts.count && $0.offset >= starts[$0.partition]
+        }
+        for place in places.reversed() {
+            partitions[place.partition] = Partition(next: place.offset)
+        }
+        rejections?.removeLast(places.count)
+        return places
+    }
 
     func hasRead(_ place: MessagePlace) -> Bool {
         partitions.indices.contains(place.partition) && place.offset >= 0

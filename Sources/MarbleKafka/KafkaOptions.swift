@@ -32,8 +32,10 @@ package struct KafkaOptions: Sendable {
     let keyConverter: JSONRowConverter
     let ignoresUnknownFields: Bool
     package var errorTable: String
-    /// The URL of the schema registry for Avro; nil for JSON.
+    /// The URL of the schema registry.
     package var registry: String?
+    /// Otherwise a value without a schema ID is JSON.
+    package var requiresSchemaID: Bool = false
     package var envelope: Envelope = .none
     package var key: [String] = []
     package var metadata: [MetadataColumn] = []

@@ -105,6 +105,8 @@ package final class KafkaSource: IngestSource {
         do {
             try await pump(
                 consumer, TopicMonitor(consumer, ends: topic.ends), writer, target, progress)
+        } catch let stop as RejectionStop {
+            try await stop.finish(tables, consumer, progress)
         } catch {
             await writer.abandon()
             throw error

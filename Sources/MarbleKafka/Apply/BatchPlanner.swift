@@ -51,11 +51,7 @@ struct BatchPlanner {
                 options.ignoresUnknownFields
                 ? [] : newFields(set, infers: converted.hasUnknownFields)
             if addsColumns, !fields.isEmpty { return .add(fields) }
-            let wider = try set.withRows {
-                try options.converter.widenedFields(
-                    in: $0, flawed: converted.flaws.map(\.row), declared: set.declared,
-                    known: known, key: table.key)
-            }
+            let wider = try widenedFields(set, flawed: converted.flaws.map(\.row), key: table.key)
             if let field = wider.first(where: { refusal($0) == nil }) {
                 return .widen(field, table)
             }
@@ -72,6 +68,18 @@ struct BatchPlanner {
             BatchPlan(
                 table: table, truncates: !set.truncations.isEmpty, writes: writes,
                 rejections: set.rejections))
+    }
+
+    private func widenedFields(_ set: ChangeSet, flawed: [Int], key: [Int]) throws -> [ArrowField] {
+        func fields(_ declared: [ArrowField]) throws -> [ArrowField] {
+            try set.withRows {
+                try options.converter.widenedFields(
+                    in: $0, flawed: flawed, declared: declared, known: known, key: key)
+            }
+        }
+        let wider = try fields(set.declared)
+        guard wider.isEmpty, !flawed.isEmpty, set.hasOpenObjects else { return wider }
+        return try fields(set.declared.filter { !$0.type.isNested })
     }
 
     private func creation(_ changes: ChangeSet) throws -> Step {

@@ -166,6 +166,11 @@ final class BatchWriter {
                     "warning: times are truncated to microseconds; to keep all digits, use a VARCHAR or nanosecond column"
                 )
             }
+            if payloads.hasUnreadSchemas {
+                progress.notice(
+                    "warning: the messages have schema IDs, but the types of new columns are inferred; to use the declared types, specify --schema-registry"
+                )
+            }
             let planner = BatchPlanner(
                 options: options, table: table, addsColumns: addsColumns, refusal: widener.refusal)
             switch try planner.step(for: set, messageCount: count) {
@@ -216,6 +221,7 @@ final class BatchWriter {
         } else if count > 0 {
             next.rejections = next.rejections ?? RejectionWindow()
             excess = next.rejections?.add(rejections, messageCount: count)
+            next.markProvisional(options.stopsOnRejections ? rejections : [:], of: all)
         }
         if options.stopsOnRejections, let excess {
             try await stop(before: excess - heldCount, in: batch, reason: rejections[excess])
@@ -255,16 +261,7 @@ final class BatchWriter {
     {
         if end > 0 { try await store(batch.divided(at: end)[0]) }
         try await settle()
-        let message =
-            RejectionWindow.summary(reason: reason)
-            + "; the source has stopped before them, so repair the cause and start it again, or omit --stop-on-rejections"
-        progress.update {
-            ($0.position, $0.problems) = (
-                checkpoint.summary,
-                [SourceStatus.Problem(.rejecting, table: options.table, message)]
-            )
-        }
-        throw IngestError(message)
+        throw RejectionStop(reason: reason, position: position, checkpoint: checkpoint)
     }
 
     private func commit(
@@ -287,7 +284,7 @@ final class BatchWriter {
             commit.set(&position, to: try PositionJSON.text(of: next))
             if options.replays {
                 try await commit.flush()
-                try await errors.delete(batch)
+                try await errors.delete(batch.messages.map(\.place))
             }
             try await commit.write(rejected, to: options.errorTable)
             try await commit.finish()

@@ -32,8 +32,11 @@ final class ChangeReader {
     /// Those whose types are in the result. They are retained, so that their identifiers stay unique.
     private var readers: [ObjectIdentifier: any TypedReader] = [:]
     private var keyFields: [ArrowField] = []
+    /// The columns of a table that can gain fields; otherwise nil.
+    private let extensible: [ArrowField]?
+    private var mustDivide: Bool = false
 
-    /// Nil if the batch must be divided, because its rows are too large.
+    /// Nil if the batch must be divided, because its rows are too large, or a field is renamed before it has a column.
     static func read(
         _ batch: MessageBatch, _ payloads: PayloadDecoder, _ options: KafkaOptions,
         _ table: TableDefinition?, partitionCount: Int
@@ -62,6 +65,8 @@ final class ChangeReader {
         whole =
             isDebezium
             ? Destination(members: ["before": Destination(members: old), "after": row]) : row
+        let isFixed = table.map { !$0.addsColumns || options.ignoresUnknownFields } ?? false
+        extensible = isFixed ? nil : table?.schema.fields ?? []
         adoptsKey = table == nil && options.key.isEmpty
         result.key = table?.keyNames ?? options.key
         result.declared = metadata.map { ArrowField($0.name, $0.type) }
@@ -84,7 +89,7 @@ final class ChangeReader {
                     while result.changes.last?.message == index { result.changes.removeLast() }
                 }
             }
-            return result
+            return mustDivide ? nil : result
         }
     }
 
@@ -127,10 +132,17 @@ final class ChangeReader {
 
     private func declare(_ reader: any TypedReader, _ json: Bytes) throws {
         switch reader.root.type {
-        case .struct(let fields):
+        case .struct:
             guard readers.updateValue(reader, forKey: ObjectIdentifier(reader)) == nil else {
                 return
             }
+            let aliased = reader.aliasedRoot(for: whole)
+            if let aliased, current > 0, let extended, reader.aliasedRoot(for: extended) != aliased
+            {
+                mustDivide = true
+            }
+            if reader is JSONSchemaReader { result.hasOpenObjects = true }
+            let fields = (aliased ?? reader.root).type.children
             declare(isDebezium ? fields.first { $0.name == "after" }?.type.children ?? [] : fields)
         case .map(let entries, _) where !isDebezium && result.declared.count < Self.mapKeyCountMax:
             let type = entries.type.children[1].type
@@ -140,6 +152,14 @@ final class ChangeReader {
                 })
         default: break
         }
+    }
+
+    /// The destination of a value once the table has the fields of the preceding messages.
+    private var extended: Destination? {
+        guard let extensible else { return nil }
+        let fields = StreamWidening(addsFields: true).merge(extensible, result.declared)
+        let row = Destination(row: TableDefinition(ArrowSchema(fields), keyNames: []))
+        return isDebezium ? Destination(members: ["before": whole["before"], "after": row]) : row
     }
 
     private func declare(_ fields: [ArrowField]) {

@@ -18,6 +18,8 @@ struct ChangeSet: Sendable {
     var rejections: [Int: String] = [:]
     /// The columns whose types need no inference.
     var declared: [ArrowField] = []
+    /// Whether objects can have more fields than their schema declares.
+    var hasOpenObjects: Bool = false
     var key: [String] = []
 
     func withRows<Result>(_ body: ([JSONRowConverter.Row]) throws -> Result) rethrows -> Result {

@@ -1,6 +1,6 @@
 typealias Bytes = UnsafeRawBufferPointer
 
-struct MessagePlace: Hashable, Sendable {
+struct MessagePlace: Codable, Hashable, Sendable {
     var partition: Int
     var offset: Int64
 }

@@ -3,10 +3,11 @@ internal import Foundation
 internal import MarbleFiles
 internal import MarbleIngest
 
-/// Fetches Avro schemas through the REST API of Confluent's schema registry. Its methods block.
+/// Fetches Avro and JSON schemas through the REST API of Confluent's schema registry. Its methods block.
 final class SchemaRegistry {
     private struct Entry: Decodable {
         struct Reference: Decodable, Hashable {
+            var name: String?
             var subject: String
             var version: Int
         }
@@ -24,7 +25,7 @@ final class SchemaRegistry {
 
     private let url: String
     private let settings: [KafkaProperties.Registry: String]
-    private var readers: [SchemaID: AvroReader] = [:]
+    private var readers: [SchemaID: any TypedReader] = [:]
     private var failures: [SchemaID: (error: FileError, expiry: ContinuousClock.Instant)] = [:]
 
     init(url: String, properties: KafkaProperties) {
@@ -32,15 +33,21 @@ final class SchemaRegistry {
     }
 
     /// Throws a `FileError` if the message is at fault, and an `IngestError` if the registry is.
-    func reader(id: SchemaID) throws -> AvroReader {
+    func reader(id: SchemaID) throws -> any TypedReader {
         if let reader = readers[id] { return reader }
         if let failure = failures[id], .now < failure.expiry { throw failure.error }
         if readers.count >= Self.schemaCountMax { readers.removeAll() }
         if failures.count >= Self.schemaCountMax { failures.removeAll() }
         do {
             var seen: Set<Entry.Reference> = []
-            let reader: AvroReader = try AvroReader(
-                schemas: schemas(at: id.path, seen: &seen))
+            let root = try entry(at: id.path)
+            guard [nil, "AVRO", "JSON"].contains(root.schemaType) else {
+                throw FileError("\(id.path) is not an Avro schema or a JSON Schema")
+            }
+            let texts = try schemas(of: root, named: "", seen: &seen)
+            let reader: any TypedReader =
+                try root.schemaType == "JSON"
+                ? JSONSchemaReader(schemas: texts) : AvroReader(schemas: texts.map(\.text))
             readers[id] = reader
             return reader
         } catch let error as FileError {
@@ -50,12 +57,10 @@ final class SchemaRegistry {
     }
 
     /// A schema, after those that it refers to.
-    private func schemas(at path: String, seen: inout Set<Entry.Reference>) throws -> [String] {
-        let entry: Entry = try entry(at: path)
-        guard entry.schemaType ?? "AVRO" == "AVRO" else {
-            throw FileError("\(path) is not an Avro schema")
-        }
-        var texts: [String] = []
+    private func schemas(of entry: Entry, named name: String, seen: inout Set<Entry.Reference>)
+        throws -> [(name: String, text: String)]
+    {
+        var texts: [(name: String, text: String)] = []
         for reference in entry.references ?? [] where seen.insert(reference).inserted {
             guard seen.count <= Self.schemaCountMax else {
                 throw FileError("the schema has too many references")
@@ -63,9 +68,11 @@ final class SchemaRegistry {
             let subject: String =
                 reference.subject.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? ""
             texts += try schemas(
-                at: "subjects/\(subject)/versions/\(reference.version)?deleted=true", seen: &seen)
+                of: self.entry(
+                    at: "subjects/\(subject)/versions/\(reference.version)?deleted=true"),
+                named: reference.name ?? "", seen: &seen)
         }
-        return texts + [entry.schema]
+        return texts + [(name, entry.schema)]
     }
 
     /// Throws if a file for TLS can't be read, which no retry repairs.

@@ -26,6 +26,10 @@ final class AvroReader: TypedReader {
         if let parsed { _ = library.pointee.schema_decref(parsed) }
     }
 
+    func aliasedRoot(for destination: Destination) -> ArrowField? {
+        schema.aliases.isEmpty ? nil : schema.rootField(for: destination)
+    }
+
     func append(_ message: Bytes, for destination: Destination, to text: inout RowText) throws {
         try AvroBounds.check(message, schema)
         var value: marble_avro_value = marble_avro_value()
@@ -71,7 +75,7 @@ final class AvroReader: TypedReader {
         case .union(let branches):
             try append(
                 value.branch(), element(value.number(methods.get_discriminant), of: branches),
-                destination,
+                destination.promotesBytes && schema.isMixed(branches) ? .unknown : destination,
                 to: &text)
         case .array(let item):
             text.append(raw: "[")
@@ -102,8 +106,9 @@ final class AvroReader: TypedReader {
         case .record(let fields):
             text.append(raw: "{")
             for (index, field) in fields.enumerated() {
-                text.append(name: field.name)
-                try append(value.child(index).value, field.type, destination[field.name], to: &text)
+                let name = schema.name(of: field.name, in: type, for: destination)
+                text.append(name: name)
+                try append(value.child(index).value, field.type, destination[name], to: &text)
             }
             text.append(raw: "}")
         }

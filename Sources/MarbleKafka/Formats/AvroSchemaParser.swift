@@ -53,7 +53,19 @@ struct AvroSchemaParser {
                 scale: json["scale"]?.integerValue.map { Int($0) })
         }.first
         schema.types[position] = (kind, logical)
+        if name == "record" { addAliases(json["fields"]?.arrayValue ?? [], of: position) }
         return position
+    }
+
+    /// An alias has no effect if another field has taken that name.
+    private mutating func addAliases(_ fields: [JSONValue], of record: Int) {
+        var taken = Set(fields.compactMap { $0["name"]?.stringValue?.lowercased() })
+        for field in fields {
+            let aliases = (field["aliases"]?.arrayValue ?? []).compactMap(\.stringValue)
+                .filter { taken.insert($0.lowercased()).inserted }
+            guard !aliases.isEmpty, let name = field["name"]?.stringValue else { continue }
+            schema.aliases[record, default: [:]][name] = aliases
+        }
     }
 
     private mutating func kind(_ name: String, _ json: JSONValue, namespace: String) throws

@@ -10,7 +10,7 @@ final class ConnectReader: TypedReader {
         "the message's Kafka Connect schema is invalid")
     private static let mismatch: FileError = FileError(
         "the message's payload doesn't match its schema")
-    private static let primitives: [String: MessageSchema.Kind] = [
+    static let primitives: [String: MessageSchema.Kind] = [
         "boolean": .boolean, "int8": .int, "int16": .int, "int32": .int, "int64": .long,
         "float": .float, "float32": .float, "float64": .double,
         "double": .double, "bytes": .bytes, "string": .string,
@@ -26,6 +26,8 @@ final class ConnectReader: TypedReader {
                 depthMax: MessageSchema.textDepthMax))
         root = schema.rootField()
     }
+
+    init(_ schema: MessageSchema) { (self.schema, root) = (schema, schema.rootField()) }
 
     /// Whether the JSON is meant as a schema of Kafka Connect.
     static func recognizes(_ schema: Bytes) -> Bool {
@@ -74,8 +76,11 @@ final class ConnectReader: TypedReader {
         guard let type, json.first != UInt8(ascii: "n") else { return text.append(raw: json) }
         let (kind, logical): (MessageSchema.Kind, LogicalType?) = schema.types[type]
         switch kind {
+        // JSON Schema counts 1.0 as an integer.
+        case .long where logical == nil && json.reversed().starts(with: "0.".utf8):
+            text.append(raw: Bytes(rebasing: json.dropLast(2)))
         case .int, .long: try text.append(integer: integer(json), logical, for: destination)
-        case .float where destination.type == .float64:
+        case .float where destination.promotesFloats:
             guard let value = Float(String(decoding: json, as: UTF8.self)), value.isFinite else {
                 return text.append(raw: json)
             }
@@ -85,7 +90,7 @@ final class ConnectReader: TypedReader {
                 throw Self.mismatch
             }
             try text.append(double: value, logical, for: destination)
-        case .string where logical != nil || destination.isBinary:
+        case .string where logical != nil || destination.promotesStrings:
             guard let value = JSONMessage.string(json) else { throw Self.mismatch }
             text.append(text: value, logical, for: destination)
         // With decimal.format=NUMERIC, a decimal is a number.

@@ -9,30 +9,44 @@ final class Destination: Sendable {
     let type: ArrowType
     let declaredType: DeclaredType?
     let isKey: Bool
+    /// Whether the table follows its schemas. Otherwise a person has chosen the type, and values convert as in an import.
+    private let evolves: Bool
     private let members: [String: Destination]
     private let element: Destination?
 
     init(members: [String: Destination]) {
         (type, declaredType, isKey, element) = (.null, nil, false, nil)
-        self.members = members
+        (self.members, evolves) = (members, false)
     }
 
     convenience init(row table: TableDefinition?) {
-        self.init(members: Self.members(table?.schema.fields ?? [], key: table?.keyNames ?? []))
+        self.init(
+            members: Self.members(
+                table?.schema.fields ?? [], key: table?.keyNames ?? [],
+                evolves: table?.addsColumns == true))
     }
 
-    private init(_ field: ArrowField, isKey: Bool = false) {
+    private init(_ field: ArrowField, isKey: Bool = false, evolves: Bool) {
+        self.evolves = evolves
         (type, declaredType, self.isKey) = (field.type.valueType, field.declaredType, isKey)
         switch type {
-        case .struct(let fields): (members, element) = (Self.members(fields, key: []), nil)
+        case .struct(let fields):
+            (members, element) = (Self.members(fields, key: [], evolves: evolves), nil)
         case .map(let entries, _):
-            (members, element) = ([:], entries.type.children.last.map { Destination($0) })
-        default: (members, element) = ([:], type.children.last.map { Destination($0) })
+            (members, element) = (
+                [:], entries.type.children.last.map { Destination($0, evolves: evolves) }
+            )
+        default:
+            (members, element) = ([:], type.children.last.map { Destination($0, evolves: evolves) })
         }
     }
 
-    private static func members(_ fields: [ArrowField], key: [String]) -> [String: Destination] {
-        let exact = fields.map { ($0.name, Destination($0, isKey: key.contains($0.name))) }
+    private static func members(_ fields: [ArrowField], key: [String], evolves: Bool) -> [String:
+        Destination]
+    {
+        let exact = fields.map {
+            ($0.name, Destination($0, isKey: key.contains($0.name), evolves: evolves))
+        }
         return Dictionary(exact + exact.map { ($0.lowercased(), $1) }) { first, _ in first }
     }
 
@@ -45,7 +59,9 @@ final class Destination: Sendable {
 
     func has(_ name: String) -> Bool { self[name] !== Self.unknown }
 
-    var isBinary: Bool { type.isVariableLength && !type.isText }
+    var promotesStrings: Bool { evolves && type.isVariableLength && !type.isText }
+    var promotesBytes: Bool { evolves && type.isText }
+    var promotesFloats: Bool { evolves && type == .float64 }
 
     var isInterval: Bool {
         switch type {

@@ -2,7 +2,7 @@ internal import MarbleArrow
 internal import MarbleFiles
 internal import MarbleQuery
 
-/// A schema of Avro or of Kafka Connect. Types refer to each other by position, because they can be recursive.
+/// A schema of Avro, JSON Schema or Kafka Connect. Types refer to each other by position, because they can be recursive.
 struct MessageSchema {
     enum Kind {
         case null, boolean, int, long, float, double, bytes, string
@@ -23,11 +23,26 @@ struct MessageSchema {
     /// The message's type.
     var root: Int = 0
     var types: [(kind: Kind, logical: LogicalType?)] = []
+    /// The former names of fields, by record and field.
+    var aliases: [Int: [String: [String]]] = [:]
+
+    /// A renamed field continues to fill the column of its former name.
+    func name(of field: String, in record: Int, for destination: Destination) -> String {
+        guard let former = aliases[record]?[field], !destination.has(field) else { return field }
+        return former.first(where: destination.has) ?? field
+    }
+
+    /// Whether a union has several types other than null, and is therefore stored as text.
+    func isMixed(_ branches: [Int]) -> Bool {
+        branches.count { if case .null = types[$0].kind { false } else { true } } > 1
+    }
 
     /// The type of a whole message. A union of records, as in a topic with several kinds of events, has the fields of all.
-    func rootField() -> ArrowField {
+    func rootField(for destination: Destination = .unknown) -> ArrowField {
         var budget = Self.expandedTypeCountMax
-        let branches = branches(of: root).map { field("", $0, parents: [], budget: &budget) }
+        let branches = branches(of: root).map {
+            field("", $0, destination, parents: [], budget: &budget)
+        }
         guard branches.count != 1 else { return branches[0] }
         var fields: [ArrowField] = []
         for case .struct(let others) in branches.map(\.type) {
@@ -42,9 +57,11 @@ struct MessageSchema {
         return branches.filter { if case .null = types[$0].kind { false } else { true } }
     }
 
-    private func field(_ name: String, _ type: Int, parents: [Int], budget: inout Int) -> ArrowField
-    {
-        var field = ArrowField(name, arrowType(type, parents: parents, budget: &budget))
+    private func field(
+        _ name: String, _ type: Int, _ destination: Destination, parents: [Int], budget: inout Int
+    ) -> ArrowField {
+        var field = ArrowField(
+            name, arrowType(type, destination, parents: parents, budget: &budget))
         if case let branches = branches(of: type), branches.count == 1,
             case .zonedTime = types[branches[0]].logical
         {
@@ -53,14 +70,18 @@ struct MessageSchema {
         return field
     }
 
-    private func arrowType(_ type: Int, parents: [Int], budget: inout Int) -> ArrowType {
+    private func arrowType(
+        _ type: Int, _ destination: Destination, parents: [Int], budget: inout Int
+    ) -> ArrowType {
         budget -= 1
         guard budget > 0, parents.count < Self.depthMax, !parents.contains(type) else {
             return .utf8
         }
         if let logical = types[type].logical { return logical.arrowType }
-        func child(_ other: Int, named name: String = "item") -> ArrowField {
-            field(name, other, parents: parents + [type], budget: &budget)
+        func child(_ other: Int, _ destination: Destination, named name: String = "item")
+            -> ArrowField
+        {
+            field(name, other, destination, parents: parents + [type], budget: &budget)
         }
         switch types[type].kind {
         case .null, .string, .enumeration: return .utf8
@@ -70,14 +91,17 @@ struct MessageSchema {
         case .float: return .float32
         case .double: return .float64
         case .bytes, .fixed: return .binary
-        case .array(let item): return .list(child(item))
-        case .map(let value): return .map(key: .utf8, value: child(value).type)
+        case .array(let item): return .list(child(item, destination.item))
+        case .map(let value): return .map(key: .utf8, value: child(value, destination.item).type)
         case .record(let fields):
-            return fields.isEmpty
-                ? .utf8 : .struct(fields.map { child($0.type, named: $0.name) })
+            let children = fields.map {
+                let name = name(of: $0.name, in: type, for: destination)
+                return child($0.type, destination[name], named: name)
+            }
+            return fields.isEmpty ? .utf8 : .struct(children)
         case .union:
             let others = branches(of: type)
-            return others.count == 1 ? child(others[0]).type : .utf8
+            return others.count == 1 ? child(others[0], destination).type : .utf8
         }
     }
 }

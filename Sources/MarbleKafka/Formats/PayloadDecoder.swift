@@ -21,10 +21,14 @@ final class PayloadDecoder: @unchecked Sendable {
 
     /// Whether some time had more digits than its column.
     private(set) var hasTruncatedTimes: Bool = false
+    /// Whether some value had a schema ID, although there is no registry.
+    private(set) var hasUnreadSchemas: Bool = false
+    private let requiresSchemaID: Bool
     private let registry: SchemaRegistry?
     private var connectReaders: [(schema: [UInt8], reader: ConnectReader)] = []
 
     init(_ options: KafkaOptions, properties: KafkaProperties) {
+        requiresSchemaID = options.requiresSchemaID
         registry = options.registry.map { SchemaRegistry(url: $0, properties: properties) }
     }
 
@@ -34,7 +38,10 @@ final class PayloadDecoder: @unchecked Sendable {
         _ body: (Bytes, (any TypedReader)?) throws -> Result
     ) throws -> Result {
         let (id, content) = value.parts
-        guard let registry else { return try unwrap(content, { _ in destination }, body) }
+        guard let registry, id != nil || requiresSchemaID else {
+            if id != nil { hasUnreadSchemas = true }
+            return try unwrap(content, { _ in destination }, body)
+        }
         guard let id else {
             throw FileError(
                 "invalid Avro: the message has no valid schema ID at its beginning or in the header \(SchemaID.valueHeader)"

@@ -53,7 +53,7 @@ struct RowText {
     }
 
     mutating func append(text: String, _ logical: LogicalType?, for destination: Destination) {
-        guard !destination.isBinary else { return append(.bytes(Array(text.utf8)), .binary) }
+        guard !destination.promotesStrings else { return append(.bytes(Array(text.utf8)), .binary) }
         let value =
             logical == nil
             ? text : DebeziumTime.text(iso: text, for: destination, truncates: &hasTruncatedTimes)
@@ -62,7 +62,7 @@ struct RowText {
 
     /// A double column receives the value that a stored float gets when its column widens.
     mutating func append(float: Float, for destination: Destination) {
-        append(.double(Double(float)), destination.type == .float64 ? .float64 : .float32)
+        append(.double(Double(float)), destination.promotesFloats ? .float64 : .float32)
     }
 
     mutating func append(double: Double, _ logical: LogicalType?, for destination: Destination)
@@ -112,7 +112,7 @@ struct RowText {
     ) throws {
         guard case .decimal(_, let scale) = logical else {
             // Avro promotes bytes to strings.
-            let text = destination.type.isText ? String(validating: binary, as: UTF8.self) : nil
+            let text = destination.promotesBytes ? String(validating: binary, as: UTF8.self) : nil
             return append(
                 text.map(ArrowValue.text) ?? .bytes(binary), text == nil ? .binary : .utf8)
         }

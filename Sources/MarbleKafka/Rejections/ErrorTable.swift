@@ -118,10 +118,10 @@ struct ErrorTable: Sendable {
         return batch
     }
 
-    /// Deletes consecutive messages of a page, in the open transaction.
-    func delete(_ batch: MessageBatch) async throws {
+    /// Deletes consecutive messages, in the open transaction.
+    func delete(_ places: [MessagePlace]) async throws {
         try await target.run(
-            "DELETE FROM \(name) WHERE \(condition(for: batch.messages.map(\.place)))")
+            "DELETE FROM \(name) WHERE \(condition(for: places))")
     }
 
     /// A new source reads again what a removed one of its name has rejected, so a replay would repeat those messages.

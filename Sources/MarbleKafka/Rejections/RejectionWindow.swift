@@ -13,6 +13,14 @@ struct RejectionWindow: Codable, Sendable, Equatable {
     private var ages: [UInt8] = []
     private(set) var isRejecting: Bool = false
 
+    var hasRejections: Bool { !ages.isEmpty }
+
+    /// Forgets the latest messages. Those that return to the window count as stored.
+    mutating func removeLast(_ messageCount: Int) {
+        if count < Self.length { count = max(count, messageCount) - messageCount }
+        ages = ages.compactMap { UInt8(exactly: Int($0) - messageCount) }
+    }
+
     /// Returns whether the window now exceeds the limit.
     mutating func add(isRejected: Bool) -> Bool {
         if count < Self.length { count += 1 }

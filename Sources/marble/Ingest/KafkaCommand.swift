@@ -26,7 +26,7 @@ struct KafkaCommand: AsyncParsableCommand {
     @Option(help: "The encoding of the messages.")
     var format: Format = .json
 
-    @Option(help: ArgumentHelp("The schema registry for Avro.", valueName: "url"))
+    @Option(help: ArgumentHelp("The schema registry for Avro or JSON Schema.", valueName: "url"))
     var schemaRegistry: String?
 
     @Option(help: "Whether messages are rows, or Debezium's change events.")
@@ -98,8 +98,8 @@ struct KafkaCommand: AsyncParsableCommand {
         guard source.remove || [brokers, topic, table].allSatisfy({ $0?.isEmpty == false }) else {
             throw ValidationError("the brokers, --topic and --table are required")
         }
-        guard (format == .avro) == (schemaRegistry != nil) else {
-            throw ValidationError("--format avro and --schema-registry require each other")
+        guard format != .avro || schemaRegistry != nil else {
+            throw ValidationError("--format avro requires --schema-registry")
         }
         guard ![brokers, schemaRegistry].contains(where: { $0?.contains("@") == true }) else {
             throw ValidationError(
@@ -141,6 +141,7 @@ struct KafkaCommand: AsyncParsableCommand {
             schemaRegistry, envelope, properties
         )
         (options.replays, options.stopsOnRejections) = (replay, stopOnRejections && !replay)
+        options.requiresSchemaID = format == .avro
         options.errorTable = errorTable ?? options.errorTable
         options.key = ImportTable.columns(ofKey: key ?? "")
         options.metadata = try ImportTable.columns(ofKey: metadata ?? "").map {

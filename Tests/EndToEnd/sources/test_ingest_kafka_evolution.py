@@ -3,8 +3,10 @@
 from decimal import Decimal
 
 import pytest
-from kafka_pipeline import new_pipeline, single_node  # noqa: F401
+from kafka_pipeline import Pipeline, new_pipeline, single_node  # noqa: F401
 from kafka_schemas import logical, new_registry, record  # noqa: F401
+from rig.kafka import Kafka
+from rig.grants import SharedCluster
 
 
 def test_nested_avro_records_gain_fields_at_any_depth(pipe, registry):
@@ -116,3 +118,46 @@ def test_a_table_without_add_columns_keeps_its_types(pipe, options):
     pipe.start(*options)
     pipe.load({"s": {"a": 1, "b": None}}, {"s": {"a": 2, "b": 1}}, {"s": {"a": 0.5}})
     assert pipe.rows("s.a") == ([(1,), (2,)] if options else [(1,)])
+
+
+def test_a_table_without_add_columns_converts_values_as_an_import_does(pipe, registry):
+    pipe.sql("create table $t (id varchar primary key, b blob, f double)")
+    pipe.start(*registry.options)
+    pipe.load(registry.message(record(id="bytes", b="string", f="float"), {"id": "é".encode(), "b": r"\xFF", "f": 0.1}))
+    assert pipe.rows() == [(r"\xC3\xA9", b"\xff", 0.1)]
+
+
+@pytest.mark.parametrize("envelope", ["none", "debezium"])
+def test_a_field_with_an_alias_keeps_its_column(pipe, registry, envelope):
+    def message(schema, value):
+        if envelope == "debezium":
+            schema, value = record("Envelope", op="string", after=schema), {"op": "c", "after": value}
+        return registry.message(schema, value)
+
+    old, part = record(id="int", s=record("Part", a="int")), record("Part", b="long", c="int")
+    new = record(key="int", t=["null", part])
+    for field, alias in zip(new["fields"] + part["fields"], ["id", "s", "a", "b"], strict=True):
+        field["aliases"] = [alias]
+    first, last = (message(old, {"id": n, "s": {"a": n}}) for n in (1, 3))
+    pipe.send(first, message(new, {"key": 2, "t": {"b": 2**40, "c": 0}}), last)
+    pipe.start(*registry.options, "--key", "id", "--envelope", envelope)
+    pipe.load()
+    assert pipe.rows() == [(1, {"a": 1, "c": None}), (2, {"a": 2**40, "c": 0}), (3, {"a": 3, "c": None})]
+
+
+def test_a_writer_loads_what_fits_and_learns_that_widening_needs_admin(registry, tmp_path):
+    cluster = SharedCluster(tmp_path / "cluster", size=1)
+    (tmp_path / "token").write_text(cluster.token("loader", "writer"))
+    options = [*registry.options, "--key", "id", "--token-file", tmp_path / "token"]
+    wider = record(id="long", s="bytes", new="int")
+    fitting, large, binary = (
+        registry.message(wider, {"id": n, "s": s, "new": 1}) for n, s in [(2, b"b"), (2**40, b"c"), (3, b"\xff")]
+    )
+    with cluster, Kafka() as kafka, Pipeline(cluster, kafka) as pipe:
+        pipe.start(*options)
+        pipe.load(registry.message(record(id="int", s="string"), {"id": 1, "s": "a"}))
+        pipe.load(fitting, large, binary)
+        assert pipe.rows() == [(1, "a", None), (2, "b", 1), (3, r"\xFF", 1)]
+        pipe.assert_rejected((large, "admin"))
+        pipe.sql("alter table $t alter id type bigint")
+        assert "replayed 1 of 1" in pipe.replay(*options)

@@ -48,6 +48,27 @@ def test_the_source_can_stop_before_it_commits_many_rejections(pipe, run, repair
     pipe.assert_rejected((b"junk", "JSON"))
 
 
+@pytest.mark.parametrize("is_replayed", [False, True])
+def test_a_stop_withdraws_the_rejections_that_arrived_slowly(pipe, is_replayed):
+    pipe.sql("create table $t (n int)")
+    pipe.start("--stop-on-rejections")
+    pipe.load(*[GOOD] * 20, *[BAD] * 50)
+    if is_replayed:
+        pipe.replay()
+    pipe.send(*[BAD] * 41)
+    for _ in range(2):
+        assert ("--replay" in pipe.command.wait_exit(1)) == is_replayed
+        assert pipe.offsets() == [70 if is_replayed else 20]
+        pipe.command.start()
+    pipe.command.wait_exit(1)
+    pipe.sql(REPAIR)
+    assert ("replayed 50 of 50" if is_replayed else "replayed 0 of 0") in pipe.replay()
+    pipe.command.start()
+    pipe.load()
+    assert pipe.rows("count(*)") == [(111,)]
+    pipe.assert_rejected()
+
+
 def test_a_few_rejections_commit_although_the_source_would_stop_at_many(pipe):
     pipe.sql("create table $t (n int)")
     pipe.start("--stop-on-rejections")
