@@ -35,7 +35,8 @@ struct RejectionWindow: Codable, Sendable, Equatable {
     /// Adds a batch. Returns the first of its rejected messages that is in a window beyond the limit.
     mutating func add(_ rejections: [Int: String], messageCount: Int) -> Int? {
         var first: Int?
-        for index in 0..<messageCount
+        // Further stored messages would not change the window.
+        for index in 0..<min(messageCount, (rejections.keys.max() ?? 0) + 1 + Self.length)
         where add(isRejected: rejections[index] != nil) && first == nil {
             first = (max(index - Self.length + 1, 0)...index).first { rejections[$0] != nil }
         }
