@@ -60,18 +60,26 @@ package final class IngestTarget: Sendable {
 
     /// Reads several positions from one state.
     package func positions(_ names: [String]) async throws -> [StoredPosition] {
-        struct Answer: Decodable { var positions: [PositionEntry] }
         let body = JSONWriter.object {
             $0.key("names")
             $0.array(names) { $0.value($1) }
         }
-        let json = try await client.result(of: "positions", body)
-        let entries = try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView))
-            .positions
+        let entries = try await entries(body)
         return names.map { name in
             let entry = entries.first { $0.name == name }
             return StoredPosition(name: name, value: entry?.value, index: entry?.index ?? 0)
         }
+    }
+
+    /// The names of all positions that the caller may read.
+    package func positionNames() async throws -> [String] {
+        try await entries(ByteBuffer(string: "{}")).map(\.name)
+    }
+
+    private func entries(_ request: ByteBuffer) async throws -> [PositionEntry] {
+        struct Answer: Decodable { var positions: [PositionEntry] }
+        let json = try await client.result(of: "positions", request)
+        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).positions
     }
 
     /// The tables that were created, truncated or altered after a log index.

@@ -1,4 +1,4 @@
-/// Detects the schema changes that affect rows without any message in the stream. It is cheap enough to precede every commit.
+/// Detects the schema changes that leave no message in the stream. It is cheap enough to precede every commit.
 struct CatalogWatch {
     private let connection: PostgresConnection
     private var fingerprint: String?
@@ -11,6 +11,7 @@ struct CatalogWatch {
         let catalogs =
             [
                 "pg_class WHERE oid = ANY (\(relations))",
+                "pg_attribute WHERE attrelid = ANY (\(tables.map(\.oid).oidArray)) AND attnum > 0",
                 "pg_index WHERE indrelid = ANY (\(relations))",
                 "pg_inherits WHERE inhparent = ANY (\(relations))",
                 "pg_enum WHERE enumtypid = ANY (\(enums))",

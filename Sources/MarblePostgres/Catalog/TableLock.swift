@@ -30,6 +30,15 @@ struct TableLock: Decodable, Sendable {
                 """)
     }
 
+    /// Whether a statement waits for a process's lock on a table.
+    static func isAnyBlocked(by process: Int32, on connection: PostgresConnection) async throws
+        -> Bool
+    {
+        try await !connection.run(
+            "SELECT 1 FROM pg_locks WHERE CASE WHEN locktype = 'relation' AND NOT granted THEN \(process) = ANY (pg_blocking_pids(pid)) END"
+        ).isEmpty
+    }
+
     /// The locks of unfinished transactions that may have changed a table's definition.
     static func migrations(on connection: PostgresConnection) async throws -> [TableLock] {
         try await all(on: connection).filter { !$0.isWrite && $0.transaction != nil }

@@ -47,6 +47,11 @@ struct Prerequisites {
             return
                 "\(table.sql) has no published columns; add a column, or remove the table from the publication"
         }
+        let names = table.columns.map { $0.name.utf8.map { $0 &- 0x41 < 26 ? $0 | 0x20 : $0 } }
+        guard Set(names).count == names.count else {
+            return
+                "\(table.sql) has columns whose names differ only in case; rename one in PostgreSQL, or omit it from the publication"
+        }
         let all = unmet(by: table)
         guard !all.isEmpty else { return nil }
         return

@@ -26,6 +26,7 @@ struct TargetChange {
 
     private var bindings: [TableRecord.Binding] { record.bindings ?? [] }
     private var keyNames: [String] { target.key.map { target.fields[$0].name } }
+    private var tableRemoval: String { "DROP TABLE \(target.name.sql)" }
     private var truncation: String { "TRUNCATE TABLE \(target.name.sql)" }
 
     static func bindings(for table: PublishedTable) -> [TableRecord.Binding] {
@@ -115,7 +116,8 @@ struct TargetChange {
         if wanted.contains(nil) { attempt.objection = "SELECT 1 FROM \(target.name.sql) LIMIT 1" }
         return Difference(
             cause: "its primary key differs", attempts: [attempt],
-            remedy: wanted.contains(nil) ? truncation : "DROP TABLE \(target.name.sql)")
+            remedy: wanted.contains(nil) && bindings.allSatisfy { column($0) != nil }
+                ? truncation : tableRemoval)
     }
 
     private func conversion() -> Difference? {
@@ -129,7 +131,7 @@ struct TargetChange {
             if canStay, binding.type == new.sql { continue }
             let cause = "the type of column \(name) must now be \(new.sql)"
             guard let old else {
-                return Difference(cause: cause, remedy: "DROP TABLE \(target.name.sql)")
+                return Difference(cause: cause, remedy: tableRemoval)
             }
             let keeping = Attempt(record: changing { $0[place].type = new.sql })
             var attempts = canStay ? [keeping] : []
@@ -149,9 +151,13 @@ struct TargetChange {
                     ? droppingKey
                     : Attempt(statements: ["\(statement) USING \(cast)"], record: plain.record)
                 copying.objection = plain.objection
-                // A view that computes with the column prevents the usual type of an unbounded `numeric`, which is text.
-                let wide = ValueType.decimal(precision: 38, scale: 9)
-                if new == .varchar, wide.includes(old), Self.can(wide, store: column, as: new) {
+                // A view permits only a wider number, which excludes text, the usual type of an unbounded `numeric`.
+                let wide =
+                    new == .varchar
+                    ? .decimal(precision: 38, scale: 9) : canStay ? nil : new.union(old)
+                if let wide, !new.includes(old), wide.includes(old),
+                    Self.can(wide, store: column, as: new)
+                {
                     attempts.insert(
                         Attempt(
                             statements: [alter("ALTER COLUMN \(name) TYPE \(wide.sql)")],
@@ -159,7 +165,11 @@ struct TargetChange {
                 }
                 attempts = [plain] + attempts + [copying]
             }
-            return Difference(cause: cause, attempts: attempts, remedy: truncation)
+            // Unlike a truncation, these remedies fail without a loss while a view prevents the conversion.
+            return Difference(
+                cause: cause, attempts: attempts,
+                remedy: keyNames.contains(binding.name)
+                    ? tableRemoval : alter("ALTER COLUMN \(name) TYPE \(new.sql) USING NULL"))
         }
         return nil
     }
@@ -220,7 +230,10 @@ struct TargetChange {
             target.position(of: column.name) == nil ? column.name : Self.interimName(column.number)
         return Attempt(
             statements: [alter("ADD COLUMN \(name.identifier) \(type)")],
-            record: changing { $0.append(.init(name: name, number: column.number, type: type)) })
+            // A failover can revert the drop of a column, whose values only a copy has.
+            record: changing(needsCopy: record.shape?.column(column.number) != nil) {
+                $0.append(.init(name: name, number: column.number, type: type))
+            })
     }
 
     private var droppingKey: Attempt {

@@ -12,6 +12,8 @@ struct CatchUp {
     /// The tables that have left the publication, and still get their changes from before that.
     let leaving: [UInt32: TableChanges]
     let writer: BatchWriter
+    /// From when on a copy gives way to a statement that waits for its locks; nil if it must finish.
+    let yieldsAfter: ContinuousClock.Instant?
 
     private static let logInterval: Duration = .seconds(5)
 
@@ -106,6 +108,16 @@ struct CatchUp {
         return (snapshot.position, snapshot.visible, migrations)
     }
 
+    /// PostgreSQL queues all of the application's queries of a table behind a migration that waits for it.
+    private func giveWay(_ snapshot: Snapshot) async throws {
+        guard let yieldsAfter, .now >= yieldsAfter,
+            try await TableLock.isAnyBlocked(by: snapshot.connection.process, on: link.control)
+        else { return }
+        ledger.progress.log(
+            "the copy blocks a statement in PostgreSQL, so it starts over after that statement")
+        throw OutdatedPlan(hasYielded: true)
+    }
+
     private func slotSnapshot() async throws -> Snapshot {
         ledger.progress.log(
             "taking a snapshot, which waits for the transactions that are open in PostgreSQL")
@@ -132,6 +144,7 @@ struct CatchUp {
         var (rowCount, logged) = (0, ContinuousClock.now)
         writer.commit.truncate(target.name.stored)
         try await snapshot.read(table, as: target) { rows in
+            try await giveWay(snapshot)
             try await writer.commit.load(rows, into: target.name.stored)
             rowCount += rows.rowCount
             progress.update { $0.rows += UInt64(rows.rowCount) }

@@ -5,7 +5,7 @@ final class SourceLedger {
     let progress: SourceProgress
     var checkpoint: Checkpoint
     private let state: SourceState
-    /// The targets with a retention period. An expiry counts as a change, so they can't be part of the condition.
+    /// The tables with a retention period. An expiry counts as a change, so they can't be part of the condition.
     private var expiring: Set<String> = []
 
     init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
@@ -14,6 +14,10 @@ final class SourceLedger {
 
     var cluster: IngestTarget { state.cluster }
     var records: [TableRecord] { state.records }
+
+    func otherOwner(of table: TableName) async throws -> String? {
+        try await state.otherOwner(of: table)
+    }
 
     func begin() -> IngestCommit { IngestCommit(cluster, isSerializable: true) }
 
@@ -87,15 +91,15 @@ final class SourceLedger {
     /// Marks the targets that another client has changed since the last commit for a copy.
     func audit() async throws {
         let followed = records.filter(\.isFollowed).map(\.name.stored)
-        guard !followed.isEmpty else { return }
         expiring = try await Set(
             cluster.definitions().filter { $0.options?["retention"] != nil }.map(\.name)
-        ).intersection(followed)
+        )
         var changed = try await cluster.tables(
             violating: UnchangedTables(
                 followed.filter { !expiring.contains($0) }, since: state.index))
-        if !expiring.isEmpty {
+        if !expiring.isDisjoint(with: followed) {
             changed += try await cluster.tablesReplaced(after: state.index).intersection(expiring)
+                .intersection(followed)
         }
         _ = try await unfollow(changed: changed)
     }

@@ -12,7 +12,13 @@ final class SourceSession {
     private var needsCatchUp: Bool = false
     /// Whether the work is being repeated after an error, in order to attribute the error to a table.
     private var isRepeating: Bool = false
+    /// How often the pending copy has given way to a migration.
+    private var yieldCount: Int = 0
 
+    /// Without a limit, a table that is truncated regularly could prevent a long copy forever.
+    private static let yieldCountMax: Int = 5
+    /// A shorter copy finishes instead of giving way.
+    private static let yieldDelay: Duration = .milliseconds(250)
     /// How often the whole catalog is compared, and an idle source advances.
     private static let pollInterval: Duration = .seconds(2)
 
@@ -204,7 +210,9 @@ final class SourceSession {
         do {
             try await CatchUp(
                 link: link, ledger: ledger, monitor: monitor, plan: plan, targets: targets,
-                leaving: leaving, writer: writer
+                leaving: leaving, writer: writer,
+                yieldsAfter: ledger.checkpoint.lsn != nil && yieldCount < Self.yieldCountMax
+                    ? start + Self.yieldDelay : nil
             ).run(note: note)
         } catch let mismatch as ChangeStream.Mismatch {
             guard
@@ -214,7 +222,7 @@ final class SourceSession {
             else { throw mismatch }
             throw TableFailure(entry: entry, message: cause, cost: .now - start)
         }
-        (needsCatchUp, isRepeating) = (false, false)
+        (needsCatchUp, isRepeating, yieldCount) = (false, false, 0)
     }
 
     /// Returns the matching targets of the tables that are followed or ready for a copy, and stops those that have none.
@@ -260,6 +268,7 @@ final class SourceSession {
         try await ledger.audit()
         switch error {
         case _ where isConflict || error is OutdatedPlan:
+            if (error as? OutdatedPlan)?.hasYielded == true { yieldCount += 1 }
             try await Task.sleep(for: .milliseconds(20))
         case let failure as TableFailure: try await stop([failure])
         case let mismatch as ChangeStream.Mismatch:

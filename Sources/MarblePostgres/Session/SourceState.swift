@@ -51,6 +51,20 @@ final class SourceState {
 
     func isCurrent() async throws -> Bool { try await cluster.position(stored.name).index == index }
 
+    /// Another source that has a table as its target, among the sources whose positions this one may read.
+    func otherOwner(of table: TableName) async throws -> String? {
+        let suffix = Self.name(ofPage: 0, of: "")
+        for name in try await cluster.positionNames() where name.hasSuffix(suffix) {
+            let other = String(name.dropLast(suffix.count))
+            // A position that isn't a source's state must not stop this source.
+            guard other != source, let state = try? await SourceState(of: other, in: cluster) else {
+                continue
+            }
+            if state.records.contains(where: { $0.name == table && $0.isFollowed }) { return other }
+        }
+        return nil
+    }
+
     /// Commits only new values. A checkpoint of nil removes the source.
     func store(_ checkpoint: Checkpoint?, records: [TableRecord]? = nil) async throws {
         let commit = IngestCommit(cluster)

@@ -1,7 +1,10 @@
 internal import MarbleIngest
 
 /// Either side has changed since a plan was made, so the session needs a new plan.
-struct OutdatedPlan: Error {}
+struct OutdatedPlan: Error {
+    /// Whether a copy was abandoned to let the change happen.
+    var hasYielded: Bool = false
+}
 
 /// An error that stops only one table.
 struct TableFailure: Error {

@@ -53,6 +53,12 @@ final class TargetEditor {
         }
         var record = TableRecord(name: entry.name, oid: entry.table.oid, bindings: [])
         if exists(entry.name) {
+            // Each source would take the other's copy for a stray write, and copy the table again.
+            if !replacesRows, let owner = try await ledger.otherOwner(of: entry.name) {
+                throw IngestError(
+                    "table \(entry.name.sql) belongs to source \"\(owner)\"; choose another --schema, or retire that source with --remove"
+                )
+            }
             if !replacesRows,
                 try await !cluster.run("SELECT 1 FROM \(entry.name.sql) LIMIT 1").isEmpty
             {

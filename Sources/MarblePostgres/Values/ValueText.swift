@@ -34,7 +34,9 @@ struct ValueText {
             if !isTrue { try text.expect("f") }
             builder.append(isTrue)
         case .smallint, .integer, .bigint, .uinteger: builder.append(try text.integer())
-        case .decimal(_, let scale): builder.append(decimal: try text.decimal(scale: scale))
+        case .decimal(_, let scale):
+            text = ValueText(bytes: text.withoutZeros(beyond: scale))
+            builder.append(decimal: try text.decimal(scale: scale))
         case .blob: builder.append(try text.hexadecimal())
         case .date:
             builder.append(try text.instant(unit: dayMicroseconds, infinity: Int64(Int32.max)))
@@ -124,6 +126,14 @@ struct ValueText {
     private func exactly<Number: FixedWidthInteger>(_ value: Int128) throws(Misfit) -> Number {
         guard let number = Number(exactly: value) else { throw Misfit() }
         return number
+    }
+
+    /// The upstream column can have a larger scale than its target, and pads its values to that scale.
+    private func withoutZeros(beyond scale: Int) -> UnsafeRawBufferPointer {
+        guard bytes.last == 0x30, let point = bytes.lastIndex(of: 0x2E) else { return bytes }
+        var end = bytes.count
+        while end > point + 1 + scale, bytes[end - 1] == 0x30 { end -= 1 }
+        return UnsafeRawBufferPointer(rebasing: bytes[..<(end == point + 1 ? point : end)])
     }
 
     /// Also the cents of `-$1,234.56`.

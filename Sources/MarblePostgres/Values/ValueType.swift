@@ -80,6 +80,13 @@ enum ValueType: Equatable, Sendable {
         }
     }
 
+    /// A decimal that includes two exact numeric types, if there is one.
+    func union(_ other: ValueType) -> ValueType? {
+        let scales = [self, other].map { if case .decimal(_, let scale) = $0 { scale } else { 0 } }
+        return (1...38).map { ValueType.decimal(precision: $0, scale: max(scales[0], scales[1])) }
+            .first { $0.includes(self) && $0.includes(other) }
+    }
+
     /// The type in a primary key, whose values must be equal exactly if their texts are.
     var inKey: ValueType {
         switch self {

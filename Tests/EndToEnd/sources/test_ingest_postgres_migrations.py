@@ -5,6 +5,7 @@ import contextlib
 import pytest
 from postgres_pipeline import TABLE, shared_pipeline, single_node  # noqa: F401
 from rig.commits import repeating
+from rig.sql import REFUSED
 
 #: For each table, whether it needs a copy, and its migrations. Each table begins with the columns id, v, w and n.
 MIGRATIONS = {
@@ -179,6 +180,43 @@ def test_a_table_moves_between_schemas(pipeline):
     pipeline.catch_up()
     assert pipeline.sql("from b.t") == [(1,), (2,)]
     pipeline.wait_healthy()
+
+
+def test_a_number_under_a_view_gets_a_larger_scale(pipeline):
+    pipeline.follow("create table t (a numeric(10, 2), b numeric(10, 2), c int); insert into t values (1.25, 10, 100)")
+    totals = "sum(a), sum(b), sum(c)"
+    pipeline.sql(f"create materialized view {pipeline.target('m')} as select {totals} from {pipeline.target('t')}")
+    pipeline.upstream(
+        "alter table t alter a type numeric(65, 30), alter b type numeric(10, 4), alter c type numeric(8, 2)",
+        "insert into t values (12345678901.5, 0.0001, 0.5), (0, 0, 0)",
+    )
+    pipeline.check()
+    pipeline.wait_rows(pipeline.expected("t", totals), "m")
+
+
+@pytest.mark.parametrize("column", ["id", "v"])
+def test_a_remedy_discards_nothing_while_a_view_prevents_the_conversion(pipeline, column):
+    pipeline.follow("create table t (id int primary key, v int); insert into t values (1, 2)")
+    pipeline.sql(f"create materialized view {pipeline.target('m')} as select id, v from {pipeline.target('t')}")
+    pipeline.upstream(f"alter table t alter {column} type uuid using md5({column}::text)::uuid")
+    pipeline.catch_up()
+    with pytest.raises(REFUSED, match="materialized view"):
+        pipeline.apply_remedy("uuid")
+    assert pipeline.rows() == [(1, 2)]
+    pipeline.sql(f"drop materialized view {pipeline.target('m')}")
+    pipeline.apply_remedy("uuid")
+    pipeline.wait_healthy()
+    pipeline.check(columns="id::text, v::text")
+
+
+def test_a_change_of_columns_arrives_before_later_changes_of_other_tables(pipeline):
+    pipeline.follow(TABLE)
+    pipeline.catch_up()
+    pipeline.upstream("alter table t rename v to w")
+    pipeline.check(columns="w")
+    pipeline.upstream('alter table t add "W" int')
+    pipeline.catch_up()
+    pipeline.problem("differ only in case")
 
 
 WIDENINGS = [

@@ -1,6 +1,7 @@
 """`marble ingest postgres` never diverges silently, does no harm upstream, and reports what it waits for."""
 
 import json
+import signal
 
 import psycopg
 import pytest
@@ -29,6 +30,32 @@ def test_stray_writes_are_reported_and_repaired(pipeline):
         pipeline.sql(f"delete from {pipeline.target('t')} where id = 1")
     pipeline.check("t", "u")
     assert pipeline.copy_count("u") == 0
+
+
+def test_a_source_refuses_the_empty_target_of_another(pipeline):
+    pipeline.follow("create table t (id int primary key)")
+    with Pipeline(pipeline.cluster, pipeline.server) as other:
+        other.schema = pipeline.schema
+        other.upstream("create table t (id int primary key); create publication p for table t")
+        other.start()
+        other.fails(f'belongs to source "{pipeline.name}"')
+
+
+def test_a_copy_gives_way_to_a_migration(pipeline):
+    pipeline.follow(TABLE)
+    pipeline.upstream("create table u as select i, repeat('x', 50000) as v from generate_series(1, 2000) i")
+    activity = "select 1 from pg_stat_activity where datname = current_database() and "
+    pipeline.command.wait_until(lambda: pipeline.upstream(activity + "query like 'COPY%\"u\"%'"), "the copy has begun")
+    pipeline.command.process.signal(signal.SIGSTOP)
+    with pipeline.database.connect() as session:
+        session.pgconn.send_query(b"alter table u drop v")
+        blocked = activity + "wait_event_type = 'Lock' and now() - query_start > '0.3 s'"
+        wait_until(lambda: pipeline.upstream(blocked), 60, "the migration waits")
+        pipeline.command.process.signal(signal.SIGCONT)
+        while session.pgconn.get_result():
+            pass
+    pipeline.check("u")
+    assert "the copy blocks a statement" in pipeline.command.output()
 
 
 def test_verify_compares_at_one_position_under_writes_and_with_a_backlog(pipeline):
