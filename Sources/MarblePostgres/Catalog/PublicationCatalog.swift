@@ -107,6 +107,8 @@ struct PublicationCatalog {
                     'labels', ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = base.oid ORDER BY oid),
                     'number', a.attnum, 'name', a.attname, 'type', a.atttypid::int8, 'modifier', a.atttypmod, 'baseType', base.oid::int8,
                     'baseModifier', base.modifier, 'dimensions', CASE base.arrays WHEN 0 THEN 0 ELSE greatest(base.arrays, a.attndims) END,
+                    'backfill', (SELECT min(array_to_string(attmissingval, '')) FROM pg_attribute
+                      WHERE attrelid = ANY (leaves.oids) AND attname = a.attname AND atthasmissing AND base.arrays = 0),
                     'isBackfilled', EXISTS (SELECT FROM pg_attribute WHERE attrelid = ANY (leaves.oids) AND attname = a.attname AND atthasmissing)
                     ) ORDER BY a.attnum) AS columns
                   FROM pg_attribute a, LATERAL (

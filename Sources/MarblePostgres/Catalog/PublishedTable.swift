@@ -11,6 +11,8 @@ struct PublishedTable: Decodable, Equatable, Sendable {
         var dimensions: Int
         /// Whether it was added with a default, which earlier rows have got without any change in the log.
         var isBackfilled: Bool
+        /// The text of that default, unless the column is an array.
+        var backfill: String?
         /// The transaction that last altered it.
         var version: String
         /// The attributes of a composite type, which determine its text.

@@ -205,7 +205,8 @@ struct TargetChange {
     private func addition() -> Difference? {
         missingColumn.map {
             Difference(
-                cause: "it lacks column \($0.name.identifier)", attempts: [adding($0)],
+                cause: "it lacks column \($0.name.identifier)",
+                attempts: [backfilling($0), adding($0)].compactMap(\.self),
                 remedy: adding($0).statements[0])
         }
     }
@@ -234,6 +235,17 @@ struct TargetChange {
             record: changing(needsCopy: record.shape?.column(column.number) != nil) {
                 $0.append(.init(name: name, number: column.number, type: type))
             })
+    }
+
+    /// Gives the stored rows the value that they got upstream, so that readers see no nulls until the copy commits.
+    private func backfilling(_ column: PublishedTable.Column) -> Attempt? {
+        guard let text = column.backfill, target.position(of: column.name) == nil else {
+            return nil
+        }
+        var attempt = adding(column)
+        attempt.statements[0] += " DEFAULT \(table.type(of: column).literal(ArraySlice(text.utf8)))"
+        attempt.statements.append(alter("ALTER COLUMN \(column.name.identifier) DROP DEFAULT"))
+        return attempt
     }
 
     private var droppingKey: Attempt {

@@ -95,7 +95,7 @@ enum ValueType: Equatable, Sendable {
         }
     }
 
-    /// An expression in MarbleDB for a value in a primary key.
+    /// An expression in MarbleDB for a value in a primary key or a default.
     func literal(_ bytes: ArraySlice<UInt8>) -> String {
         var text: String = String(decoding: bytes, as: UTF8.self)
         switch self {

@@ -219,6 +219,19 @@ def test_a_change_of_columns_arrives_before_later_changes_of_other_tables(pipeli
     pipeline.problem("differ only in case")
 
 
+def test_a_new_column_has_its_default_before_the_copy_commits(pipeline):
+    pipeline.follow(TABLE, "alter table t add n numeric(5)")
+    pipeline.upstream(
+        "alter table t add a int not null default 7, add b text default 'it''s', add c bool default true,"
+        "add d interval default '1 day', add e int[] default '{1}'; update t set n = 'NaN'"
+    )
+    pipeline.problem("NaN")
+    assert pipeline.rows(columns="a, b, c") == [(7, "it's", True)] * 2
+    pipeline.upstream("update t set n = 1, b = null; alter table t add f int")
+    pipeline.wait_healthy()
+    pipeline.check(columns="a, b, e")
+
+
 WIDENINGS = [
     ("numeric(6, 2)", "numeric", "1.5", "sum(c)"),
     ("numeric(6, 2)", "numeric(20, 4)", "1.5", "sum(c)"),
