@@ -114,18 +114,34 @@ package final class IngestCommit {
         writtenTables = []
     }
 
-    /// Finishes a commit that has needed no transaction, and returns its log index. It conflicts unless the condition holds.
+    /// Finishes a commit that has needed no transaction, and returns its log index. It conflicts if a change other than an
+    /// expiry violates the condition.
     package func finish(if condition: UnchangedTables) async throws -> UInt64 {
         struct Answer: Decodable { var index: UInt64 }
         precondition(target.transaction == nil, "a transaction can't have a condition")
         let body = try exchange(&message, with: Message()).body(transaction: nil)
         writtenTables = []
-        let json = try await target.client.result(of: "write_tables", condition.added(to: body))
+        let json = try await send(body, if: condition)
         guard let answer: Answer = PositionJSON.value(of: String(buffer: json)) else {
             throw IngestError(
                 "write_tables returned no index; check that --endpoint is a MarbleDB node")
         }
         return answer.index
+    }
+
+    private func send(_ body: ByteBuffer, if condition: UnchangedTables) async throws -> ByteBuffer
+    {
+        var condition = condition
+        while true {
+            do {
+                return try await target.client.result(of: "write_tables", condition.added(to: body))
+            } catch {
+                guard error.reason == .conflict,
+                    let next = try await WriteAudit(target).renewed(condition)
+                else { throw error }
+                condition = next
+            }
+        }
     }
 
     /// Waits for all calls, because a transaction runs one statement at a time.

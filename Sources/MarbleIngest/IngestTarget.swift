@@ -83,7 +83,7 @@ package final class IngestTarget: Sendable {
     }
 
     /// The tables that were created, truncated or altered after a log index.
-    package func tablesReplaced(after committed: UInt64) async throws -> Set<String> {
+    func tablesReplaced(after committed: UInt64) async throws -> Set<String> {
         let ticket: FlightTicket = try ReadRequest.system("tables").ticket()
         var names: Set<String> = []
         for try await batch in try await client.doGet(ticket).batches {
@@ -99,7 +99,7 @@ package final class IngestTarget: Sendable {
     }
 
     /// The tables that violate a condition, including dropped ones. It ignores the open transaction.
-    package func tables(violating condition: UnchangedTables) async throws -> [String] {
+    func tables(violating condition: UnchangedTables) async throws -> [String] {
         let names = condition.names
         guard !names.isEmpty else { return [] }
         let empty = WriteTablesMessage.body([], truncated: [], positions: [], transaction: nil)

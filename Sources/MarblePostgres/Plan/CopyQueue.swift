@@ -89,7 +89,7 @@ struct CopyQueue {
     func problems(in plan: TablePlan, at now: ContinuousClock.Instant) -> [SourceStatus.Problem] {
         let published: [SourceStatus.Problem] = plan.entries.compactMap { entry in
             if let message = entry.obstacle ?? stops[entry.table.oid]?.message {
-                return .init(.stoppedTable, table: entry.name.stored, message)
+                return .init(.stoppedTable, table: entry.label, message)
             }
             guard let wait = waits[entry.table.oid], let lock = wait.blocker,
                 now - wait.since >= Self.patience
@@ -101,9 +101,16 @@ struct CopyQueue {
         }
         return published
             + plan.departed.map {
-                .init(
+                let cause =
+                    $0.oid == 0
+                    ? "was renamed upstream, and has another target now"
+                    : "has left the publication or was dropped upstream"
+                let remedy =
+                    $0.oid == 0
+                    ? "rename it in MarbleDB" : "publish it again, rename it in MarbleDB"
+                return .init(
                     .stoppedTable, table: $0.name.stored,
-                    "table \($0.name.sql) has left the publication or was dropped upstream, so it keeps its rows and is no longer followed; publish it again, rename it in MarbleDB, or run this there: DROP TABLE \($0.name.sql);"
+                    "table \($0.name.sql) \(cause), so it keeps its rows and is no longer followed; \(remedy), or run this there: DROP TABLE \($0.name.sql);"
                 )
             }
     }

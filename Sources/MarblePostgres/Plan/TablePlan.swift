@@ -9,7 +9,11 @@ struct TablePlan {
         /// Why the table can't be followed, with the remedy.
         var obstacle: String?
         var continuity: TableShape.Continuity = .broken
+        /// Whether `name` is the target of another published table.
+        var isNameTaken: Bool = false
 
+        /// The name in reports, which must not blame another table's target.
+        var label: String { isNameTaken ? table.sql : name.stored }
         var needsCopy: Bool { obstacle == nil && continuity == .broken }
     }
 
@@ -37,8 +41,9 @@ struct TablePlan {
         }
         for (place, entry) in entries.enumerated() {
             if let owner = owners[entry.name.folded], owner.oid != entry.table.oid {
+                entries[place].isNameTaken = true
                 entries[place].obstacle =
-                    "\(owner.sql) and \(entry.table.sql) would both become table \(entry.name.sql); follow them in separate publications, with different --schema"
+                    "\(owner.sql) and \(entry.table.sql) would both become table \(entry.name.sql), which only the first can use; follow them in separate publications, with different --schema"
                 continue
             }
             guard

@@ -5,8 +5,8 @@ final class SourceLedger {
     let progress: SourceProgress
     var checkpoint: Checkpoint
     private let state: SourceState
-    /// The tables with a retention period. An expiry counts as a change, so they can't be part of the condition.
-    private var expiring: Set<String> = []
+    /// The retention columns, by table. A transaction doesn't read these tables, because an expiry could then abort it.
+    private var expiring: [String: String] = [:]
 
     init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
         (self.state, self.checkpoint, self.progress) = (state, checkpoint, progress)
@@ -32,7 +32,7 @@ final class SourceLedger {
             next.lastChange = position
         }
         var guarded = self.records.filter {
-            $0.isFollowed && $0.name != altered && !expiring.contains($0.name.stored)
+            $0.isFollowed && $0.name != altered
         }.map(\.name)
         if let records {
             guarded = guarded.filter(Set(records.filter(\.isFollowed).map(\.name)).contains)
@@ -43,7 +43,10 @@ final class SourceLedger {
             let condition = UnchangedTables(guarded.map(\.stored), since: index)
             guard isTransaction else { return try await commit.finish(if: condition) }
             try await finishTransaction(
-                commit, writing: guarded.filter { written.contains($0.stored) }, if: condition)
+                commit,
+                writing: guarded.filter {
+                    written.contains($0.stored) && expiring[$0.stored] == nil
+                }, if: condition)
             return nil
         }
         checkpoint = next
@@ -51,7 +54,17 @@ final class SourceLedger {
         guard isTransaction else { return }
         let others = UnchangedTables(
             guarded.map(\.stored).filter { !written.contains($0) }, since: index)
-        if try await unfollow(changed: cluster.tables(violating: others)) { throw OutdatedPlan() }
+        let audit = WriteAudit(cluster)
+        var changed = try await audit.tables(violating: others)
+        for name in guarded.map(\.stored) where written.contains(name) {
+            if let column = expiring[name],
+                try await audit.hasWrite(
+                    to: name, column: column, after: index, before: state.index)
+            {
+                changed.append(name)
+            }
+        }
+        if try await unfollow(changed: changed) { throw OutdatedPlan() }
     }
 
     /// A transaction can't have a condition. A separate test covers the time before its snapshot, and serializable reads the rest.
@@ -60,7 +73,7 @@ final class SourceLedger {
     ) async throws {
         try await commit.flush()
         let cluster = cluster
-        async let changed = cluster.tables(violating: condition)
+        async let changed = WriteAudit(cluster).tables(violating: condition)
         if !tables.isEmpty {
             try await cluster.run(
                 tables.map { "(SELECT 1 FROM \($0.sql) LIMIT 1)" }.joined(separator: " UNION ALL "))
@@ -91,16 +104,10 @@ final class SourceLedger {
     /// Marks the targets that another client has changed since the last commit for a copy.
     func audit() async throws {
         let followed = records.filter(\.isFollowed).map(\.name.stored)
-        expiring = try await Set(
-            cluster.definitions().filter { $0.options?["retention"] != nil }.map(\.name)
-        )
-        var changed = try await cluster.tables(
-            violating: UnchangedTables(
-                followed.filter { !expiring.contains($0) }, since: state.index))
-        if !expiring.isDisjoint(with: followed) {
-            changed += try await cluster.tablesReplaced(after: state.index).intersection(expiring)
-                .intersection(followed)
-        }
+        let audit = WriteAudit(cluster)
+        expiring = try await audit.retentionColumns()
+        let changed = try await audit.tables(
+            violating: UnchangedTables(followed, since: state.index))
         _ = try await unfollow(changed: changed)
     }
 
@@ -108,8 +115,10 @@ final class SourceLedger {
         guard !changed.isEmpty else { return false }
         try await unfollow { changed.contains($0.name.stored) }
         for name in changed {
+            let doubt =
+                expiring[name] == nil ? "" : ", or its expiries are no longer in the change stream"
             let message =
-                "another client has written to table \(name.identifier), or altered or dropped it, so it needs a new copy; only the source may change its tables"
+                "another client has written to table \(name.identifier), or altered or dropped it\(doubt), so it needs a new copy; only the source may change its tables"
             progress.log(message)
             progress.update { $0.error = message }
         }

@@ -94,6 +94,10 @@ final class TargetEditor {
                 } else {
                     try await cluster.rename(record.name.stored, to: name.stored)
                 }
+            } catch let error as FlightError where error.code == .permissionDenied {
+                throw IngestError(
+                    "table \(record.name.sql) was renamed upstream, but can't be renamed to \(name.sql) (\(error.message)). Give the source the role admin for both names"
+                )
             } catch let error as FlightError where !IngestError(classifying: error).isTransient {
                 ledger.progress.log(
                     "table \(record.name.sql) can't be renamed, so it is copied as \(name.sql): \(error.message)"

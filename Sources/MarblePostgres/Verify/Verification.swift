@@ -115,7 +115,7 @@ struct Verification {
         for entry in plan.entries {
             guard var comparison = comparisons[entry.table.oid] else {
                 try print(
-                    "\(entry.name.stored): not compared, because it is stopped or has a pending schema change"
+                    "\(entry.label): not compared, because it is stopped or has a pending schema change"
                 )
                 continue
             }

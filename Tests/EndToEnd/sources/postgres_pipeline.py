@@ -140,12 +140,15 @@ class Pipeline:
     def problem(self, *words, kind="stopped_table"):
         """Waits until the running command reports a problem with all the words, and returns its message."""
 
+        found = []
+
         def find():
             messages = (each["message"] for each in self.command.status().get("problems", []) if each["kind"] == kind)
-            return next((message for message in messages if all(word in message for word in words)), None)
+            found.extend(message for message in messages if all(word in message for word in words))
+            return found
 
         self.command.wait_until(find, f"a problem with {words} is reported")
-        return find()
+        return found[0]
 
     def wait_healthy(self):
         self.command.wait_until(lambda: (found := self.command.status()) and "problems" not in found, "no problem remains")

@@ -107,7 +107,8 @@ def test_each_obstacle_stops_only_its_table_until_its_remedy_is_applied(pipeline
     )
     pipeline.check()
     assert [pipeline.rows(table) for table in changes] == [[(1, 1.5, None)]] * len(changes)
-    assert "viewed: not compared" in pipeline.verify(1)
+    output = pipeline.verify(1)
+    assert "viewed: not compared" in output and "marble doctor has the remedy" in output
     pipeline.problem('"viewed"', "materialized view")
     pipeline.sql(f"drop materialized view {pipeline.target('m')}")
     pipeline.problem("checked", "positive")
@@ -117,6 +118,16 @@ def test_each_obstacle_stops_only_its_table_until_its_remedy_is_applied(pipeline
     pipeline.wait_healthy()
     pipeline.check(*changes, columns="id")
     pipeline.verify()
+
+
+def test_a_name_collision_is_reported_for_the_table_that_has_no_target(pipeline):
+    pipeline.follow(TABLE)
+    pipeline.upstream("create schema o; create table o.t (id int); delete from t where id = 1")
+    pipeline.problem("would both become")
+    assert [each["table"] for each in pipeline.command.status()["problems"]] == ['"o"."t"']
+    pipeline.check()
+    output = pipeline.verify(1)
+    assert '"o"."t": not compared' in output and f"{pipeline.schema}.t: not compared" not in output
 
 
 def test_a_new_table_is_copied_once_it_is_readable(pipeline):

@@ -398,3 +398,21 @@ def test_large_snapshots_and_transactions_fit_in_256_mib_while_the_cluster_stall
         peak = pipeline.command.process.peak_resident_bytes()
         print(f"peak memory: {peak >> 20} MiB")
         assert 0 < peak <= 256 << 20
+
+
+def test_a_rename_stops_its_table_until_the_source_has_the_role_admin(server, tmp_path):
+    cluster = SharedCluster(tmp_path / "cluster", size=1)
+    for role in ("writer", "admin"):
+        (tmp_path / role).write_text(cluster.token(f"source_{role}", role))
+    with cluster, Pipeline(cluster, server) as pipeline:
+        pipeline.sql(f"create schema {pipeline.name}")
+        pipeline.options = ["--token-file", tmp_path / "writer"]
+        pipeline.follow(TABLE)
+        pipeline.upstream("alter table t rename to u; delete from u where id = 1")
+        pipeline.problem("renamed upstream", "role admin")
+        pipeline.catch_up()
+        assert pipeline.rows("u") is None
+        with pipeline.stopped():
+            pipeline.options = ["--token-file", tmp_path / "admin"]
+        pipeline.check("u")
+        assert pipeline.rows("t") is None

@@ -14,6 +14,14 @@ from rig.processes import wait_until
 KEYLESS = "create table u as table t; alter table u replica identity full"
 
 
+def rewrite_state(pipeline, **conversions):
+    """Converts the JSON of the stopped source's positions, which are named by their suffixes."""
+    for suffix, convert in conversions.items():
+        (old,) = act(pipeline.node, "positions", {"names": [f"{pipeline.name}.{suffix}"]})["positions"]
+        value = json.dumps(convert(json.loads(old["value"])))
+        act(pipeline.node, "write_tables", {"positions": [{"name": old["name"], "expected": old["value"], "value": value}]})
+
+
 def test_stray_writes_are_reported_and_repaired(pipeline):
     pipeline.follow(TABLE, KEYLESS)
     pipeline.sql(f"update {pipeline.target('t')} set v = 'stray'")
@@ -30,6 +38,62 @@ def test_stray_writes_are_reported_and_repaired(pipeline):
         pipeline.sql(f"delete from {pipeline.target('t')} where id = 1")
     pipeline.check("t", "u")
     assert pipeline.copy_count("u") == 0
+
+
+def check_retention(pipeline, key, partitioning=""):
+    table, columns = pipeline.target("t"), f"(id int {key}, v text, day date)"
+    pipeline.sql(f"create schema {pipeline.schema}")
+    pipeline.sql(f"create table {table} {columns} {partitioning}")
+    pipeline.follow(
+        f"create table t {columns}; alter table t replica identity full",
+        "insert into t values (1, 'new', current_date), (2, 'old', current_date - 50), (3, 'older', current_date - 500)",
+    )
+
+    def expire(days, remaining):
+        pipeline.sql(f"alter table {table} set (retention = '{days} days', retention_column = 'day')")
+        wait_until(lambda: len(pipeline.rows()) == remaining, 60, "a row has expired")
+
+    expire(100, remaining=2)
+    for change in ("update t set v = 'changed' where id = 1", "insert into t values (4)"):
+        pipeline.upstream(change)
+        pipeline.catch_up()
+    assert pipeline.copy_count() == 1
+    with pipeline.stopped():
+        expire(10, remaining=2)
+    pipeline.upstream("truncate t; insert into t values (1), (2)")
+    pipeline.check()
+    assert pipeline.copy_count() == 0
+    for stray in ("insert into {} (id) values (9)", "update {} set v = 'x'", "delete from {} where id = 1", "truncate {}"):
+        pipeline.sql(stray.format(table))
+        pipeline.check()
+    assert pipeline.copy_count() == 4
+    with pipeline.stopped():
+        pipeline.sql(f"update {table} set v = 'x'")
+    pipeline.check()
+
+
+@pytest.mark.parametrize("key", ["primary key", pytest.param("", marks=pytest.mark.slow)])
+def test_a_target_with_retention_is_copied_after_a_stray_write_but_not_after_an_expiry(pipeline, key):
+    check_retention(pipeline, key)
+
+
+@pytest.mark.slow
+def test_a_distributed_target_with_retention_is_not_copied_after_an_expiry(distributed_cluster, server):
+    with Pipeline(distributed_cluster, server) as pipeline:
+        check_retention(pipeline, "primary key", "partitioned by (id)")
+
+
+def test_a_column_whose_drop_was_reverted_gets_its_values_again(pipeline):
+    def without_binding(record):
+        return record | {"bindings": [each for each in record["bindings"] if each["name"] != "v"]}
+
+    pipeline.follow(TABLE)
+    # This state remains if a failover loses a drop that the source has followed, but whose position it hasn't committed.
+    with pipeline.stopped():
+        pipeline.sql(f"alter table {pipeline.target('t')} drop v")
+        rewrite_state(pipeline, source=dict, source_tables=lambda found: list(map(without_binding, found)))
+    pipeline.check()
+    assert "another client" not in pipeline.command.output()
 
 
 def test_a_source_refuses_the_empty_target_of_another(pipeline):
@@ -266,17 +330,11 @@ def earlier_record(record):
 def test_the_state_of_release_0_4_continues_and_only_padded_or_changed_tables_are_copied(pipeline):
     pipeline.follow(TABLE, KEYLESS, "create table padded as select 'a'::char(3) as c")
     with pipeline.stopped():
-        for suffix, convert in {
-            "source": lambda found: {key: found[key] for key in found.keys() - {"timeline", "lastChange"}},
-            "source_tables": lambda found: list(map(earlier_record, found)),
-        }.items():
-            (old,) = act(pipeline.node, "positions", {"names": [f"{pipeline.name}.{suffix}"]})["positions"]
-            change = {
-                "name": old["name"],
-                "expected": old["value"],
-                "value": json.dumps(convert(json.loads(old["value"]))),
-            }
-            act(pipeline.node, "write_tables", {"positions": [change]})
+        rewrite_state(
+            pipeline,
+            source=lambda found: {key: found[key] for key in found.keys() - {"timeline", "lastChange"}},
+            source_tables=lambda found: list(map(earlier_record, found)),
+        )
         pipeline.upstream("delete from t where id = 1; alter table u drop v")
     pipeline.check("t", "u")
     assert [pipeline.copy_count(table) for table in ("t", "u", "padded")] == [0, 1, 1]
