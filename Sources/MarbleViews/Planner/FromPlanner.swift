@@ -205,7 +205,9 @@ struct FromPlanner {
     // MARK: Joins
 
     private mutating func add(join: Syntax) async throws {
-        let isAsOf = join.text("ref_type") == "ASOF" && query.functions.usesVersion2
+        let isAsOf =
+            join.text("ref_type") == "ASOF"
+            && (query.functions.usesVersion2 || !query.functions.isIncremental)
         guard isAsOf || ["REGULAR", "CROSS", "NATURAL"].contains(join.text("ref_type")),
             join.text("alias").isEmpty,
             let left = join.child("left"), let right = join.child("right")
