@@ -33,7 +33,7 @@ def render(blocks: Mapping[str, str]) -> str:
     ring = "1 KiB, 10 nodes: Pipeline on the loop"
     messages, tail = (figure(transport, ring, column) for column in ("Messages/s", "p99, ms"))
     items = (
-        f"**Ingestion with a view:** {rate / 1e6:.1f} million rows/s on three nodes, with a rollup that is refreshed "
+        f"**Ingestion with a view:** {rate / 1e6:.1f} million rows/s on three nodes, with an aggregate view, refreshed "
         "every second. The table has three columns and no primary key, and a batch has 65,536 rows.",
         f"**From an acknowledged write to the view:** p50 {p50} ms and p99 {p99} ms, at {round(number(load), -3):,.0f} "
         "rows/s on three nodes. The refresh interval is 20 ms; the default is 1 s.",
