@@ -1,6 +1,7 @@
 """Repeated lookups are answered in batches, with the results that their sessions would give."""
 
 import random
+import select
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -66,6 +67,10 @@ def test_a_local_search_path_ends_with_its_request(client, table):
 
 @pytest.mark.slow
 def test_a_lookup_without_a_majority_can_be_cancelled(cluster, client):
+    def is_answered_after_cancel():
+        client.cancel()
+        return select.select([client.socket], [], [], 0)[0]
+
     leader, followers = cluster.leader(), cluster.followers()
     with ExitStack() as stack:
         for node in followers:
@@ -73,10 +78,11 @@ def test_a_lookup_without_a_majority_can_be_cancelled(cluster, client):
             stack.callback(node.resume)
         with Raw(leader) as other:
             wait_until(lambda: "E 57P03" in other.ask("select 1"), 60, "the leader has stepped down")
-            client.send(lookup(b"1"))
-            other.ask("")
-        client.cancel()
-        assert client.ask()[-2:] == ["E 57014", "Z I"]
+        client.send(lookup(b"1"))
+        # A cancel request has no effect before the lookup has begun, which a client can't observe.
+        wait_until(is_answered_after_cancel, 60, "the lookup is answered")
+        # A BindComplete would show that the batch ignored the requests, and that the session ran the lookup again.
+        assert client.ask() == ["E 57014", "Z I"]
 
 
 def test_a_replaced_table_is_read_by_its_new_columns(cluster, client, table):
