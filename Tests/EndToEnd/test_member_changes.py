@@ -11,6 +11,7 @@ from event_rows import SHORT_LOG, discard_log, fill, ids
 from load import check_rows, start_writers, wait_for_progress
 from pyarrow import flight
 from rig.client import act, read, status_of, write
+from rig.commands import at, try_marble
 from rig.members import FAST, SNAPSHOTS, command, recover, replace
 from rig.processes import binary, free_ports, wait_until
 
@@ -386,11 +387,18 @@ def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):
     assert ids(leader) == list(range(15))
 
 
+def wait_for_advice(node, remedy):
+    wait_until(lambda: remedy in try_marble("doctor", "--json", *at(node)).stdout, 60, f"doctor advises to {remedy}")
+
+
 def test_a_cluster_grows_from_one_node(make_cluster):
     cluster = make_cluster(size=1, flags=SHORT_LOG)
     first = cluster.nodes[0]
     fill(first, 0, 60)
-    second, third = cluster.add(), cluster.add()
+    second = cluster.add()
+    wait_for_advice(first, "grow to three nodes, and promote the learners")
+    third = cluster.add()
+    wait_for_advice(first, "promote two learners")
     for new in (second, third):
         wait_until(
             lambda new=new: command(first, "promote", new.number).returncode == 0, 30, "promoted"

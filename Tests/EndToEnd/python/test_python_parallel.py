@@ -5,6 +5,7 @@ import decimal
 import importlib.util
 import pickle
 import sys
+import warnings
 
 import marbledb
 import numpy as np
@@ -159,6 +160,22 @@ def test_a_pushed_comparison_selects_the_same_rows(db, table, values):
 def test_a_comparison_that_could_differ_is_not_pushed(column, value):
     assert _pushdown.compare(pa.field("x", column), ">", value) is None
     assert _pushdown.is_in(pa.field("x", column), [value]) is None
+
+
+@pytest.mark.slow
+def test_spark_warns_only_when_it_pushes_a_filter_down(cluster, db, table):
+    pytest.importorskip("pyspark", reason="pyspark isn't installed; `make test-all` installs it")
+    from marbledb.spark import MarbleDataSource
+    from pyspark.sql.datasource import EqualTo
+
+    db.write(table, {"id": [1], "point": [{"x": 1}]})
+    source = MarbleDataSource({"nodes": cluster.endpoints, "path": table, "push_filters": "true"})
+    reader = source.reader(source.schema())
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", RuntimeWarning)
+        reader.pushFilters([EqualTo(("point", "x"), 1)])
+    with pytest.warns(RuntimeWarning, match="another scan of this data frame can miss the rows"):
+        reader.pushFilters([EqualTo(("id",), 1)])
 
 
 @pytest.mark.slow

@@ -7,8 +7,9 @@ import subprocess
 import pytest
 from postgres_mirror import Mirror
 from rig.ingest import Ingest
+from rig.members import Foreigner
 from rig.postgres import Postgres
-from rig.processes import Process
+from rig.processes import Process, binary
 from rig.sink import Sink
 from rig.sql import sql
 
@@ -82,3 +83,18 @@ def test_the_sink_fails_over_to_a_node_that_it_was_not_given(make_cluster, serve
         given.kill()
         mirror.marble("insert into @ values (1)")
         sink.wait_until(mirror.is_equal, "the row has arrived")
+
+
+@pytest.mark.slow
+def test_the_sink_learns_of_members_from_a_node_that_is_not_ready(make_cluster, server, tmp_path):
+    mirror = Mirror(make_cluster(size=1), server)
+    mirror.marble("create table @ (v int)", "insert into @ values (1)")
+    # The cluster refuses a node with another node list. Unlike a node in an election, it never becomes ready.
+    given = Foreigner(tmp_path / "refused", mirror.cluster, mirror.cluster.cluster_id).own
+    with contextlib.ExitStack() as stack:
+        stack.callback(given.start(wait=False).kill)
+        given.wait_ready()
+        command = [binary("marble"), "sink", "postgres", mirror.url, "--table", mirror.name, "--name", mirror.name]
+        subprocess.run([*command, "--once", "--endpoint", given.endpoint], check=True, timeout=60)
+        assert not given.is_serving()
+    assert mirror.is_equal()
