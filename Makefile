@@ -67,6 +67,8 @@ test-wheel: ## time the path from pip install to a live view in a fresh Debian (
 test-package: ## run the end-to-end tests against the built archive
 	@Scripts/setup.sh test
 	@Scripts/setup.sh engines
+	@Scripts/setup.sh drivers
+	@Scripts/setup.sh seaweedfs
 	$(RELEASE_TO_TEST)
 	@Scripts/package-test.sh $(ARGS)
 

@@ -107,3 +107,12 @@ def test_no_unit_test_with_a_time_limit_runs_beside_those_that_compute():
 def test_only_the_setup_installs_system_packages():
     """It names only the missing ones. apt upgrades the others, and new headers make Swift compile everything again."""
     assert [each.name for each in ROOT.glob("Scripts/*.sh") if "apt-get install" in each.read_text()] == ["setup.sh"]
+
+
+def test_the_package_is_tested_with_the_tools_of_all_slow_tests():
+    def installed(file, start, end):
+        return set(re.findall(r"Scripts/setup\.sh ([\w-]+)", (ROOT / file).read_text().split(start)[1].split(end)[0]))
+
+    needed = installed("Scripts/test.sh", "\nprepare() {", "\n}")
+    assert needed > {"test"}
+    assert installed("Makefile", "\ntest-package:", "\n\n") == needed
