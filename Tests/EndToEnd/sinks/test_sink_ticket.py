@@ -12,7 +12,7 @@ from rig.client import TIMEOUT, act, connected
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
 from rig.reasons import get, reason_of
-from rig.sql import REFUSED, sql
+from rig.sql import REFUSED, begin, sql
 
 pytestmark = pytest.mark.cluster(size=1)
 SEED = int(os.environ.get("SEED", "1"))
@@ -161,9 +161,20 @@ class Workload:
         self.run(self.change())
 
     def transact(self):
-        transaction = sql(self.node, "begin")[0][0]
-        for each in self.change(), self.change(), self.change(), "commit":
-            sql(self.node, each.format(t=self.table), transaction=transaction)
+        statements = self.change(), self.change(), self.change(), "commit"
+
+        def commits():
+            transaction = begin(self.node)
+            try:
+                for each in statements:
+                    sql(self.node, each.format(t=self.table), transaction=transaction)
+            except flight.FlightInternalError as error:
+                # Deletes without a key conflict with expiries, which a distributed table also has while no row is due.
+                assert not self.key and "have expired" in str(error)
+                return False
+            return True
+
+        wait_until(commits, 60, "a commit between two expiries")
 
     def truncate(self):
         self.run("truncate {t}", self.insertion())
