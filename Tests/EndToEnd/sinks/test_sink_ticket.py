@@ -169,8 +169,8 @@ class Workload:
                 for each in statements:
                     sql(self.node, each.format(t=self.table), transaction=transaction)
             except flight.FlightInternalError as error:
-                # Deletes without a key conflict with expiries, which a distributed table also has while no row is due.
-                assert not self.key and "have expired" in str(error)
+                # Deletes from a view's source without a key conflict with expiries. A distributed table logs those even if no row is due.
+                assert self.views and not self.key and "have expired" in str(error)
                 return False
             return True
 
