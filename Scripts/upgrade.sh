@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 
 # The releases, and two builds that were never released: 90a4a4a, the first with tables in files, and 77b5527, the first
 # with partitioned tables. Oldest first.
-releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0 77b5527 0177f23 9d654d8}
+releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0 77b5527 0177f23 9d654d8 1befa78}
 
 builds=${MARBLE_EARLIER_BUILDS:-$PWD/.build/earlier}
 mkdir -p "$builds"

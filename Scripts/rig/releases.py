@@ -14,7 +14,7 @@ COMMITS_BEFORE_0_2: tuple[str, ...] = ("dd6f2b5", "90a4a4a")
 #: The commits without partitioned tables.
 COMMITS_BEFORE_0_3: tuple[str, ...] = (*COMMITS_BEFORE_0_2, "4c91bd0")
 #: The commits of the releases that place shards on subsets of the nodes.
-COMMITS_SINCE_0_3: tuple[str, ...] = ("0177f23", "9d654d8")
+COMMITS_SINCE_0_3: tuple[str, ...] = ("0177f23", "9d654d8", "1befa78")
 
 
 def name(program: Path) -> str:

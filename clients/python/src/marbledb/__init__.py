@@ -52,7 +52,7 @@ from .errors import (
     Warning,
 )
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 apilevel = "2.0"
 paramstyle = "qmark"
