@@ -38,6 +38,23 @@ def area_of(test_class: str) -> str | None:
     return None
 
 
+def cases_that_ran(reports: Iterable[Path]) -> Iterator[ElementTree.Element]:
+    """The tests that were not skipped, from the complete ones of some JUnit files."""
+    for report in reports:
+        try:
+            cases = ElementTree.parse(report).iter("testcase")
+        except (FileNotFoundError, ElementTree.ParseError):
+            continue
+        yield from (case for case in cases if case.find("skipped") is None)
+
+
+def slowest(reports: Iterable[Path], count: int = 5) -> Iterator[str]:
+    """A line for each of the tests that took longest, including the fixtures that they started or stopped."""
+    timed = [(float(case.get("time", 0)), f"{case.get('classname')}: {case.get('name')}") for case in cases_that_ran(reports)]
+    for seconds, name in sorted(timed, reverse=True)[:count]:
+        yield f"slowest: {seconds:5.1f} s  {name}"
+
+
 def table(reports: Iterable[Path]) -> Iterator[str]:
     """A line for each area that ran, from the complete ones of some JUnit files.
 
@@ -47,21 +64,14 @@ def table(reports: Iterable[Path]) -> Iterator[str]:
     unit_counts: Counter[str] = Counter()
     end_to_end_counts: Counter[str] = Counter()
     milliseconds: Counter[str] = Counter()
-    for report in reports:
-        try:
-            cases = list(ElementTree.parse(report).iter("testcase"))
-        except (FileNotFoundError, ElementTree.ParseError):
-            continue
-        for case in cases:
-            test_class = case.get("classname", "")
-            area = area_of(test_class) or "no area"
-            if case.find("skipped") is not None:
-                continue
-            if test_class.startswith("Marble"):
-                unit_counts[area] += 1
-            else:
-                end_to_end_counts[area] += 1
-                milliseconds[area] += round(float(case.get("time", 0)) * 1000)
+    for case in cases_that_ran(reports):
+        test_class = case.get("classname", "")
+        area = area_of(test_class) or "no area"
+        if test_class.startswith("Marble"):
+            unit_counts[area] += 1
+        else:
+            end_to_end_counts[area] += 1
+            milliseconds[area] += round(float(case.get("time", 0)) * 1000)
     yield f"{'area':<14}{'unit':>6}{'end-to-end':>12}{'seconds':>9}"
     for area in sorted(unit_counts | end_to_end_counts):
         yield f"{area:<14}{unit_counts[area]:>6}{end_to_end_counts[area]:>12}{milliseconds[area] / 1000:>9.0f}"

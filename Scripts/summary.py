@@ -1,6 +1,6 @@
 """Adds up the JUnit files of a test run: summary.py FOLDER [FAILED STEP]...
 
-Prints each area's counts and time, each failed test with its message, one line for each runner, the
+Prints each area's counts and time, the five slowest tests, each failed test with its message, one line for each runner, the
 steps that failed, and a closing line with all of them. Fails if any test or step did, or if no test ran at all.
 """
 
@@ -53,6 +53,9 @@ def main(folder, failed_steps):
     totals = [0, 0, 0]
     print("== summary")
     print(*areas.table([Path(folder) / file for file in RUNNERS]), sep="\n")
+    # The unit tests that compute all start at once, so their times consist mostly of waiting for a thread.
+    for slow in areas.slowest(Path(folder) / file for file in RUNNERS if file != "computing.xml"):
+        print(slow)
     for file, runner in RUNNERS.items():
         path = Path(folder) / file
         if not path.exists():

@@ -35,3 +35,17 @@ def test_the_summary_has_the_counts_and_the_time_of_each_area(tmp_path):
     lines = done.stdout.splitlines()
     assert [each.split() for each in lines[2:4]] == [["sql", "1", "2", "5"], ["views", "0", "1", "2"]]
     assert (done.returncode, lines[-1]) == (1, "total: 3 passed, 1 failed, 1 skipped")
+
+
+def test_the_summary_names_the_five_slowest_tests(tmp_path):
+    for report, times in {"computing": [500], "talking": [1, 30], "end-to-end": [9, 100, 2, 8.5, 20]}.items():
+        cases = "".join(f'<testcase classname="{report}" name="takes_{each}" time="{each}"/>' for each in times)
+        (tmp_path / f"{report}.xml").write_text(f"<testsuite>{cases}</testsuite>")
+    output = subprocess.check_output([sys.executable, ROOT / "Scripts/summary.py", tmp_path], text=True)
+    assert [line for line in output.splitlines() if line.startswith("slowest")] == [
+        "slowest: 100.0 s  end-to-end: takes_100",
+        "slowest:  30.0 s  talking: takes_30",
+        "slowest:  20.0 s  end-to-end: takes_20",
+        "slowest:   9.0 s  end-to-end: takes_9",
+        "slowest:   8.5 s  end-to-end: takes_8.5",
+    ]
