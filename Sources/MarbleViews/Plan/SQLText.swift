@@ -66,6 +66,9 @@ extension String {
         }
     }
 
+    /// Whether an expression of a plan can be the argument of `TRY`, which rejects volatile functions.
+    var permitsTry: Bool { !calls(anyOf: ["error"]) }
+
     /// Whether a window function's frame counts rows, and so can separate peers.
     var hasRowsFrame: Bool {
         words.map { $0.uppercased() }.drop { $0 != "OVER" }.contains("ROWS")

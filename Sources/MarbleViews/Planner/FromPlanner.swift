@@ -320,7 +320,7 @@ struct FromPlanner {
         merge(pairs, into: merged)
     }
 
-    /// Replaces each subquery and each comparison with the clock in a join's resolved condition with a column of the side that it reads.
+    /// Replaces each subquery and each comparison with the clock in a join's resolved condition with columns of the side that it reads.
     private func lift(_ condition: Syntax, _ left: inout Node, _ right: inout Node) async throws
         -> Syntax
     {
@@ -341,8 +341,7 @@ struct FromPlanner {
                     "a subquery that reads both sides of an outer, semi or anti join")
             }
         }
-        let named = zip(lifted, values).filter { $1.name != nil }
-        return condition.replacing(named.map(\.0), with: named.compactMap(\.1.name))
+        return condition.replacing(lifted, withExpressions: values)
     }
 
     /// The entries that `USING` or `NATURAL` compares, in the order of the left side.

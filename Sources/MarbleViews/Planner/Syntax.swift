@@ -131,9 +131,14 @@ extension Syntax {
 
     /// The expression with columns in place of some of its parts.
     func replacing(_ parts: [Syntax], with columns: [Column]) -> Syntax {
+        replacing(parts, withExpressions: columns.map { Syntax(column: $0) })
+    }
+
+    /// The expression with others in place of some of its parts.
+    func replacing(_ parts: [Syntax], withExpressions others: [Syntax]) -> Syntax {
         guard !parts.isEmpty else { return self }
-        return parts.firstIndex(of: self).map { Syntax(column: columns[$0]) }
-            ?? mappingOperands { $0.replacing(parts, with: columns) }
+        return parts.firstIndex(of: self).map { others[$0] }
+            ?? mappingOperands { $0.replacing(parts, withExpressions: others) }
     }
 }
 

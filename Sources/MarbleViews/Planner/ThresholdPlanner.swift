@@ -16,7 +16,7 @@ struct ThresholdPlanner {
     }
 
     /// Whether it is a candidate that can be evaluated for all rows, before a join or outside a `CASE`. A computed operand could fail for
-    /// some of those, which is accepted only if the comparison reads the clock, and so has no other plan.
+    /// some of those, so it moves only if the comparison reads the clock, and has no other plan. See `DeferredOperand`.
     func canMove(_ node: Syntax) -> Bool {
         func isSafe(_ operand: Syntax) -> Bool {
             operand.category == "SUBQUERY" || !operand.contains("SUBQUERY")
@@ -37,16 +37,17 @@ struct ThresholdPlanner {
         return true
     }
 
-    /// Replaces the candidates within some expressions with columns.
+    /// Replaces the candidates within some expressions with columns. Whatever can fail for a row stays in the candidate's place.
     func lift(_ all: [Syntax], on node: inout Node) async throws -> [Syntax] {
-        var (parts, columns): ([Syntax], [Column]) = ([], [])
+        var parts: [Syntax] = []
+        var values: [Syntax] = []
         for part in all.parts(where: canMove) {
             guard let terms = try await plan(part, on: &node, filters: false) else { continue }
             parts.append(part)
-            columns += try await builder.define(
-                [terms.count == 1 ? terms[0] : terms.conjunction], on: &node)
+            values.append(try await builder.binder.parse(expression: terms.conjunction))
         }
-        return try await joinClock(for: all.map { $0.replacing(parts, with: columns) }, on: &node)
+        return try await joinClock(
+            for: all.map { $0.replacing(parts, withExpressions: values) }, on: &node)
     }
 
     /// Provides the clock for its other uses, each of which recomputes all rows: the date to any rows, and the time only to a few.
@@ -80,9 +81,17 @@ struct ThresholdPlanner {
             }
         }
         while let operand = dynamic.first?.left {
-            guard var join = try await join(node, by: dynamic.filter { $0.left == operand }) else {
-                return nil
+            var comparisons = dynamic.filter { $0.left == operand }
+            var deferred: DeferredOperand?
+            if !filters {
+                let lifted = try await expressions.lift([operand], on: &node)[0]
+                deferred = try await DeferredOperand(lifted, on: &node, by: builder)
+                for position in comparisons.indices {
+                    comparisons[position].left =
+                        deferred.map { Syntax(column: $0.column) } ?? lifted
+                }
             }
+            guard var join = try await join(node, by: comparisons) else { return nil }
             dynamic.removeAll { $0.left == operand }
             var columns = builder.plan[join.left].columns
             if !filters {
@@ -90,7 +99,7 @@ struct ThresholdPlanner {
                     column: builder.newColumn("BOOLEAN"), sql: join.conditions.conjunction)
                 (join.threshold, join.conditions) = (Threshold(result: result), [])
                 columns.append(result.column)
-                terms.append(result.column)
+                terms.append(deferred?.checking(result.column) ?? result.column)
             }
             node = try builder.add(.join(join: join), columns: columns)
         }

@@ -294,6 +294,7 @@ LISTED = {
         "select k, sign(current_date - max(t)::date) as age from c group by k",
         "select count(h), count(id) from generate_series(now() - interval 2 hour, now(), interval 1 hour) s(h) left join a on t = h",
         "select id from c where t < now() - interval 1 hour and v > 0",
+        "select id, case when v > 0 then (t::varchar || if(v > 0, '', '?'))::timestamp < now() end as is_past from c",
         "select k, min(t), count(*) from c where t + to_years(v * 100) > current_timestamp group by k",
         "select id from a where t::date + v * 40000 between current_date - 7 and today() + 100000",
         "select id from a where now() - t > interval 1 hour and t - localtimestamp < interval 5 minute",
