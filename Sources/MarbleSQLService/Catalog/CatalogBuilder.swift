@@ -34,11 +34,14 @@ struct CatalogBuilder: Sendable {
             }
         }
         catalog.tables = try tables.map { table in
-            SQLCatalog.Table(
+            let view = objects.materializedViews.owner(of: table.name)
+            var described = SQLCatalog.Table(
                 table, name: objects.name(ofStored: table.name),
                 rowCount: countsRemoteRows
                     ? try knownRowCount(of: table.askedName) : table.rowCount,
-                view: objects.materializedViews.owner(of: table.name))
+                view: view)
+            described.query = view.map { StoredQuery.shown(of: $0, in: sql.host.database.catalog) }
+            return described
         }
         func readable(_ kind: CatalogObject.Kind) -> [CatalogObject] {
             objects.all(kind).filter { access.allows(.reader, table: $0.name) }
@@ -139,7 +142,6 @@ extension SQLCatalog.Table {
             name: name ?? SQLCatalog.Name(name: table.name), schemaMessage: table.schemaMessage,
             primaryKey: table.primaryKey, rowCount: rowCount)
         let options: TableOptions = table.options
-        query = view?.query
         declaredPrimaryKeyName = table.schema.metadata[TableConstraints.primaryKeyNameKey]
         generatesValues = table.schema.fields.contains(where: \.hasGeneratedValues)
         declaresTypes = options.declaresTypes

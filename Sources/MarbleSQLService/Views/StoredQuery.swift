@@ -44,9 +44,14 @@ package struct StoredQuery {
             }
     }
 
-    /// The query as its client has written it, unless the sources have since got other names.
+    /// The query as its client has written it, unless changes of its sources have given that text another meaning.
     package static func shown(of view: MaterializedView, in catalog: SharedCatalog) -> String {
-        guard view.revision != nil,
+        func hasOtherColumns(_ source: ViewSource) -> Bool {
+            guard let original = source.original else { return false }
+            return original.names
+                != (try? catalog.outline(of: source.table))?.schema.fields.map(\.name)
+        }
+        guard view.revision != nil || view.sources.contains(where: hasOtherColumns),
             let stored = try? StoredQuery(
                 view, ViewProgram(view), objects: catalog.objects,
                 schema: { try catalog.outline(of: $0).schema })
@@ -68,9 +73,15 @@ package struct StoredQuery {
         let items = tables.compactMap { table -> (table: String, item: String)? in
             let name = objects.qualifiedName(ofStored: table.currentName)
             let qualified = "\(name.schema.sqlName).\(name.name.sqlName)"
-            if table.columns.contains(where: {
+            let lacksColumn = table.columns.contains {
                 $0.current?.name != $0.name && ($0.isUsed || use.mentions($0.name))
-            }) {
+            }
+            // An added column can hide an alias, or a column of another table.
+            let added = Set(table.currentSchema.fields.map(\.name)).subtracting(
+                table.columns.map(\.name))
+            if lacksColumn || added.contains(where: use.mentions)
+                || !table.hasSameColumns && use.readsUnnamedColumns
+            {
                 return (table.name, table.subquery(of: qualified))
             }
             return table.name == table.currentName ? nil : (table.name, qualified)
