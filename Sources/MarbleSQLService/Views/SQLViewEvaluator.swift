@@ -39,7 +39,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
 
     package func evaluate(_ refresh: ViewRefresh) async throws {
         do {
-            try await refresh.changes == nil ? build(refresh) : applyChanges(of: refresh)
+            try await refresh.changes == nil ? build(refresh) : advance(refresh)
             try await FrozenBuckets(of: refresh, sql: sql)?.maintain()
         } catch var error as FlightError {
             error.message =
@@ -64,6 +64,15 @@ package final class SQLViewEvaluator: ViewEvaluator {
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
         ).joined().compactMap { Int64($0 ?? "") }
         return times.first.map { CommitTime(microseconds: $0 + 1) }
+    }
+
+    private func advance(_ refresh: ViewRefresh) async throws {
+        do { try await applyChanges(of: refresh) } catch let error as FlightError {
+            guard let repair = try await RollupRepair(of: refresh, after: error, sql: sql) else {
+                throw error
+            }
+            try await repair.run { try await applyChanges(of: refresh) }
+        }
     }
 
     private func applyChanges(of refresh: ViewRefresh) async throws {

@@ -28,7 +28,8 @@ final class ViewBuildWorkspace: FrozenWorkspace {
         refresh.countScannedRows { [prefix] in log.examinedRowCount { !$0.hasPrefix(prefix) } }
     }
 
-    func store(_ query: String) async throws -> String {
+    /// The result of a query whose last column is a weight.
+    func rows(of query: String, from source: StatementSource) async throws -> WeightedRows {
         var rows: WeightedRows?
         try await read(query, from: source) { batch in
             if rows == nil { rows = try WeightedRows(schema: batch.schema, in: database) }
@@ -36,6 +37,11 @@ final class ViewBuildWorkspace: FrozenWorkspace {
         }
         try rows?.finish()
         guard let rows else { throw FlightError(.internal, "the SQL process returned no result") }
+        return rows
+    }
+
+    func store(_ query: String) async throws -> String {
+        let rows = try await rows(of: query, from: source)
         let name = "\(prefix)\(scratch.count)"
         scratch[name] = (rows, try rows.state(named: name))
         return name

@@ -25,7 +25,7 @@ package final class ViewRefresh: Sendable {
 
     package let view: MaterializedView
     /// By the names of the sources; nil if the view is computed from all rows.
-    package let changes: [String: WeightedRows]?
+    package var changes: [String: WeightedRows]? { sourceChanges.withLock { $0 } }
     /// The changes of the sources that `changes` lacks.
     package let appended: [String: AppendedRows]
     /// For a build with `freeze_after`: the table whose buckets stay, as far as they were frozen at a time.
@@ -36,6 +36,8 @@ package final class ViewRefresh: Sendable {
     package let times: (old: CommitTime, new: CommitTime)
     /// Nil unless the view has `freeze_after`.
     package let rollup: RollupWork?
+    private let sourceChanges: Mutex<[String: WeightedRows]?>
+    private let recordsChanges: Atomic<Bool> = Atomic(false)
     private let lateRange: Mutex<ClosedRange<Int64>?> = Mutex(nil)
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
@@ -52,7 +54,8 @@ package final class ViewRefresh: Sendable {
         transaction: DatabaseTransaction
     ) {
         (self.times, self.rollup) = (times, rollup)
-        (self.view, self.changes, self.history) = (view, changes, history)
+        (self.view, self.history) = (view, history)
+        sourceChanges = Mutex(changes)
         (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction
         transaction.isOnlyWriter = true
@@ -84,6 +87,17 @@ package final class ViewRefresh: Sendable {
 
     package func countScannedRows(by count: @escaping @Sendable () -> Int) {
         scannedRows.withLock { $0.append(count) }
+    }
+
+    /// Discards all writes, so that the evaluator can apply other changes to the same snapshot.
+    package func restart(with changes: [String: WeightedRows]) throws {
+        precondition(self.changes != nil, "a build has no changes")
+        sourceChanges.withLock { $0 = changes }
+        transaction.withLock {
+            $0 = DatabaseTransaction($0.database, snapshot: $0.snapshot)
+            $0.isOnlyWriter = true
+        }
+        if recordsChanges.load(ordering: .relaxed) { try recordChanges() }
     }
 
     package func empty(_ table: String) throws {
@@ -146,6 +160,7 @@ package final class ViewRefresh: Sendable {
             schema: ArrowSchema(fields + [ArrowField(WeightedRows.weightColumn, .int8)]),
             in: transaction.withLock { $0.database })
         recorded.withLock { $0 = rows }
+        recordsChanges.store(true, ordering: .relaxed)
     }
 
     private func record(_ rows: ArrowRecordBatch, weight: Int8, of table: Table) throws {
