@@ -85,7 +85,7 @@ struct AdminService: Sendable {
         var reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
         let text: ByteBuffer =
             switch kind {
-            case .tables: try await tables.listTables(reader, for: access)
+            case .tables: try await tables.listTables(&reader, for: access)
             case .createTable: try await tables.createTable(&reader)
             case .dropTable: try await tables.change(&reader, CatalogChange.drop)
             case .truncateTable: try await tables.change(&reader, CatalogChange.truncate)

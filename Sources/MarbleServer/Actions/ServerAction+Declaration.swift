@@ -21,7 +21,9 @@ extension ServerAction {
         switch self {
         case .tables:
             Declaration(
-                purpose: "Lists the tables with their columns and sizes.",
+                purpose: "Lists the tables with their columns and sizes.", body: #"{"usage"}"#,
+                details:
+                    "If `usage` is true, a table with views, sinks or retention also has its [`usage`](../formats/sources.md#usage-of-a-table)",
                 result:
                     #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "partition_by": [column] or null, "columns": [{"name", "type", "nullable"}]}]}`; a table with options also has `"options": {option: value}`"#
             )

@@ -15,12 +15,15 @@ struct TableActions: Sendable {
 
     private var database: Database { engine.node.database }
 
-    /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "options", "columns": [{"name", "type", "nullable"}]}]}`.
-    func listTables(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer
+    /// `tables`: `{"usage"}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "options", "usage", "columns": [{"name", "type", "nullable"}]}]}`.
+    func listTables(_ reader: inout JSONObjectReader, for access: TableAccess) async throws
+        -> ByteBuffer
     {
+        let includesUsage = try reader.bool("usage") ?? false
         try reader.finish()
         try await engine.node.barrier.linearize()
         let tables = await engine.reads.counts(of: access.readableTables)
+        let usages = includesUsage ? database.catalog.usages(at: .now) : [:]
         return JSONWriter.object { writer in
             writer.objects("tables", tables) { writer, counted in
                 let (table, uncounted) = counted
@@ -42,11 +45,23 @@ struct TableActions: Sendable {
                         }
                     }
                 }
+                if let usage = usages[table.name] { Self.write(usage, to: &writer) }
                 writer.objects("columns", table.schema.fields) { writer, field in
                     writer.member("name", field.name)
                     writer.member("type", "\(field.type)")
                     writer.member("nullable", field.nullable)
                 }
+            }
+        }
+    }
+
+    private static func write(_ usage: TableUsage, to writer: inout JSONWriter) {
+        writer.object("usage") { writer in
+            writer.member("view_columns", strings: usage.viewColumns.sorted())
+            writer.member("reader_names", strings: usage.readerNames.sorted())
+            writer.member("holds", strings: usage.holds.sorted())
+            if let cutoff = usage.expiryCutoff {
+                writer.member("expiry_cutoff_us", cutoff.microseconds)
             }
         }
     }

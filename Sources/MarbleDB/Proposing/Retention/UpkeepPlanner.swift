@@ -85,7 +85,9 @@ package struct UpkeepPlanner: Sendable {
             (expiryUptime, earlyExpiries) = (uptime, [])
         }
         guard let due = expiryUptime, due <= uptime else { return [] }
-        let tables: [Table] = retained.ids.compactMap { catalog.byID[$0] }
+        let tables: [Table] = retained.ids.compactMap { catalog.byID[$0] }.filter {
+            !ExpiryLease.isHeld(on: $0.name, in: catalog.positions, at: time)
+        }
         defer {
             expiryUptime = retained.ids.map {
                 checks[$0].map { $0.uptime + $0.retention.expiryInterval } ?? uptime

@@ -1,0 +1,35 @@
+/// How views, sinks and retention use a table. A source needs this before it alters the table or replaces its rows.
+package struct TableUsage: Sendable {
+    /// The columns that materialized views use.
+    package var viewColumns: Set<String> = []
+    /// The names that the table had when its direct views and sinks were defined.
+    package var readerNames: Set<String> = []
+    /// The IDs of the holds on the table, and on its views at any depth.
+    package var holds: Set<String> = []
+    /// The rows before this time are due to expire; nil without retention.
+    package var expiryCutoff: CommitTime?
+}
+
+extension SharedCatalog {
+    /// By the names of the tables. Those that nothing uses are omitted.
+    package func usages(at now: CommitTime) -> [String: TableUsage] {
+        let catalog = current
+        var usages: [String: TableUsage] = [:]
+        for source in catalog.views.all.flatMap(\.sources) {
+            usages[source.table, default: TableUsage()].viewColumns.formUnion(source.columns)
+            usages[source.table]?.readerNames.insert(source.original?.table ?? source.table)
+        }
+        for hold in catalog.holds.sorted where hold.loss == nil {
+            let upstream = catalog.views.owner(of: hold.table).map(catalog.views.dependencies)
+            for table in [hold.table] + (upstream ?? []) {
+                usages[table, default: TableUsage()].holds.insert(hold.id)
+            }
+            usages[hold.table]?.readerNames.insert(hold.originalTable)
+        }
+        for table in catalog.all {
+            guard let period = table.options.retention?.period else { continue }
+            usages[table.name, default: TableUsage()].expiryCutoff = now.rewound(by: period)
+        }
+        return usages
+    }
+}
