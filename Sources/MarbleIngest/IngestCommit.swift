@@ -38,6 +38,8 @@ package final class IngestCommit {
     package let target: IngestTarget
     /// The tables that have got writes since the last `finish`.
     package private(set) var writtenTables: Set<String> = []
+    /// Those of them that have got rows, and not only a truncation.
+    package private(set) var filledTables: Set<String> = []
     private let isSerializable: Bool
     private var message: Message = Message()
     /// Each waits for the one before it, and fails with it.
@@ -62,6 +64,7 @@ package final class IngestCommit {
     {
         guard rows.rowCount > 0 else { return }
         writtenTables.insert(table)
+        filledTables.insert(table)
         if operation == .deleteIdentical { try await target.begin(isSerializable: isSerializable) }
         for part in rows.parts(byteCountMax: Self.byteCountMax) {
             if message.byteCount > 0, message.byteCount + part.byteCount > Self.byteCountMax {
@@ -80,6 +83,7 @@ package final class IngestCommit {
         }
         try await send()
         writtenTables.insert(table)
+        filledTables.insert(table)
         let descriptor: FlightDescriptor = Self.ingestion(into: table, in: transaction)
         for part in rows.parts(byteCountMax: Self.byteCountMax) {
             try await wait(leaving: Self.queuedByteCountMax - part.byteCount)
@@ -112,6 +116,7 @@ package final class IngestCommit {
         try await wait()
         try await target.commit()
         writtenTables = []
+        filledTables = []
     }
 
     /// Finishes a commit that has needed no transaction, and returns its log index. It conflicts if a change other than an
@@ -121,6 +126,7 @@ package final class IngestCommit {
         precondition(target.transaction == nil, "a transaction can't have a condition")
         let body = try exchange(&message, with: Message()).body(transaction: nil)
         writtenTables = []
+        filledTables = []
         let json = try await send(body, if: condition)
         guard let answer: Answer = PositionJSON.value(of: String(buffer: json)) else {
             throw IngestError(

@@ -31,9 +31,10 @@ package struct TableDefinition: Decodable, Sendable {
     package let name: String
     package let key: [String]
     package let options: [String: String]?
+    let usage: TargetUsage?
 
     private enum CodingKeys: String, CodingKey {
-        case name, options
+        case name, options, usage
         case key = "primary_key"
     }
 }
@@ -53,6 +54,9 @@ package final class IngestTarget: Sendable {
 
     package var transaction: String? { openTransaction.withLock { $0 } }
 
+    /// The same node, for calls that must not be part of the open transaction.
+    package var outsideTransaction: IngestTarget { IngestTarget(client) }
+
     /// The read is linearizable.
     package func position(_ name: String) async throws -> StoredPosition {
         try await positions([name])[0]
@@ -71,9 +75,9 @@ package final class IngestTarget: Sendable {
         }
     }
 
-    /// The names of all positions that the caller may read.
-    package func positionNames() async throws -> [String] {
-        try await entries(ByteBuffer(string: "{}")).map(\.name)
+    /// The values of all positions that the caller may read, by name.
+    func positionValues() async throws -> [String: String] {
+        try await entries(ByteBuffer(string: "{}")).reduce(into: [:]) { $0[$1.name] = $1.value }
     }
 
     private func entries(_ request: ByteBuffer) async throws -> [PositionEntry] {
@@ -156,12 +160,25 @@ package final class IngestTarget: Sendable {
     /// Of all tables that the source may read.
     package func definitions() async throws -> [TableDefinition] {
         struct Answer: Decodable { var tables: [TableDefinition] }
-        let json: ByteBuffer = try await client.result(of: "tables", ByteBuffer())
+        var json: ByteBuffer
+        do {
+            json = try await client.result(
+                of: "tables", JSONWriter.object { $0.member("usage", true) })
+        } catch {
+            // Releases before 0.6.0 refuse the key.
+            guard error.code == .invalidArgument else { throw error }
+            json = try await client.result(of: "tables", ByteBuffer())
+        }
         return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).tables
     }
 
-    /// Whether a materialized view that the source may read uses a column.
+    package func usage(of table: String) async throws -> TargetUsage {
+        try await definitions().usage(of: table)
+    }
+
+    /// Whether a materialized view uses a column. Releases before 0.6.0 report only the views that the source may read.
     package func isUsedByView(_ column: String, of table: String) async throws -> Bool {
+        if try await usage(of: table).viewColumns.contains(column) { return true }
         struct Source: Decodable { var table: String, columns: [String] }
         struct View: Decodable { var sourceColumns: [Source]? }
         struct Answer: Decodable { var views: [View] }
@@ -191,10 +208,19 @@ package final class IngestTarget: Sendable {
         return batches
     }
 
+    /// The result of a query that returns one integer.
+    package func integer(_ sql: String) async throws -> Int64 {
+        guard case .int(let value)? = try await run(sql).first?.columns.first?.value(at: 0) else {
+            throw IngestError(
+                "a query returned no integer; check that --endpoint is a MarbleDB node")
+        }
+        return value
+    }
+
     /// Passes on the result of a query in batches, so that it need not fit in memory.
-    package func scan(_ sql: String, _ body: (ArrowRecordBatch) -> Void) async throws {
+    package func scan(_ sql: String, _ body: (ArrowRecordBatch) throws -> Void) async throws {
         let ticket = try ReadRequest.sql(sql, transaction: transaction).ticket()
-        for try await batch in try await client.doGet(ticket).batches { body(batch) }
+        for try await batch in try await client.doGet(ticket).batches { try body(batch) }
     }
 
     package func begin(isSerializable: Bool = false) async throws {

@@ -9,7 +9,7 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     /// Something that needs attention while the source continues.
     package struct Problem: Codable, Sendable, Hashable {
         package enum Kind: String, Codable, Sendable, CaseIterable {
-            /// A table is not followed.
+            /// A table is not followed, or its views and sinks read the table that it has replaced.
             case stoppedTable = "stopped_table"
             /// A lock or an open transaction upstream delays a copy.
             case waiting
@@ -36,6 +36,17 @@ package struct SourceStatus: Codable, Sendable, Equatable {
         }
     }
 
+    /// Where a sink delivers the changes of its hold.
+    package struct Outflow: Codable, Sendable, Equatable {
+        let destination: ExternalID
+        let hold: String
+
+        package init(destination: ExternalID, hold: String) {
+            self.destination = destination
+            self.hold = hold
+        }
+    }
+
     /// `postgres`, `kafka` or `iceberg`.
     package var kind: String
     package var state: State
@@ -57,6 +68,8 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     package var problems: [Problem]?
     /// The number of problems by kind. Only a stored status has it, because its list can be incomplete.
     var problemCounts: [String: Int]?
+    /// Only a sink has it, once it has identified its destination.
+    package var outflow: Outflow?
     /// Since 1970, by the command's clock.
     package var reportedMilliseconds: Int64 = 0
 

@@ -76,6 +76,9 @@ package final class KafkaSource: IngestSource {
                 "topic \"\(options.topic)\" doesn't exist; check --topic, or create it",
                 isTransient: stored != nil)
         }
+        let conflicts = ConnectorConflicts(
+            options: options, cluster: topic.cluster, isNew: stored == nil)
+        try await conflicts.check(in: target, progress: progress)
         let tables: TargetTables = TargetTables(target: target, options: options)
         try await tables.check(mustExist: stored?.hasTable ?? false)
         let payloads = PayloadDecoder(options, properties: properties)
@@ -105,7 +108,7 @@ package final class KafkaSource: IngestSource {
         do {
             try await pump(
                 consumer, TopicMonitor(consumer, ends: topic.ends), writer, target, progress,
-                resuming: stored)
+                resuming: stored, conflicts: conflicts)
         } catch let stop as RejectionStop {
             try await stop.finish(tables, consumer, progress)
         } catch {
@@ -198,12 +201,14 @@ package final class KafkaSource: IngestSource {
     /// Returns if the number of partitions changes.
     private func pump(
         _ consumer: KafkaConsumer, _ monitor: TopicMonitor, _ writer: BatchWriter,
-        _ target: IngestTarget, _ progress: SourceProgress, resuming stored: KafkaCheckpoint?
+        _ target: IngestTarget, _ progress: SourceProgress, resuming stored: KafkaCheckpoint?,
+        conflicts: ConnectorConflicts
     ) async throws {
         var (read, surveyed): (KafkaCheckpoint, ContinuousClock.Instant) = (writer.checkpoint, .now)
         var batch: MessageBatch = MessageBatch()
         var linker = TombstoneLinker()
         var verification = TopicVerification(resuming: stored)
+        let watchEnd = surveyed + ConnectorConflicts.watchTime
         while let ends = try monitor.ends() {
             // Once its queue is full, librdkafka pauses for up to a second, unless a request wakes its threads.
             if batch.isFull { monitor.refresh() }
@@ -225,6 +230,9 @@ package final class KafkaSource: IngestSource {
                 try await writer.settle()
                 guard try await target.position(options.positionName).value == writer.position.value
                 else { throw Overtaken() }
+                if conflicts.isNew, surveyed < watchEnd {
+                    try await conflicts.check(in: target, progress: progress)
+                }
             }
             let backlog: UInt64 = writer.checkpoint.backlog(ends: ends)
             let age: Double? = (writer.lastTimestamp ?? batch.messages.first?.timestamp).map {

@@ -91,6 +91,7 @@ package final class Sink: IngestSource {
     ) async throws {
         let stored = writer.checkpoint
         let hold = try await hold(holds, stored: stored)
+        try await LoopGuard.check(writer, hold: hold, in: holds.cluster, progress: progress)
         memory.withLock { if stored != nil, stored == $0.offeredCopy { $0.recopies = false } }
         progress.update { $0.position = stored.map { "\($0.index)" } }
         do {

@@ -21,6 +21,9 @@ package protocol SinkWriter: AnyObject {
     /// What the destination had stored when the writer connected.
     var checkpoint: SinkCheckpoint? { get }
 
+    /// Nil if the destination doesn't exist yet, or doesn't reveal its identity.
+    func destinationID() async throws -> ExternalID?
+
     /// Checks the columns and the key, outside a transaction. Unless `start` resumes, the next transaction is the snapshot.
     func prepare(_ layout: SinkLayout, from start: SinkStart) async throws -> SinkReadiness
 

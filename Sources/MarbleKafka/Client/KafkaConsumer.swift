@@ -74,11 +74,7 @@ final class KafkaConsumer: @unchecked Sendable {
     }
 
     func clusterID() -> String? {
-        guard let text = library.pointee.clusterid(client, Self.timeoutMilliseconds) else {
-            return nil
-        }
-        defer { library.pointee.mem_free(client, text) }
-        return String(cString: text)
+        KafkaHandle.clusterID(of: client, timeoutMilliseconds: Self.timeoutMilliseconds)
     }
 
     /// For each partition, the first offset at or after a time in milliseconds; negative if there is none.

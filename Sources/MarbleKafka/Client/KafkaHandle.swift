@@ -48,4 +48,10 @@ enum KafkaHandle: Int32 {
         return client
     }
 
+    /// Blocks. Nil if the brokers report no ID.
+    static func clusterID(of client: OpaquePointer, timeoutMilliseconds: Int32) -> String? {
+        guard let text = library.pointee.clusterid(client, timeoutMilliseconds) else { return nil }
+        defer { library.pointee.mem_free(client, text) }
+        return String(cString: text)
+    }
 }

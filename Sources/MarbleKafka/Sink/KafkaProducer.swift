@@ -69,6 +69,10 @@ final class KafkaProducer: @unchecked Sendable {
         transactionMilliseconds = timeout
     }
 
+    func clusterID() -> String? {
+        KafkaHandle.clusterID(of: client, timeoutMilliseconds: Self.callMilliseconds)
+    }
+
     deinit {
         for topic in topics.values { library.pointee.topic_destroy(topic) }
         library.pointee.destroy(client)

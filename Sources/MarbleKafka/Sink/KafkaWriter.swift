@@ -50,6 +50,12 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         }
     }
 
+    func destinationID() async throws -> ExternalID? {
+        try await run { [self] in
+            producer.clusterID().map { ExternalID(kafka: $0, topic: options.topic) }
+        }
+    }
+
     func removeProgress() async throws {
         try await run { [self] in
             guard try progress.acquire(creates: false) != nil else { return }

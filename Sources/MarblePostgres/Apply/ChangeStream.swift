@@ -19,6 +19,8 @@ struct ChangeStream {
         var copied: (tables: Set<UInt32>, visible: Visibility)?
         /// Where the stream ends. Up to there, it skips unknown tables, which have since left the publication.
         var end: LSN?
+        /// Receives each message of any table, with the ID of its transaction.
+        var observer: Observer?
     }
 
     /// What the stream has read.
@@ -29,6 +31,7 @@ struct ChangeStream {
         var ignored: Set<UInt32> = []
     }
 
+    typealias Observer = (ReplicationMessage, UInt32) -> Void
     typealias Sink = (UInt32, TargetTable, TableChanges.Net) async throws -> Void
 
     /// All transactions before it have been read.
@@ -44,6 +47,7 @@ struct ChangeStream {
     private let ignored: Set<UInt32>
     private let copied: (tables: Set<UInt32>, visible: Visibility)?
     private let end: LSN?
+    private let observer: Observer?
     private var tally: Tally = Tally()
     private var transaction: UInt32 = 0
     private var messages: PostgresConnection.Messages = PostgresConnection.Messages()
@@ -70,6 +74,7 @@ struct ChangeStream {
         (tables, ignored, copied, end) = (
             selection.tables, selection.ignored, selection.copied, selection.end
         )
+        observer = selection.observer
         try await connection.run(
             "START_REPLICATION SLOT \(slot.identifier) LOGICAL \(start) (proto_version '1', publication_names \(publication.identifier.literal))"
         )
@@ -113,6 +118,7 @@ struct ChangeStream {
             nextMessage += 1
             let message: ReplicationMessage = try ReplicationMessage(messages.bytes[range])
             let isMoved: Bool = try take(message)
+            observer?(message, transaction)
             buffered.byteCount += range.count
             if case .commit = message, age < Self.batchTimeMax {
                 deadline = min(deadline, .now + Self.gatheringTime)

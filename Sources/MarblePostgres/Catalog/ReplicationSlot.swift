@@ -76,6 +76,11 @@ struct ReplicationSlot {
         try await replication.run("ALTER_REPLICATION_SLOT \(name.identifier) (FAILOVER true)")
     }
 
+    func isActive() async throws -> Bool {
+        try await control.run(
+            "SELECT active FROM pg_replication_slots WHERE slot_name = \(name.literal)") == [["t"]]
+    }
+
     func drop() async throws {
         guard try await state() != nil else { return }
         try await control.run("SELECT pg_drop_replication_slot(\(name.literal))")

@@ -21,6 +21,8 @@ struct TargetTable: Equatable, Sendable {
     let key: [Int]
     private let schema: ArrowSchema
     let options: [String: String]
+    /// The columns that materialized views use.
+    private(set) var viewColumns: Set<String> = []
 
     init(_ name: TableName, schema: ArrowSchema, key: [String], options: [String: String] = [:]) {
         (self.name, self.schema, fields, types) = (
@@ -42,6 +44,7 @@ struct TargetTable: Equatable, Sendable {
         self.init(
             name, schema: schema, key: definition.key,
             options: definition.options ?? [:])
+        viewColumns = definitions.usage(of: stored).viewColumns
     }
 
     func position(of column: String) -> Int? { schema.index(of: column) }

@@ -15,6 +15,10 @@ struct Upstream: Decodable, Sendable {
     /// Nil if the publication doesn't exist.
     var publishesAll: Bool?
 
+    /// Selects `identity` from `pg_control_system()`.
+    static let identityColumn: String =
+        "concat(system_identifier, '/', (SELECT oid FROM pg_database WHERE datname = current_database())) AS identity"
+
     init(_ connection: PostgresConnection, publication: String) async throws {
         guard connection.version >= 130_000 else {
             throw IngestError(
@@ -23,7 +27,7 @@ struct Upstream: Decodable, Sendable {
         }
         self = try await connection.row(
             of: """
-                SELECT concat(system_identifier, '/', (SELECT oid FROM pg_database WHERE datname = current_database())) AS identity,
+                SELECT \(Self.identityColumn),
                   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END AS "end",
                   pg_is_in_recovery() AS "isStandby", current_user AS "user", current_setting('wal_level') = 'logical' AS "isLogical",
                   EXISTS (SELECT FROM pg_roles WHERE rolname = current_user AND (rolsuper OR rolreplication)

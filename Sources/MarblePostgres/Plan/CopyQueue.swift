@@ -87,7 +87,7 @@ struct CopyQueue {
 
     /// Why each of a plan's targets isn't followed.
     func problems(in plan: TablePlan, at now: ContinuousClock.Instant) -> [SourceStatus.Problem] {
-        let published: [SourceStatus.Problem] = plan.entries.compactMap { entry in
+        let published: [SourceStatus.Problem] = plan.wanted.compactMap { entry in
             if let message = entry.obstacle ?? stops[entry.table.oid]?.message {
                 return .init(.stoppedTable, table: entry.label, message)
             }
@@ -99,7 +99,7 @@ struct CopyQueue {
                 "the copy of \(entry.table.sql) waits for \(lock.blocksReads ? "a lock" : "an open transaction") of \(TableLock.holder(lock.process)); the table keeps its earlier rows until that transaction ends"
             )
         }
-        return published
+        return published + plan.swaps.map(\.problem)
             + plan.departed.map {
                 let cause =
                     $0.oid == 0

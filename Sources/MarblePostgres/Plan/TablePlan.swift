@@ -11,7 +11,13 @@ struct TablePlan {
         var continuity: TableShape.Continuity = .broken
         /// Whether `name` is the target of another published table.
         var isNameTaken: Bool = false
+        /// Whether the obstacle needs no remedy, because the table only mirrors one that doesn't belong to the source.
+        var isSkipped: Bool = false
 
+        /// Whether the source has created its target, or written rows to it.
+        var ownsTarget: Bool {
+            record != nil && record?.isBorrowed == nil && record?.leftIndex == nil
+        }
         /// The name in reports, which must not blame another table's target.
         var label: String { isNameTaken ? table.sql : name.stored }
         var needsCopy: Bool { obstacle == nil && continuity == .broken }
@@ -22,6 +28,8 @@ struct TablePlan {
     private(set) var departed: [TableRecord] = []
     /// Whether the stream can continue as it is for all followed tables.
     private(set) var isSettled: Bool = true
+    /// The targets whose views or sinks may be meant for another table.
+    var swaps: [TableSwap] = []
 
     /// A target stays with its name as long as a table has that name, so views survive a migration that swaps in a new table.
     init(
@@ -68,6 +76,28 @@ struct TablePlan {
         }
     }
 
+    /// Takes out a table whose rows come from its own target.
+    ///
+    /// - Parameter releasesTarget: whether the source gives up even a target that it owns, instead of reporting it as stopped.
+    mutating func exclude(_ delivered: SinkTargets.Target, releasesTarget: Bool) {
+        guard let place = entries.firstIndex(where: { $0.table.oid == delivered.oid }) else {
+            return
+        }
+        var entry = entries[place]
+        if entry.record?.isFollowed == true { isSettled = false }
+        entry.isSkipped = releasesTarget || !entry.ownsTarget
+        entry.continuity = .broken
+        entry.record = entry.isSkipped ? nil : entry.record?.unfollowed
+        entry.obstacle =
+            "\(entry.table.sql) is not followed, because sink \"\(delivered.sink)\" fills it with rows that come from table \(entry.name.sql), which would form a loop"
+            + (entry.isSkipped
+                ? ""
+                : "; to keep that table's rows, run the source once with --recopy, or to replace them, remove the sink with --remove")
+        entries[place] = entry
+    }
+
+    /// The entries that should have a target.
+    var wanted: [Entry] { entries.filter { !$0.isSkipped } }
     var tables: [PublishedTable] { entries.map(\.table) }
     var followed: [Entry] { entries.filter { $0.continuity != .broken } }
 

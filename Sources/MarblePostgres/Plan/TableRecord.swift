@@ -10,6 +10,21 @@ struct TableRecord: Codable, Equatable, Sendable {
         var type: String?
     }
 
+    /// A name that the target had while views or sinks read it.
+    struct FormerName: Codable, Equatable, Sendable {
+        var name: TableName
+        /// `TargetUsage.readerNames` at the time of the rename.
+        var readerNames: [String]
+    }
+
+    /// The upstream table that the target last followed, and the checkpoint at which that ended.
+    struct Interruption: Codable, Equatable, Sendable {
+        var oid: UInt32
+        var membership: String
+        var lsn: LSN
+        var microseconds: Int64?
+    }
+
     var name: TableName
     var oid: UInt32
     /// The upstream definition at the source's position; nil if the table isn't followed.
@@ -18,6 +33,14 @@ struct TableRecord: Codable, Equatable, Sendable {
     var bindings: [Binding]?
     /// It is stored before a rename, so that the target is found after a crash.
     var nextName: TableName?
+    /// The oldest first.
+    var formerNames: [FormerName]?
+    /// True while the source has written no row to a table that it didn't create. Any rows then belong to another client.
+    var isBorrowed: Bool?
+    /// The log index at which the upstream table had left the publication. Later changes belong to another client.
+    var leftIndex: UInt64?
+    /// Nil while the table is followed, and before its first copy.
+    var interruption: Interruption?
 
     // Release 0.4.0 stored these instead of the shape. Only `EarlierRecord` interprets them.
     var columns: Digest?
@@ -30,14 +53,47 @@ struct TableRecord: Codable, Equatable, Sendable {
 
     /// The record of a table that keeps its rows until it is copied.
     var unfollowed: TableRecord {
-        TableRecord(name: name, oid: oid, bindings: bindings, nextName: nextName)
+        TableRecord(
+            name: name, oid: oid, bindings: bindings, nextName: nextName, formerNames: formerNames,
+            isBorrowed: isBorrowed, leftIndex: leftIndex, interruption: interruption)
     }
 
     /// Passes the target on to an upstream table. Another table's columns are matched by name.
     func assigned(to other: UInt32) -> TableRecord {
         guard other != oid else { return self }
-        return TableRecord(
-            name: name, oid: other,
-            bindings: bindings?.map { Binding(name: $0.name, number: 0, type: $0.type) })
+        var record = unfollowed
+        record.oid = other
+        record.bindings = bindings?.map { Binding(name: $0.name, number: 0, type: $0.type) }
+        record.nextName = nil
+        return record
+    }
+
+    /// The record after its target was renamed.
+    func renamed(to new: TableName, readerNames: Set<String>) -> TableRecord {
+        var names = formerNames ?? []
+        if let place = names.firstIndex(where: { $0.name == new }) {
+            names.removeSubrange(place...)
+        } else {
+            names.append(FormerName(name: name, readerNames: readerNames.sorted()))
+        }
+        var record = self
+        record.name = new
+        record.nextName = nil
+        record.formerNames = names.filter { !readerNames.isDisjoint(with: $0.readerNames) }
+        return record
+    }
+
+    /// Adds the renames within the schema that release 0.5.0 followed without recording them.
+    func recoveringFormerNames(from readerNames: Set<String>) -> TableRecord {
+        let prefix = TableName(schema: name.schema, table: "").stored
+        let earlier = readerNames.filter { $0 != name.stored && $0.hasPrefix(prefix) }
+        guard formerNames == nil, !earlier.isEmpty else { return self }
+        var record = self
+        record.formerNames = earlier.sorted().map {
+            FormerName(
+                name: TableName(schema: name.schema, table: String($0.dropFirst(prefix.count))),
+                readerNames: [$0])
+        }
+        return record
     }
 }

@@ -7,6 +7,8 @@ struct TargetChange {
         var objection: String?
         /// The column whose change the attempt enables by dropping a key or an index, in vain if a view uses the column.
         var freedColumn: String?
+        /// Whether views usually follow the change of that column, so that only a refusal shows the attempt to be in vain.
+        var isWidening: Bool = false
         var droppedIndexes: [String] = []
         var statements: [String] = []
         /// The record after the attempt.
@@ -59,7 +61,10 @@ struct TargetChange {
 
     /// Nil once the target matches.
     var next: Difference? {
-        for find in [localChange, removal, keyRemoval, conversion, rename, addition, keyAddition] {
+        for find in [
+            localChange, changeUnderViews, removal, keyRemoval, conversion, rename, addition,
+            keyAddition,
+        ] {
             if let difference = find() { return difference }
         }
         return nil
@@ -76,6 +81,40 @@ struct TargetChange {
                 cause: "column \($0.name.identifier) exists only in MarbleDB", remedy: drop($0.name)
             )
         }
+    }
+
+    /// The changes that a view may refuse come first, and the least promising of them before the others. A refusal then
+    /// leaves the rest of the target as it was.
+    private func changeUnderViews() -> Difference? {
+        let used = bindings.filter { target.viewColumns.contains($0.name) }
+        for binding in used {
+            guard let own = column(binding) else {
+                let successor = table.columns.first { $0.name == binding.name }
+                if let successor, viewsMayFollow(binding, becoming: successor) { continue }
+                return Difference(
+                    cause:
+                        "column \(binding.name.identifier) was dropped there, or isn't published",
+                    attempts: [
+                        Attempt(
+                            statements: [drop(binding.name)],
+                            record: changing { $0.removeAll { $0 == binding } }),
+                        // A key or an index may have caused the first refusal. This one reports the view.
+                        Attempt(freedColumn: binding.name, record: record),
+                    ], remedy: drop(binding.name))
+            }
+            if !viewsMayFollow(binding, becoming: own) { return conversion(of: [binding]) }
+        }
+        return conversion(of: used)
+    }
+
+    private func viewsMayFollow(
+        _ binding: TableRecord.Binding, becoming column: PublishedTable.Column
+    ) -> Bool {
+        guard let position = target.position(of: binding.name), let old = target.types[position]
+        else { return false }
+        let new = table.type(of: column)
+        return new.mayWiden(old) || Self.can(old, store: column, as: new)
+            || Self.widened(old, for: column, as: new) != nil
     }
 
     private func removal() -> Difference? {
@@ -123,8 +162,11 @@ struct TargetChange {
                 ? truncation : tableRemoval)
     }
 
-    private func conversion() -> Difference? {
-        for (place, binding) in bindings.enumerated() {
+    private func conversion() -> Difference? { conversion(of: bindings) }
+
+    private func conversion(of chosen: [TableRecord.Binding]) -> Difference? {
+        let names = Set(chosen.map(\.name))
+        for (place, binding) in bindings.enumerated() where names.contains(binding.name) {
             guard let column = column(binding), let position = target.position(of: binding.name)
             else { continue }
             let (old, new, name) = (
@@ -154,16 +196,11 @@ struct TargetChange {
                     ? droppingKey
                     : Attempt(statements: ["\(statement) USING \(cast)"], record: plain.record)
                 copying.objection = plain.objection
-                if keyNames.contains(binding.name), !new.includes(old) {
+                if keyNames.contains(binding.name) {
                     copying.freedColumn = binding.name
+                    copying.isWidening = new.includes(old)
                 }
-                // A view permits only a wider number, which excludes text, the usual type of an unbounded `numeric`.
-                let wide =
-                    new == .varchar
-                    ? .decimal(precision: 38, scale: 9) : canStay ? nil : new.union(old)
-                if let wide, !new.includes(old), wide.includes(old),
-                    Self.can(wide, store: column, as: new)
-                {
+                if new == .varchar || !canStay, let wide = Self.widened(old, for: column, as: new) {
                     attempts.insert(
                         Attempt(
                             statements: [alter("ALTER COLUMN \(name) TYPE \(wide.sql)")],
@@ -272,6 +309,17 @@ struct TargetChange {
         }
         return type == .varchar || type == .timestamp && usual == .timestamptz
             || type?.includes(usual) == true
+    }
+
+    /// A number that holds both the old and the new values, if the usual type doesn't. A view permits only a wider number, which
+    /// excludes text, the usual type of an unbounded `numeric`.
+    private static func widened(
+        _ old: ValueType, for column: PublishedTable.Column, as new: ValueType
+    ) -> ValueType? {
+        let wide = new == .varchar ? .decimal(precision: 38, scale: 9) : new.union(old)
+        guard let wide, !new.includes(old), wide.includes(old), can(wide, store: column, as: new)
+        else { return nil }
+        return wide
     }
 
     private static func interimName(_ number: Int) -> String { "marble_column_\(number)" }

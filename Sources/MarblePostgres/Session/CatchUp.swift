@@ -22,7 +22,21 @@ struct CatchUp {
 
     /// - Parameter note: receives what the stream reads.
     func run(note: (ChangeStream.Tally) -> Void) async throws {
-        let (position, visible, migrations) = try await copy()
+        let copied = Set(copies.map(\.name))
+        let records = try await ExpiringCopies.records(in: ledger).filter {
+            copied.contains($0.name)
+        }
+        try await ExpiryPause(of: records.map(\.name.stored), in: ledger.cluster).during {
+            let expiring = try await ExpiringCopies(
+                records, of: plan, targets: targets, ledger: ledger)
+            try await run(expiring, note: note)
+            expiring.report()
+        }
+    }
+
+    private func run(_ expiring: ExpiringCopies, note: (ChangeStream.Tally) -> Void) async throws {
+        let began = ContinuousClock.now
+        let (position, visible, migrations) = try await copy(expiring)
         if let start = ledger.checkpoint.lsn, start < position {
             var selection = ChangeStream.Selection(
                 tables: leaving, copied: (Set(copies.map(\.table.oid)), visible), end: position)
@@ -41,8 +55,9 @@ struct CatchUp {
         }
         let shapes = Dictionary(entries.map { ($0.name, TableShape($0.table)) }) { first, _ in first
         }
+        try await expiring.checkNoExpiry()
         try await ledger.finish(
-            writer.commit, at: max(position, ledger.checkpoint.lsn ?? position),
+            writer.commit, at: max(position, ledger.checkpoint.lsn ?? position), age: .now - began,
             records: ledger.records.map {
                 var record = $0.unfollowed
                 record.shape = shapes[record.name]
@@ -68,7 +83,9 @@ struct CatchUp {
     }
 
     /// Chooses the position, and adds the copies to the commit. Its locks upstream end when it returns.
-    private func copy() async throws -> (LSN, Visibility, migrations: [TableLock]) {
+    private func copy(_ expiring: ExpiringCopies) async throws -> (
+        LSN, Visibility, migrations: [TableLock]
+    ) {
         let isFirst = ledger.checkpoint.lsn == nil
         guard isFirst || !copies.isEmpty else {
             return try await (link.endOfLog(), .all, validate())
@@ -98,10 +115,13 @@ struct CatchUp {
             }
         }
         let migrations = try await validate()
+        try await expiring.readInserts(before: snapshot, through: link) {
+            try await giveWay(snapshot)
+        }
         for entry in copies {
             guard let target = targets[entry.table.oid] else { continue }
             try await TableFailure.attributing(to: entry) {
-                try await copy(entry.table, from: snapshot, to: target)
+                try await copy(entry.table, from: snapshot, to: target, expiring)
             }
         }
         if isFirst, let slot = snapshot.slot { try await link.slot.create(copying: slot) }
@@ -135,7 +155,10 @@ struct CatchUp {
         return migrations
     }
 
-    private func copy(_ table: PublishedTable, from snapshot: Snapshot, to target: TargetTable)
+    private func copy(
+        _ table: PublishedTable, from snapshot: Snapshot, to target: TargetTable,
+        _ expiring: ExpiringCopies
+    )
         async throws
     {
         let (estimate, progress) = (
@@ -145,7 +168,8 @@ struct CatchUp {
         writer.commit.truncate(target.name.stored)
         try await snapshot.read(table, as: target) { rows in
             try await giveWay(snapshot)
-            try await writer.commit.load(rows, into: target.name.stored)
+            try await writer.commit.load(
+                expiring.filter(rows, of: table.oid), into: target.name.stored)
             rowCount += rows.rowCount
             progress.update { $0.rows += UInt64(rows.rowCount) }
             guard .now - logged >= Self.logInterval else { return }

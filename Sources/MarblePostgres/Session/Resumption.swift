@@ -1,6 +1,6 @@
 internal import MarbleIngest
 
-/// Checks that a stored state can continue on the connected server, and converts one of release 0.4.0.
+/// Checks that a stored state can continue on the connected server, and converts one of an earlier release.
 struct Resumption {
     let link: UpstreamLink
     let ledger: SourceLedger
@@ -41,7 +41,6 @@ struct Resumption {
         _ records: [TableRecord], for tables: [PublishedTable], link: UpstreamLink,
         cluster: IngestTarget
     ) async throws -> [TableRecord] {
-        guard records.contains(where: { $0.columns != nil }) else { return records }
         let definitions = try await cluster.definitions()
         var upgraded = records
         for (place, record) in records.enumerated() where record.columns != nil {
@@ -53,6 +52,8 @@ struct Resumption {
                 record, of: table, filter: PublicationCatalog.filter(of: table, on: link.control),
                 in: target)
         }
-        return upgraded
+        return upgraded.map {
+            $0.recoveringFormerNames(from: definitions.usage(of: $0.name.stored).readerNames)
+        }
     }
 }

@@ -1,3 +1,4 @@
+internal import Foundation
 internal import MarbleIngest
 
 /// Commits the progress of an active source, on the condition that no other client has changed a followed table.
@@ -19,15 +20,27 @@ final class SourceLedger {
         try await state.otherOwner(of: table)
     }
 
+    /// It ignores the open transaction.
+    func hasRows(_ table: TableName) async throws -> Bool {
+        try await !cluster.outsideTransaction.run("SELECT 1 FROM \(table.sql) LIMIT 1").isEmpty
+    }
+
     func begin() -> IngestCommit { IngestCommit(cluster, isSerializable: true) }
 
-    /// - Parameter altered: a target that the source itself has just changed.
+    /// - Parameters:
+    ///   - age: how long ago PostgreSQL wrote the position.
+    ///   - altered: a target that the source itself has just changed.
     func finish(
-        _ commit: IngestCommit, at position: LSN? = nil, records: [TableRecord]? = nil,
+        _ commit: IngestCommit, at position: LSN? = nil, age: Duration = .zero,
+        records: [TableRecord]? = nil,
         altered: TableName? = nil
     ) async throws {
         var next = checkpoint
         next.lsn = position ?? next.lsn
+        if next.lsn != checkpoint.lsn {
+            next.microseconds = Int64(
+                exactly: ((Date().timeIntervalSince1970 - age / .seconds(1)) * 1e6).rounded())
+        }
         if position != nil, records != nil || !commit.writtenTables.isEmpty {
             next.lastChange = position
         }
@@ -37,9 +50,17 @@ final class SourceLedger {
         if let records {
             guarded = guarded.filter(Set(records.filter(\.isFollowed).map(\.name)).contains)
         }
+        // The copy of a borrowed table must not replace rows that have arrived since it began.
+        for record in self.records
+        where record.isBorrowed == true && !record.isFollowed
+            && commit.writtenTables.contains(record.name.stored)
+        {
+            guard try await !hasRows(record.name) else { throw OutdatedPlan() }
+            if expiring[record.name.stored] == nil { guarded.append(record.name) }
+        }
         let (index, written) = (state.index, commit.writtenTables)
         let isTransaction = cluster.transaction != nil
-        try await state.store(next, records: records, in: commit) {
+        try await state.store(next, records: owning(commit.filledTables, in: records), in: commit) {
             let condition = UnchangedTables(guarded.map(\.stored), since: index)
             guard isTransaction else { return try await commit.finish(if: condition) }
             try await finishTransaction(
@@ -65,6 +86,16 @@ final class SourceLedger {
             }
         }
         if try await unfollow(changed: changed) { throw OutdatedPlan() }
+    }
+
+    /// The source owns a borrowed table from its first row on. Nil stands for the stored records.
+    private func owning(_ filled: Set<String>, in records: [TableRecord]?) -> [TableRecord]? {
+        var all = records ?? self.records
+        let places = all.indices.filter {
+            all[$0].isBorrowed == true && filled.contains(all[$0].name.stored)
+        }
+        for place in places { all[place].isBorrowed = nil }
+        return places.isEmpty ? records : all
     }
 
     /// A transaction can't have a condition. A separate test covers the time before its snapshot, and serializable reads the rest.
@@ -95,6 +126,16 @@ final class SourceLedger {
         let place = records.firstIndex { $0.name == altered ?? record.name }
         if let place { records[place] = record } else { records.append(record) }
         try await finish(begin(), records: records, altered: altered)
+    }
+
+    /// Records from when on the changes of some targets are no longer the source's.
+    func noteLeaving(of departed: [TableRecord]) async throws {
+        var records = records
+        let names = Set(departed.map(\.name))
+        for place in records.indices where names.contains(records[place].name) {
+            records[place].leftIndex = records[place].leftIndex ?? state.index
+        }
+        try await store(records)
     }
 
     func unfollow(where isMeant: (TableRecord) -> Bool) async throws {

@@ -39,6 +39,7 @@ final class SourceSession {
         while true {
             do {
                 let plan = try await survey()
+                if try await completeSwap(in: plan) { continue }
                 try await updateQueue(for: plan)
                 if let lsn = ledger.checkpoint.lsn, !needsCatchUp, plan.isSettled,
                     !hasNewCopies(plan)
@@ -58,9 +59,13 @@ final class SourceSession {
     // MARK: Planning
 
     private func survey() async throws -> TablePlan {
-        let (plan, end) = try await link.survey(ledger.records, schema: ledger.checkpoint.schema)
+        let (draft, end) = try await link.survey(ledger.records, schema: ledger.checkpoint.schema)
+        let plan = try await PlanReview(
+            control: link.control, cluster: ledger.cluster, checkpoint: ledger.checkpoint
+        ).reviewed(draft, records: ledger.records)
+        plan.entries.filter(\.isSkipped).compactMap(\.obstacle).forEach(progress.notice)
         let publication = ledger.checkpoint.publication
-        for table in plan.tables {
+        for table in plan.wanted.map(\.table) {
             Prerequisites.notices(about: table, publication: publication).forEach(progress.notice)
         }
         if plan.entries.isEmpty {
@@ -70,6 +75,14 @@ final class SourceSession {
             $0.backlog = ledger.checkpoint.lsn.map { max(end, $0).offset - $0.offset }
         }
         return plan
+    }
+
+    /// Returns whether a target has got its former name back. The next plan then passes it on to the table with that name.
+    private func completeSwap(in plan: TablePlan) async throws -> Bool {
+        for swap in plan.swaps where swap.isCertain {
+            if try await TargetEditor(ledger).restoreName(after: swap) { return true }
+        }
+        return false
     }
 
     private func updateQueue(for plan: TablePlan) async throws {
@@ -98,6 +111,7 @@ final class SourceSession {
 
     /// Returns once the tables must catch up with the catalog.
     private func follow(_ plan: TablePlan, from start: LSN) async throws {
+        try await ledger.noteLeaving(of: plan.departed)
         let writer = BatchWriter(commit: ledger.begin(), isolatesTables: false)
         var selection = ChangeStream.Selection(ignored: Set(plan.tables.map(\.oid)))
         let editor = try await TargetEditor(ledger)
@@ -111,7 +125,7 @@ final class SourceSession {
         var watch = try await CatalogWatch(plan.followed.map(\.table), on: link.control)
         var stream = try await link.stream(from: start, selection, sink: writer.write)
         if progress.status.state != .following,
-            plan.followed.count == plan.entries.count || progress.status.state == .retrying
+            plan.followed.count == plan.wanted.count || progress.status.state == .retrying
         {
             progress.log(
                 "following publication \(ledger.checkpoint.publication.identifier) from \(start)")
@@ -132,7 +146,9 @@ final class SourceSession {
             // Only a committed position is confirmed, so a slot that is ahead always means missing changes.
             if hasChanges || stream.needsReply || now >= nextPoll {
                 if stream.position != ledger.checkpoint.lsn || now >= nextPoll {
-                    try await ledger.finish(writer.commit, at: stream.position)
+                    try await ledger.finish(
+                        writer.commit, at: stream.position,
+                        age: tally.transactions.isEmpty ? .zero : stream.age)
                 }
                 try await stream.confirm(stream.position)
             }
@@ -156,6 +172,7 @@ final class SourceSession {
         let plan = try await survey()
         guard plan.isSettled else { return false }
         try await ledger.store(plan.records)
+        try await ledger.noteLeaving(of: plan.departed)
         let stopped = plan.entries.filter { queue.isStopped($0.table.oid) }
         guard !stopped.isEmpty || !plan.departed.isEmpty else {
             try await updateQueue(for: plan)
@@ -163,7 +180,9 @@ final class SourceSession {
         }
         let editor = try await TargetEditor(ledger)
         try await ledger.store(
-            plan.records.filter { !plan.departed.contains($0) || editor.exists($0.name) })
+            ledger.records.filter {
+                !plan.departed.map(\.name).contains($0.name) || editor.exists($0.name)
+            })
         for entry in stopped {
             queue.note(try await editor.target(entry.name), of: entry.table.oid)
         }
@@ -177,11 +196,13 @@ final class SourceSession {
     private func catchUp(with plan: TablePlan) async throws {
         needsCatchUp = true
         monitor.setHeld(true)
-        if isNew, case let obstacles = plan.entries.compactMap(\.obstacle), !obstacles.isEmpty {
+        if isNew, case let obstacles = plan.wanted.compactMap(\.obstacle), !obstacles.isEmpty {
             throw IngestError(obstacles.joined(separator: "\n"))
         }
         try await ledger.store(plan.records)
-        if !plan.isSettled, !ledger.records.contains(where: \.isFollowed) {
+        if !plan.isSettled, !ledger.records.contains(where: \.isFollowed),
+            try await ExpiringCopies.records(in: ledger).isEmpty
+        {
             return try await skipBacklog()
         }
         guard !queue.isWorthWaiting(at: .now) else {

@@ -18,6 +18,8 @@ struct Checkpoint: Codable, Sendable {
     var timeline: Timeline?
     /// No followed table has changed between this position and `lsn`.
     var lastChange: LSN?
+    /// About when PostgreSQL wrote `lsn`, since 1970; nil in a checkpoint of 0.5.0.
+    var microseconds: Int64?
 }
 
 /// The positions of a source.
@@ -39,7 +41,8 @@ final class SourceState {
         var all: [StoredPosition] = []
         repeat {
             all = try await cluster.positions(
-                [source + ".source"] + (0..<all.count + 8).map { Self.name(ofPage: $0, of: source) }
+                [source + ".source"]
+                    + (0..<all.count + 8).map { ConnectorMap.name(ofPage: $0, of: source) }
             )
         } while all.last?.value != nil
         let pages = Array(all.dropFirst().prefix { $0.value != nil })
@@ -53,16 +56,9 @@ final class SourceState {
 
     /// Another source that has a table as its target, among the sources whose positions this one may read.
     func otherOwner(of table: TableName) async throws -> String? {
-        let suffix = Self.name(ofPage: 0, of: "")
-        for name in try await cluster.positionNames() where name.hasSuffix(suffix) {
-            let other = String(name.dropLast(suffix.count))
-            // A position that isn't a source's state must not stop this source.
-            guard other != source, let state = try? await SourceState(of: other, in: cluster) else {
-                continue
-            }
-            if state.records.contains(where: { $0.name == table && $0.isFollowed }) { return other }
-        }
-        return nil
+        try await ConnectorMap(in: cluster).inflows.first {
+            $0.source != source && $0.table == table.stored
+        }?.source
     }
 
     /// Commits only new values. A checkpoint of nil removes the source.
@@ -80,13 +76,14 @@ final class SourceState {
         _ checkpoint: Checkpoint?, records: [TableRecord]?, in commit: IngestCommit,
         finish: () async throws -> UInt64?
     ) async throws {
+        let records = records?.map(notingInterruption)
         var (stored, pages) = (stored, pages)
         commit.set(&stored, to: try checkpoint.map(PositionJSON.text))
         if let records, records != self.records {
             let texts = try Self.texts(of: records)
             if texts.count > pages.count {
                 pages += try await cluster.positions(
-                    (pages.count..<texts.count).map { Self.name(ofPage: $0, of: source) })
+                    (pages.count..<texts.count).map { ConnectorMap.name(ofPage: $0, of: source) })
             }
             for page in pages.indices {
                 let text = page < texts.count ? texts[page] : nil
@@ -103,8 +100,21 @@ final class SourceState {
         )
     }
 
-    private static func name(ofPage page: Int, of source: String) -> String {
-        "\(source).source_tables" + (page == 0 ? "" : "_\(page + 1)")
+    /// Adds the position up to which a table was followed, whatever has ended that.
+    private func notingInterruption(of record: TableRecord) -> TableRecord {
+        var record = record
+        record.interruption = nil
+        guard !record.isFollowed,
+            let old = records.first(where: { $0.name == record.name })
+                ?? records.first(where: { $0.nextName == record.name })
+        else { return record }
+        record.interruption = old.interruption
+        if let shape = old.shape, let lsn = checkpoint?.lsn {
+            record.interruption = .init(
+                oid: old.oid, membership: shape.membership, lsn: lsn,
+                microseconds: checkpoint?.microseconds)
+        }
+        return record
     }
 
     private static func texts(of records: [TableRecord]) throws -> [String] {

@@ -5,14 +5,14 @@ internal import MarbleIngest
 /// Creates, renames and alters targets. MarbleDB's DDL isn't transactional, so it stores the record after each change.
 final class TargetEditor {
     private let ledger: SourceLedger
-    /// Whether tables that aren't the source's may lose their rows.
-    private let replacesRows: Bool
+    private let ownership: TargetOwnership
     private var definitions: [TableDefinition]
 
     private var cluster: IngestTarget { ledger.cluster }
 
     init(_ ledger: SourceLedger, replacesRows: Bool = false) async throws {
-        (self.ledger, self.replacesRows) = (ledger, replacesRows)
+        self.ledger = ledger
+        ownership = TargetOwnership(ledger: ledger, replacesRows: replacesRows)
         definitions = try await ledger.cluster.definitions()
     }
 
@@ -43,30 +43,38 @@ final class TargetEditor {
         }
     }
 
+    /// Gives a target its former name back. Returns false if that isn't possible, so that the swap remains a problem.
+    func restoreName(after swap: TableSwap) async throws -> Bool {
+        guard try await !ownership.hasChangedSinceLeaving(swap.record) else { return false }
+        var record = swap.record
+        record.leftIndex = nil
+        do {
+            guard try await rename(record, to: swap.formerName) != nil else { return false }
+        } catch let error as IngestError where !error.isTransient {
+            ledger.progress.notice(error.description)
+            return false
+        }
+        ledger.progress.log(
+            "another upstream table has taken the name of \(swap.formerName.sql), and inherits its views and sinks"
+        )
+        return true
+    }
+
     /// Returns the record of an existing target with the entry's name.
     private func claim(_ entry: TablePlan.Entry) async throws -> TableRecord {
-        if let record = entry.record, record.name != entry.name {
-            if let renamed = try await rename(record, to: entry.name) { return renamed }
-            try await ledger.store(record.assigned(to: 0))
-        } else if let record = entry.record, exists(entry.name) {
-            return record
+        if var record = entry.record {
+            if exists(record.name) { record = try await ownership.confirmed(record) }
+            if record.name != entry.name {
+                if let renamed = try await rename(record, to: entry.name) { return renamed }
+                try await ledger.store(record.assigned(to: 0))
+            } else if exists(entry.name) {
+                return record
+            }
         }
         var record = TableRecord(name: entry.name, oid: entry.table.oid, bindings: [])
         if exists(entry.name) {
-            // Each source would take the other's copy for a stray write, and copy the table again.
-            if !replacesRows, let owner = try await ledger.otherOwner(of: entry.name) {
-                throw IngestError(
-                    "table \(entry.name.sql) belongs to source \"\(owner)\"; choose another --schema, or retire that source with --remove"
-                )
-            }
-            if !replacesRows,
-                try await !cluster.run("SELECT 1 FROM \(entry.name.sql) LIMIT 1").isEmpty
-            {
-                throw IngestError(
-                    "table \(entry.name.sql) exists in MarbleDB, and has rows that aren't from this source; drop it, choose another --schema, or replace its rows with --recopy"
-                )
-            }
-            return record
+            record.isBorrowed = true
+            return try await ownership.confirmed(record)
         }
         // A new, empty table must not pass for a followed one after a crash.
         try await ledger.unfollow { $0.name == entry.name }
@@ -108,7 +116,7 @@ final class TargetEditor {
             definitions = try await cluster.definitions()
         }
         guard next.nextName == name, exists(name) else { return nil }
-        (next.name, next.nextName) = (name, nil)
+        next = next.renamed(to: name, readerNames: definitions.usage(of: name.stored).readerNames)
         try await ledger.store(next, altered: record.name)
         return next
     }
@@ -134,6 +142,7 @@ final class TargetEditor {
                     continue
                 }
                 if let column = attempt.freedColumn,
+                    !attempt.isWidening || refusal?.reason == .objectInUse,
                     try await cluster.isUsedByView(column, of: entry.name.stored)
                 {
                     throw FlightError(
@@ -150,10 +159,14 @@ final class TargetEditor {
                     ledger.progress.log("following a schema change: \(statement)")
                 }
             } catch let error as FlightError where !IngestError(classifying: error).isTransient {
-                refusal = refusal ?? error
+                if refusal == nil || refusal?.reason != .objectInUse && error.reason == .objectInUse
+                {
+                    refusal = error
+                }
                 continue
             }
-            if attempt.statements.isEmpty, difference.attempts.count > 1 {
+            if attempt.statements.isEmpty, attempt.freedColumn == nil, difference.attempts.count > 1
+            {
                 ledger.progress.log(
                     "in table \(entry.name.sql), \(difference.cause), but the column can't be converted, so its present type stores the new values"
                 )

@@ -30,6 +30,25 @@ final class PostgresSinkWriter: SinkWriter {
         (self.ledger, self.address, checkpoint) = (ledger, address, record?.checkpoint)
     }
 
+    func destinationID() async throws -> ExternalID? {
+        struct Row: Decodable {
+            var identity: String
+            var oid: UInt32?
+        }
+        return try await Self.classifying {
+            do {
+                let row: Row = try await connection.row(
+                    of:
+                        "SELECT \(Upstream.identityColumn), to_regclass(\(ledger.target.sql.escapedLiteral))::oid::int8 AS oid FROM pg_control_system()"
+                )
+                return row.oid.map { ExternalID(postgres: row.identity, oid: $0) }
+            } catch let error as PostgresError where !error.isTransient {
+                // A sink doesn't require the permission to call that function.
+                return nil
+            }
+        }
+    }
+
     func prepare(_ layout: SinkLayout, from start: SinkStart) async throws -> SinkReadiness {
         try await Self.classifying {
             if checkpoint == nil { try await ledger.createIfMissing() }

@@ -80,6 +80,19 @@ enum ValueType: Equatable, Sendable {
         }
     }
 
+    /// Whether views are expected to follow a change from another type to this one. The cluster decides.
+    func mayWiden(_ other: ValueType) -> Bool {
+        switch (self, other) {
+        case (.double, .smallint), (.double, .integer), (.double, .uinteger), (.double, .bigint),
+            (.double, .decimal),
+            (.double, .float), (.float, .smallint), (.bigint, .uinteger), (.timestamp, .date),
+            (.varchar, .uuid), (.varchar, .json):
+            true
+        case (.list(let item), .list(let otherItem)): item.mayWiden(otherItem)
+        default: sql == other.sql || includes(other)
+        }
+    }
+
     /// A decimal that includes two exact numeric types, if there is one.
     func union(_ other: ValueType) -> ValueType? {
         let scales = [self, other].map { if case .decimal(_, let scale) = $0 { scale } else { 0 } }

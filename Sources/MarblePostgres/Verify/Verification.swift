@@ -11,6 +11,8 @@ struct Verification {
     let print: (String) throws -> Void
 
     private static let attemptCountMax: Int = 1000
+    /// How long a running source gets to pass the snapshot.
+    private static let patience: Duration = .seconds(15)
 
     func run() async throws -> Bool {
         do {
@@ -40,12 +42,7 @@ struct Verification {
             address: address, slot: ReplicationSlot(name: checkpoint.slot, control: control),
             checkpoint: checkpoint, upstream: upstream)
         // The slot is copied first, so that it can't be ahead of the stored position.
-        let (replication, slot) = (
-            try await link.replicationConnection(), ReplicationSlot.newName(for: "verify")
-        )
-        try await replication.run(
-            "SELECT pg_copy_logical_replication_slot(\(checkpoint.slot.literal), \(slot.literal), true)"
-        )
+        let slot = try await SlotCopy(of: checkpoint.slot, through: link)
         let state = try await beginReading()
         guard let start = state.checkpoint.flatMap(link.history.resumption) else {
             throw ReplicationSlot.gap(
@@ -53,8 +50,10 @@ struct Verification {
         }
         let records = try await Resumption.upgraded(
             state.records, for: link.catalog.tables(), link: link, cluster: cluster)
-        let plan = try await link.survey(records, schema: checkpoint.schema).plan
-        var comparisons = try await comparisons(for: plan)
+        let plan = try await PlanReview(control: control, cluster: cluster, checkpoint: checkpoint)
+            .reviewed(
+                link.survey(records, schema: checkpoint.schema).plan, records: records)
+        var comparisons = try await comparisons(for: plan.entries, isTargetAhead: false)
         let tables = plan.tables.filter { comparisons[$0.oid] != nil }
 
         try print("taking a snapshot, which waits for the transactions that are open in PostgreSQL")
@@ -62,23 +61,67 @@ struct Verification {
         for table in tables { try await snapshot.lock(table) }
         guard try await plan.holds(for: link.catalog.tables(), copying: Set(comparisons.keys))
         else { throw OutdatedPlan() }
-        var selection = ChangeStream.Selection(end: snapshot.position)
-        for table in tables {
-            selection.tables[table.oid] = comparisons[table.oid].map {
-                TableChanges(table, in: $0.target)
+        comparisons = try await slot.readingChanges(
+            of: tables, from: start, to: snapshot.position, into: comparisons)
+        try await addRows(of: tables, from: snapshot, to: &comparisons)
+        let busy = plan.entries.filter { comparisons[$0.table.oid]?.isInconclusive == true }
+        try await comparisons.merge(compareLater(busy, with: snapshot, through: link)) { $1 }
+        return try await report(plan, comparisons, at: snapshot.position)
+    }
+
+    /// Compares tables whose rows all had pending changes, once the source has passed the snapshot. The changes then advance the
+    /// snapshot instead of the target, so a table that is updated constantly can be verified too.
+    private func compareLater(
+        _ entries: [TablePlan.Entry], with snapshot: Snapshot, through link: UpstreamLink
+    )
+        async throws -> [UInt32: TableComparison]
+    {
+        await cluster.rollBack()
+        guard !entries.isEmpty, let name = snapshot.slot,
+            try await sourcePasses(snapshot.position, link)
+        else { return [:] }
+        let state = try await beginReading()
+        guard let end = state.checkpoint?.lsn, end >= snapshot.position else {
+            throw OutdatedPlan()
+        }
+        let followed = Set(state.records.filter(\.isFollowed).map(\.oid))
+        let tables = entries.map(\.table)
+        var comparisons = try await comparisons(
+            for: entries.filter { followed.contains($0.table.oid) }, isTargetAhead: true)
+        comparisons = try await SlotCopy(of: name, through: link).readingChanges(
+            of: tables, from: snapshot.position, to: end, into: comparisons)
+        try await addRows(of: tables, from: snapshot, to: &comparisons)
+        return comparisons
+    }
+
+    private func sourcePasses(_ position: LSN, _ link: UpstreamLink) async throws -> Bool {
+        let deadline = ContinuousClock.now + Self.patience
+        repeat {
+            if let stored = try await SourceState(of: source, in: cluster).checkpoint?.lsn,
+                stored >= position
+            {
+                return true
             }
+            try await Task.sleep(for: .milliseconds(100))
+        } while try await link.slot.isActive() && .now < deadline
+        return false
+    }
+
+    private func addRows(
+        of tables: [PublishedTable], from snapshot: Snapshot,
+        to comparisons: inout [UInt32: TableComparison]
+    ) async throws {
+        for table in tables {
+            guard var comparison = comparisons[table.oid] else { continue }
+            try await cluster.scan("FROM \(comparison.target.name.sql)") {
+                try comparison.add(stored: $0)
+            }
+            try await snapshot.read(table, as: comparison.target) {
+                try comparison.add(upstream: $0)
+            }
+            try comparison.finish()
+            comparisons[table.oid] = comparison
         }
-        var stream = try await ChangeStream(
-            slot: slot, publication: checkpoint.publication, from: start, selection, on: replication
-        ) {
-            try comparisons[$0]?.apply($2)
-        }
-        while stream.position < snapshot.position {
-            try await stream.confirm(start)
-            _ = try await stream.advance()
-        }
-        try await replication.close()
-        return try await report(plan, comparisons, with: snapshot)
     }
 
     /// Begins a transaction in MarbleDB, and returns the state that its snapshot has.
@@ -95,41 +138,53 @@ struct Verification {
         )
     }
 
-    private func comparisons(for plan: TablePlan) async throws -> [UInt32: TableComparison] {
+    private func comparisons(for entries: [TablePlan.Entry], isTargetAhead: Bool) async throws
+        -> [UInt32: TableComparison]
+    {
         let definitions = try await cluster.definitions()
         var comparisons: [UInt32: TableComparison] = [:]
-        for entry in plan.entries where entry.continuity == .same {
+        for entry in entries where entry.continuity == .same {
             guard let record = entry.record,
                 let target = try await TargetTable(entry.name, among: definitions, in: cluster),
                 TargetChange(record, table: entry.table, target: target).next == nil
             else { continue }
-            comparisons[entry.table.oid] = TableComparison(target.reading(TableShape(entry.table)))
+            comparisons[entry.table.oid] = TableComparison(
+                target.reading(TableShape(entry.table)), isTargetAhead: isTargetAhead,
+                cutoff: RetentionCutoff(
+                    of: target,
+                    microseconds: definitions.usage(of: entry.name.stored).expiryCutoffMicroseconds)
+            )
         }
         return comparisons
     }
 
     private func report(
-        _ plan: TablePlan, _ comparisons: [UInt32: TableComparison], with snapshot: Snapshot
+        _ plan: TablePlan, _ comparisons: [UInt32: TableComparison], at position: LSN
     ) async throws -> Bool {
-        var equalCount = 0
         for entry in plan.entries {
-            guard var comparison = comparisons[entry.table.oid] else {
-                try print(
-                    "\(entry.label): not compared, because it is stopped or has a pending schema change"
-                )
-                continue
-            }
-            if !comparison.isTruncated {
-                try await cluster.scan("FROM \(entry.name.sql)") { comparison.add(stored: $0) }
-            }
-            try await snapshot.read(entry.table, as: comparison.target) {
-                comparison.add(upstream: $0)
-            }
-            try print("\(entry.name.stored): \(comparison.summary)")
-            if comparison.isEqual { equalCount += 1 }
+            let absence =
+                entry.isSkipped
+                ? "skipped, because a sink delivers it to PostgreSQL"
+                : "not compared, because it is stopped or has a pending schema change"
+            try print("\(entry.label): \(comparisons[entry.table.oid]?.summary ?? absence)")
         }
-        for record in plan.departed { try print("\(record.name.stored): no longer followed") }
-        try print("\(equalCount) of \(plan.entries.count) tables are equal at \(snapshot.position)")
-        return equalCount == plan.entries.count
+        var flaws = plan.swaps.map { "\($0.formerName.stored): \($0.problem.message)" }
+        for name in plan.departed.map(\.name.stored) {
+            if try await cluster.usage(of: name).readerNames.isEmpty {
+                try print("\(name): no longer followed")
+            } else {
+                flaws.append("\(name): no longer followed, but views or sinks still read it")
+            }
+        }
+        let all = comparisons.values
+        if all.allSatisfy({ $0.comparedCount == 0 && !$0.differs }),
+            all.isEmpty || all.contains(where: \.hasRows)
+        {
+            flaws.append("no rows were compared")
+        }
+        try flaws.forEach(print)
+        let equalCount = all.count(where: \.isEqual)
+        try print("\(equalCount) of \(plan.wanted.count) tables are equal at \(position)")
+        return equalCount == plan.wanted.count && flaws.isEmpty
     }
 }

@@ -52,7 +52,7 @@ struct PostgresCommand: AsyncParsableCommand {
             }
             guard isEqual else {
                 throw IngestError(
-                    "some tables differ or weren't compared; --recopy repairs a table that differs, and marble doctor has the remedy for a stopped one"
+                    "some tables differ or weren't compared; --recopy repairs a table that differs, marble doctor has the remedy for a stopped or swapped one, and pending changes require a running source"
                 )
             }
         } catch {

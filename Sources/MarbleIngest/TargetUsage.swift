@@ -1,0 +1,25 @@
+/// How views, sinks and retention use a table, including the views and sinks that the caller may not read.
+package struct TargetUsage: Decodable, Sendable {
+    private enum CodingKeys: String, CodingKey {
+        case viewColumns = "view_columns"
+        case readerNames = "reader_names"
+        case holds
+        case expiryCutoffMicroseconds = "expiry_cutoff_us"
+    }
+
+    /// The columns that materialized views use.
+    package var viewColumns: Set<String> = []
+    /// The names that the table had when its direct views and sinks were defined.
+    package var readerNames: Set<String> = []
+    /// The IDs of the holds on the table, and on its views at any depth.
+    package var holds: Set<String> = []
+    /// The rows before this time are due to expire; nil without retention.
+    package var expiryCutoffMicroseconds: Int64?
+}
+
+extension [TableDefinition] {
+    /// Empty if the table doesn't exist, or if the node runs a release before 0.6.0.
+    package func usage(of table: String) -> TargetUsage {
+        first { $0.name.utf8.elementsEqual(table.utf8) }?.usage ?? TargetUsage()
+    }
+}

@@ -1,0 +1,46 @@
+internal import MarbleIngest
+
+/// A target has taken its views and sinks along to a new name, and another upstream table now has the former name.
+struct TableSwap {
+    let record: TableRecord
+    let formerName: TableName
+    /// Whether the other table can only be meant as a replacement, so that the target should get its former name back.
+    let isCertain: Bool
+    private let isPublished: Bool
+
+    /// Nil if no view or sink remains from the time of the former name.
+    init?(
+        _ record: TableRecord, former: TableRecord.FormerName, in plan: TablePlan,
+        definitions: [TableDefinition]
+    ) {
+        let names = Set(definitions.map(\.name))
+        // After a crash, the target can have its former name again, although its record doesn't.
+        let isInterrupted = record.nextName == former.name && !names.contains(record.name.stored)
+        let readers = definitions.usage(of: (isInterrupted ? former.name : record.name).stored)
+            .readerNames
+        let successor = plan.entries.first { $0.name == former.name && !$0.isNameTaken }?.table
+        guard !readers.isDisjoint(with: former.readerNames), successor?.oid != record.oid else {
+            return nil
+        }
+        let columns = Set(successor?.columns.map(\.name) ?? [])
+        self.record = record
+        formerName = former.name
+        isPublished = successor != nil
+        isCertain =
+            isPublished && readers.isSubset(of: former.readerNames)
+            && columns.isSuperset(of: record.bindings?.map(\.name) ?? [])
+            && (isInterrupted || !names.contains(former.name.stored))
+            && !plan.records.contains { $0.name == former.name }
+    }
+
+    var problem: SourceStatus.Problem {
+        let remedy =
+            isPublished
+            ? "Define those views again with CREATE OR REPLACE MATERIALIZED VIEW, and remove and recreate those sinks, with the table that they should read"
+            : "Add the new table to the publication, or define those views and sinks again on \(record.name.sql)"
+        return .init(
+            .stoppedTable, table: formerName.stored,
+            "another upstream table has taken the name of \(formerName.sql), but views or sinks still read the earlier table, which is now \(record.name.sql). \(remedy)"
+        )
+    }
+}

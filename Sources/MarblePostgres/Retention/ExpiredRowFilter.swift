@@ -1,0 +1,112 @@
+internal import MarbleArrow
+
+/// Decides which rows a repeated copy omits, because the target has had them and they have expired. A sink would deliver them again.
+///
+/// A row that is due to expire stays if the target still has it, or if it was inserted after the table was last followed.
+struct ExpiredRowFilter {
+    let target: TargetTable
+    let cutoff: RetentionCutoff
+    private(set) var omittedCount: Int = 0
+    /// Whether the stream has shown all inserts since the table was last followed.
+    private(set) var knowsInserts: Bool
+
+    private let oid: UInt32
+    /// Without the inserts, a row counts as new unless its time is before the interruption.
+    private let interruption: RetentionCutoff?
+    /// For each list of columns that identifies due rows, how many rows with each hash stay.
+    private var kept: [(columns: [String], counts: [Int: Int])] = []
+    /// The target's columns that identify an inserted row, and their places in the stream's rows.
+    private var layout: [(position: Int, place: Int)] = []
+    private var inserted: [[Cell]] = []
+
+    private static let insertedCountMax: Int = 1024
+
+    /// - Parameter start: where the stream begins; nil if there is none.
+    init(
+        _ target: TargetTable, of table: PublishedTable, cutoff: RetentionCutoff,
+        after stop: TableRecord.Interruption, streamingFrom start: LSN?
+    ) {
+        self.target = target.reading(TableShape(table))
+        self.cutoff = cutoff
+        oid = stop.oid
+        interruption = RetentionCutoff(of: target, microseconds: stop.microseconds)
+        knowsInserts =
+            stop.lsn == start && stop.oid == table.oid
+            && stop.membership == TableShape(table).membership
+    }
+
+    /// The columns that identify a stored row. Without a key, the time suffices, because rows with one time expire together.
+    var storedColumns: [String] {
+        target.key.isEmpty ? [cutoff.column] : target.key.map { target.fields[$0].name }
+    }
+
+    /// Keeps the due rows that the target has.
+    mutating func keep(stored rows: ArrowRecordBatch) { keep(rows, by: storedColumns) }
+
+    /// Keeps the due rows that the stream inserts. The messages must precede the copied rows.
+    mutating func note(_ message: ReplicationMessage) {
+        switch message {
+        case .relation(oid, let columns):
+            keepInserted()
+            layout = columns.enumerated().compactMap { place, column in
+                guard target.key.isEmpty || requiredColumns.contains(column.name) else {
+                    return nil
+                }
+                return target.position(of: column.name).map { ($0, place) }
+            }
+        case .insert(oid, let cells):
+            inserted.append(
+                layout.map { cells.indices.contains($0.place) ? cells[$0.place] : .null })
+            if inserted.count >= Self.insertedCountMax { keepInserted() }
+        default: break
+        }
+    }
+
+    /// Returns the copied rows that stay.
+    mutating func filter(_ rows: ArrowRecordBatch) throws -> ArrowRecordBatch {
+        keepInserted()
+        var isOmitted = cutoff.selection(of: rows)
+        for group in kept.indices.reversed() {
+            let columns = kept[group].columns.compactMap { rows.column($0) }
+            for row in isOmitted.indices where isOmitted[row] {
+                let hash = RowHash.of(row, in: columns)
+                guard let count = kept[group].counts[hash], count > 0 else { continue }
+                kept[group].counts[hash] = count - 1
+                isOmitted[row] = false
+            }
+        }
+        if !knowsInserts, let interruption {
+            isOmitted = zip(isOmitted, interruption.selection(of: rows)).map { $0 && $1 }
+        }
+        omittedCount += isOmitted.count { $0 }
+        return try rows.filter { !isOmitted[$0] }
+    }
+
+    private var requiredColumns: [String] { storedColumns + [cutoff.column] }
+
+    private mutating func keepInserted() {
+        let cells = exchange(&inserted, with: [])
+        guard !cells.isEmpty else { return }
+        let names = layout.map { target.fields[$0.position].name }
+        guard requiredColumns.allSatisfy(names.contains) else { return knowsInserts = false }
+        do {
+            let decoder = RowDecoder(target, columns: layout.map(\.position))
+            for row in cells { try decoder.append(row) }
+            let rows = try decoder.batch()
+            let isDue = cutoff.selection(of: rows)
+            try keep(rows.filter { isDue[$0] }, by: target.key.isEmpty ? names : storedColumns)
+        } catch {
+            // A later migration has given a column a type that its earlier values don't fit.
+            knowsInserts = false
+        }
+    }
+
+    private mutating func keep(_ rows: ArrowRecordBatch, by names: [String]) {
+        guard rows.rowCount > 0 else { return }
+        if kept.last?.columns != names { kept.append((names, [:])) }
+        let columns = names.compactMap { rows.column($0) }
+        for row in 0..<rows.rowCount {
+            kept[kept.count - 1].counts[RowHash.of(row, in: columns), default: 0] += 1
+        }
+    }
+}

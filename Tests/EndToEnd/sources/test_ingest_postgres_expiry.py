@@ -1,0 +1,125 @@
+"""An appending sink gets each row once, although a source copies a table whose rows have expired."""
+
+import json
+import random
+import time
+
+import pytest
+from postgres_pipeline import shared_pipeline, single_node  # noqa: F401
+from rig.client import act
+from rig.commits import repeating
+from rig.kafka import Kafka
+from rig.processes import wait_until
+from rig.sink import Sink
+
+slow = pytest.mark.slow
+
+
+class Archive:
+    """The table `t` has retention in MarbleDB, and a topic keeps its rows."""
+
+    def __init__(self, pipeline, kafka, key, kind, is_view, period):
+        self.pipeline, self.kafka, self.topic = pipeline, kafka, kafka.create_topic()
+        columns, target = f"(id int {key}, placed {kind}, n int)", pipeline.target("t")
+        pipeline.sql(f"create schema {pipeline.schema}")
+        options = f"retention = '{period}', retention_column = 'placed', keep_changes = '1 day'"
+        pipeline.sql(f"create table {target} {columns} with ({options})")
+        if is_view:
+            pipeline.sql(f"create materialized view {pipeline.target('m')} as select id, placed from {target}")
+        pipeline.follow(f"create table t {columns}")
+        kafka.create_topic(f"marble-sink.{self.topic}.{pipeline.name}")
+        options = ["--table", f"{pipeline.schema}.{'m' if is_view else 't'}", *(["--ignore-deletes"] * is_view)]
+        self.sink = Sink(
+            pipeline.cluster, pipeline.name, "kafka", kafka.brokers, "--topic", self.topic, "--envelope", "append", *options
+        )
+        pipeline.commands.insert(0, self.sink)
+        self.sink.wait_state("following")
+        self.count = 0
+
+    def insert(self, *days):
+        for each in days:
+            self.count += 1
+            self.pipeline.upstream(f"insert into t values ({self.count}, current_date + {each})")
+
+    def expire(self):
+        self.pipeline.catch_up()
+        due = f"from {self.pipeline.target('t')} where placed < current_date - 2"
+        wait_until(lambda: not self.pipeline.sql(due), 60, "the old rows have expired")
+
+    def ids(self):
+        return sorted(json.loads(each.value())["id"] for each in self.kafka.consume(self.topic))
+
+    def check(self):
+        self.pipeline.catch_up()
+        self.insert(9)
+        self.sink.wait_until(lambda: self.count in self.ids(), "the last row is delivered")
+        self.sink.wait_delivered()
+        assert self.ids() == sorted(each for (each,) in self.pipeline.expected("t", "id"))
+
+
+@pytest.fixture
+def kafka():
+    with Kafka() as running:
+        yield running
+
+
+@pytest.mark.parametrize(
+    ("key", "kind", "is_view"),
+    [
+        ("primary key", "timestamptz", False),
+        pytest.param("", "date", False, marks=slow),
+        pytest.param("primary key", "date", True, marks=slow),
+        pytest.param("", "timestamp", True, marks=slow),
+    ],
+)
+def test_a_copy_neither_repeats_expired_rows_nor_loses_late_ones(pipeline, kafka, key, kind, is_view):
+    chance = random.Random(f"{key} {kind}")
+    archive = Archive(pipeline, kafka, key, kind, is_view, "1 minute")
+    archive.insert(-5, -6, 5, "null::int")
+    archive.expire()
+    with pipeline.stopped():
+        archive.insert(-5, *chance.choices([-7, -6, -5, 5], k=4))
+        pipeline.upstream("alter table t add gift boolean default false, alter n type int using n + 0")
+        archive.insert(*chance.choices([-7, -6, -5, 5], k=4))
+    archive.check()
+    pipeline.command.stop()
+    pipeline.start("--recopy")
+    archive.check()
+    assert "beyond the retention" in pipeline.verify()
+    assert act(pipeline.node, "positions", {"names": [f"{pipeline.schema}.t"]})["positions"] == []
+
+
+@slow
+@pytest.mark.parametrize("key", ["primary key", ""])
+def test_rows_that_become_due_during_copies_are_delivered_once(pipeline, kafka, key):
+    archive = Archive(pipeline, kafka, key, "timestamptz", False, "1 second")
+    pipeline.upstream("create sequence ids start 1000")
+    insertion = "insert into t values (nextval('ids'), now()); select pg_sleep(0.02)"
+    with pipeline.database.connect() as writer, repeating(lambda _: writer.execute(insertion, prepare=False)):
+        while pipeline.upstream("select count(*) from t")[0][0] < 500:
+            pipeline.upstream("alter table t alter n type int using n + 0")
+            pipeline.catch_up()
+    archive.check()
+
+
+@slow
+def test_a_swapped_in_table_repeats_no_expired_rows(pipeline, kafka):
+    archive = Archive(pipeline, kafka, "primary key", "timestamptz", False, "1 minute")
+    archive.insert(-5, 5)
+    archive.expire()
+    pipeline.upstream("create table new (like t including all); insert into new table t", "alter table t rename to old")
+    pipeline.catch_up()
+    pipeline.upstream("alter table new rename to t")
+    archive.check()
+
+
+def test_only_a_current_lease_pauses_expiry(pipeline):
+    seconds = {"held": 250, "ended": -1, "excessive": 10_000}
+    pipeline.sql(f"create schema {pipeline.schema}")
+    for table, left in seconds.items():
+        value = f"marble.expiry_paused_until={int((time.time() + left) * 1e6)}"
+        act(pipeline.node, "write_tables", {"positions": [{"name": f"{pipeline.schema}.{table}", "value": value}]})
+        pipeline.sql(f"create table {pipeline.target(table)} as select date '2000-01-01' as day")
+        pipeline.sql(f"alter table {pipeline.target(table)} set (retention = '1 minute', retention_column = 'day')")
+    wait_until(lambda: pipeline.rows("ended") == pipeline.rows("excessive") == [], 60, "the other tables have expired")
+    assert len(pipeline.rows("held")) == 1
