@@ -12,8 +12,12 @@ struct DeferredOperand {
     init?(_ operand: Syntax, on node: inout Node, by builder: PlanBuilder) async throws {
         guard operand.category != "COLUMN_REF" else { return nil }
         let sql = try await builder.binder.text(of: [operand])[0]
-        // `TRY` would keep a scan from turning a function of a time into a range.
-        guard !sql.columns.allSatisfy(builder.plan.isTime), sql.permitsTry else { return nil }
+        let result = try await builder.newColumns(for: [sql])[0]
+        // `TRY` would keep a scan from turning a function of a time into a range. Only nanoseconds overflow for plausible times.
+        let isRange =
+            TimeBucket.isRange(sql, result: result, in: builder.plan)
+            && !builder.plan.type(of: result).contains("_NS")
+        guard !isRange, sql.permitsTry else { return nil }
         let column = try await builder.define(["TRY(\(sql))"], on: &node)[0]
         // An arrangement needs the inputs only of the rows without a value. DuckDB has no `CASE` for arrays of a fixed size.
         let inputs = sql.columns.filter { !builder.plan.type(of: $0).contains("[") }

@@ -19,7 +19,7 @@ CONDITIONS = [
     "taken between seen::timestamptz and now()",
     "amount::int > (select avg(k) from u)",
     "amount::int + (select min(k) from u) > 2",
-    "amount::int > 1",
+    "make_date(2001, 1, year(taken) // 1000 - 1) < current_date",
 ]
 GUARDS = [
     "case when kind = 'ok' then {} end",
@@ -60,9 +60,9 @@ def add(db, start):
     """Adds valid rows that are days away from every threshold, a row of nulls, and a row that no conversion accepts."""
     db.run(
         f"""insert into t select {start} + range, 'ok', (now() + to_days(range::int * 10 - 25))::text as own,
-            json_object('seen', own), (range * 10)::text, now() - interval 10 days + interval 2 days from range(5)
+            json_object('seen', own), (range * 10)::text, now() - interval 8 days from range(5)
             union all values ({start} + 5, 'ok', null, null, null, null),
-            ({start} + 6, 'new', 'never', '{{"seen": "never"}}', 'n/a', now() - interval 2 days)"""
+            ({start} + 6, 'new', 'never', '{{"seen": "never"}}', 'n/a', timestamptz '1999-06-01')"""
     )
 
 
