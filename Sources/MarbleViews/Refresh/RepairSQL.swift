@@ -7,15 +7,19 @@ package struct RepairSQL {
     private let plan: ViewPlan
     private let freeze: Freeze
     private let changes: PlanRun.Table
+    private let expiredMicroseconds: Int64?
 
     /// Nil unless the plan is that of a rollup.
     ///
-    /// - Parameter changes: the changes of the source, whose last two columns are the time and the weight.
-    package init?(_ plan: ViewPlan, changes: PlanRun.Table) {
+    /// - Parameters:
+    ///   - changes: the changes of the source, whose last two columns are the time and the weight.
+    ///   - expiredMicroseconds: the buckets that were frozen at this time lose their source rows, even while the rollup fails.
+    package init?(_ plan: ViewPlan, changes: PlanRun.Table, expiredMicroseconds: Int64?) {
         guard let freeze = plan.freeze else { return nil }
         self.plan = plan
         self.freeze = freeze
         self.changes = changes
+        self.expiredMicroseconds = expiredMicroseconds
     }
 
     /// The query for the number of unfinished buckets.
@@ -23,36 +27,54 @@ package struct RepairSQL {
         "SELECT CAST(count(*) AS VARCHAR) AS marble_text FROM (\(unfinishedBuckets))"
     }
 
-    /// The query for all changes, in which those that repair a bucket have a punctual time.
+    /// The query for the changes, in which those that repair a bucket have a punctual time.
     ///
-    /// The removal of a bad row is always a repair. So are the other changes of its bucket, unless they reduce the number of rows,
-    /// as a cleanup does.
+    /// The removal of a bad row is always a repair. So are the other changes of its bucket until then, as far as they precede the
+    /// first late commit that reduces the number of valid rows, as a cleanup does.
     ///
-    /// - Parameter buckets: the numbers of the unfinished buckets that accept all changes, counted from 0.
-    package func retimed(reopening buckets: [Range<Int>]) -> String {
-        let tests =
-            [#""marble:has bad" AND ("marble:bad" OR "marble:growth" >= 0)"#]
-            + buckets.map {
-                #""marble:number" BETWEEN \#($0.lowerBound) AND \#($0.upperBound - 1)"#
-            }
+    /// - Parameters:
+    ///   - reopened: the numbers of the unfinished buckets that accept all changes, counted from 0.
+    ///   - selected: the unfinished buckets whose changes the query returns; nil for all changes.
+    package func retimed(reopening reopened: [Range<Int>], only selected: Range<Int>?) -> String {
+        func isAmong(_ buckets: Range<Int>) -> String {
+            #""marble:number" BETWEEN \#(buckets.lowerBound) AND \#(buckets.upperBound - 1)"#
+        }
+        let repairs =
+            [#""marble:has bad" AND ("marble:bad" OR "marble:time" <= "marble:corrected")"#]
+            + reopened.map(isAmong)
+        // No one can repair a row that has expired, so it counts as late.
+        let expiry = expiredMicroseconds.map {
+            """
+            WHEN "marble:bad" AND "marble:bucket" < (\(freeze.firstOpenBucket(at: "\($0)", in: plan))) \
+            THEN make_timestamptz(CAST(\($0) AS BIGINT))
+            """
+        }
         return """
-            SELECT \(changes.columns.dropLast(2).map(\.quotedName).list), \
-            CASE WHEN \(tests.disjunction) THEN "marble:first" ELSE "marble:time" END AS "marble:time", "marble:weight" \
-            FROM (\(judgedChanges)) LEFT JOIN (\(unfinishedBuckets)) USING ("marble:bucket")
+            SELECT \(changes.columns.dropLast(2).map(\.quotedName).list), CASE \(expiry ?? "") \
+            WHEN \(repairs.disjunction) THEN "marble:first" ELSE "marble:time" END AS "marble:time", "marble:weight" \
+            FROM (\(judgedChanges)) LEFT JOIN (\(unfinishedBuckets)) USING ("marble:bucket") \
+            WHERE \(selected.map(isAmong) ?? "true")
             """
     }
 
     private var unfinishedBuckets: String {
-        """
-        SELECT "marble:bucket", min("marble:time") AS "marble:first", \
-        row_number() OVER (ORDER BY "marble:bucket") - 1 AS "marble:number", \
-        bool_or("marble:bad" AND NOT "marble:late") AS "marble:has bad", \
-        sum(CASE WHEN "marble:late" AND NOT "marble:bad" THEN "marble:weight" ELSE 0 END) AS "marble:growth" \
-        FROM (\(judgedChanges)) GROUP BY "marble:bucket" HAVING bool_or("marble:late") AND NOT bool_and("marble:late")
-        """
+        let commits = """
+            SELECT "marble:bucket", "marble:time", "marble:late", bool_or("marble:bad") AS "marble:has bad", \
+            "marble:late" AND sum("marble:weight") FILTER ("marble:valid") < 0 AS "marble:is cleanup" \
+            FROM (\(judgedChanges)) GROUP BY "marble:bucket", "marble:time", "marble:late"
+            """
+        return """
+            SELECT "marble:bucket", min("marble:time") AS "marble:first", \
+            row_number() OVER (ORDER BY "marble:bucket") - 1 AS "marble:number", \
+            least(max("marble:time") FILTER ("marble:has bad"), \
+            min("marble:time") FILTER ("marble:is cleanup") - INTERVAL 1 MICROSECOND) AS "marble:corrected", \
+            bool_or("marble:has bad" AND NOT "marble:late") AS "marble:has bad" \
+            FROM (\(commits)) GROUP BY "marble:bucket" HAVING bool_or("marble:late") AND NOT bool_and("marble:late")
+            """
     }
 
-    /// The changes with their buckets, whether they are late, and whether a projection that follows the source fails for them.
+    /// The changes with their buckets. A row is *bad* if a projection that follows the source fails for it, and *valid* if it
+    /// passes all of those.
     private var judgedChanges: String {
         guard case .source(_, let names) = plan[0].kind else {
             preconditionFailure("the plan of a rollup begins with its source")
@@ -63,7 +85,9 @@ package struct RepairSQL {
             SELECT *, \(columns.list), \(freeze.sourceBucket) AS "marble:bucket", \
             (\(freeze.sourceBucket)) < (\(open)) AS "marble:late" FROM \(changes.name)
             """
-        var failures: [String] = []
+        // The hash of a null is not null.
+        func failure(of sql: String) -> String { "WHEN TRY(hash(\(sql))) IS NULL THEN 'bad'" }
+        var verdicts = ["WHEN false THEN NULL"]
         for node in plan.operators.indices.dropFirst() {
             guard case .project(node - 1, let definitions, let filter) = plan[node].kind,
                 case let expressions = definitions.map(\.sql) + [filter].compactMap(\.self),
@@ -71,9 +95,16 @@ package struct RepairSQL {
             else { break }
             let items = ["*"] + definitions.map { "TRY(\($0.sql)) AS \($0.column)" }
             rows = "SELECT \(items.list) FROM (\(rows))"
-            // The hash of a null is not null.
-            failures += expressions.filter { !$0.isColumn }.map { "TRY(hash(\($0))) IS NULL" }
+            if let filter {
+                // `CASE` skips the further terms of a conjunction, as `WHERE` does.
+                let passes = "CASE WHEN \(filter) THEN true ELSE false END"
+                verdicts += [failure(of: passes), "WHEN NOT TRY(\(passes)) THEN 'omitted'"]
+            }
+            verdicts += definitions.map(\.sql).filter { !$0.isColumn }.map(failure)
         }
-        return #"SELECT *, \#(failures.disjunction) AS "marble:bad" FROM (\#(rows))"#
+        return """
+            SELECT *, "marble:verdict" = 'bad' AS "marble:bad", "marble:verdict" = 'valid' AS "marble:valid" \
+            FROM (SELECT *, CASE \(verdicts.joined(separator: " ")) ELSE 'valid' END AS "marble:verdict" FROM (\(rows)))
+            """
     }
 }

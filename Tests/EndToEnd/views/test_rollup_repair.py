@@ -14,7 +14,8 @@ CASES = {
     "deleted": (SUM, "n/a", ["delete from {} where id = 8", "delete from {} where id = 9"], 2),
     "corrected": (SUM, "n/a", ["update {} set amount = 'still bad' where id > 7", "update {} set amount = 10 where id > 7"], 22),
     "cleaned": (SUM, "n/a", ["delete from {}"], 2),
-    "extreme": ("max(amount::int)", "n/a", ["update {} set amount = id where id > 7", "delete from {} where id = 1"], 9),
+    "extreme": ("max(amount::int)", "n/a", ["update {} set amount = id where id > 7; delete from {} where id = 1"], 9),
+    "mixed": (SUM, "n/a", ["update {} set amount = 10 where id > 7; delete from {} where id < 3"], 22),
     "overflow": (f"{SUM}::tinyint", "100", ["delete from {} where id in (1, 3, 9)"], 102),
     "raised": ("sum(if(amount = '0', error('zero'), amount::int))", "0", ["delete from {} where id <> 2"], 2),
 }
@@ -48,10 +49,9 @@ def test_a_repair_counts_after_its_bucket_has_frozen(make_cluster, layout, is_ch
     with session(node) as db:
         for name, (_, _, repairs, result) in CASES.items():
             db.run(f"insert into {name} values (4, now(), '4')")
-            for number, repair in enumerate(repairs):
-                if number == 0 or name != "extreme":
-                    db.refuses(f"refresh materialized view {name}_rollup", "Conversion|zero")
-                db.run(repair.format(name))
+            for repair in repairs:
+                db.refuses(f"refresh materialized view {name}_rollup", "Conversion|zero")
+                db.run(*repair.replace("{}", name).split(";"))
             db.run(f"insert into {name} values (5, now() + interval 5 minutes, '5')", f"delete from {name} where id = 4")
             assert [n for _, n in db.refreshed(f"{name}_rollup")] == [1, result, 3, 5], name
             assert db.status(f"{name}_rollup")["builds"] == 1
