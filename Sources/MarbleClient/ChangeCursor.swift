@@ -57,9 +57,10 @@ package struct ChangeCursor {
         var snapshot: UInt64?
         /// The entry that changed the table's columns, after which a new stream continues.
         var columnsChanged: UInt64?
+        var notices: [String]?
 
         private enum CodingKeys: String, CodingKey {
-            case index, snapshot
+            case index, snapshot, notices
             case columnsChanged = "columns_changed"
         }
     }
@@ -72,6 +73,8 @@ package struct ChangeCursor {
     package private(set) var snapshotIndex: UInt64?
     /// Whether a node has reported a position or begun a snapshot.
     package private(set) var hasBegun: Bool = false
+    /// The warnings in the last message. There are some while the table is a view whose rows are outdated by a failure.
+    package private(set) var notices: [String] = []
     /// The number of delivered rows of each entry after `index`.
     private var deliveredCounts: [UInt64: Int] = [:]
     /// How many of these rows the current stream has yet to repeat.
@@ -103,6 +106,7 @@ package struct ChangeCursor {
         guard let progress = try? JSONDecoder().decode(Progress.self, from: metadata) else {
             return (rows, false)
         }
+        notices = progress.notices ?? []
         if let snapshot = progress.snapshot { (hasBegun, snapshotIndex) = (true, snapshot) }
         if let complete = progress.columnsChanged ?? progress.index {
             (hasBegun, snapshotIndex, index) = (true, nil, complete)

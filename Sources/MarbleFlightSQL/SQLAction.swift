@@ -31,6 +31,8 @@ package struct SQLAction: Sendable {
     private func answer(_ ticket: SQLTicket, rowCountMax: Int?) async throws -> FlightResult {
         let statement = try await tickets.session.prepare(ticket)
         let portal = tickets.session.portal(for: statement, control: tickets)
+        var warnings: [String] = []
+        portal.warn = { warnings.append($0) }
         var (rows, byteCount, isCut) = ([ByteBuffer](), 0, false)
         func add(_ batch: ArrowRecordBatch) throws {
             let formatter = ArrowJSONFormatter(
@@ -67,7 +69,8 @@ package struct SQLAction: Sendable {
                 writer.key("rows")
                 writer.array(rows) { $0.json($1) }
                 if rowCountMax != nil { writer.member("is_complete", !isCut) }
-                if let notices = portal.outcome?.notices, !notices.isEmpty {
+                let notices = (portal.outcome?.notices ?? []) + warnings
+                if !notices.isEmpty {
                     writer.key("notices")
                     writer.array(notices) { $0.value($1) }
                 }

@@ -65,7 +65,9 @@ package struct TicketService: SQLTransactionControl {
             if statement.isAboutSavepoint { try call.checkKnowsSavepoints() }
             let outcome = try await session.execute(statement, control: self, writer.write(part:))
             if let rows = try finish(statement, outcome) ?? outcome.rows {
-                try await writer.write(result: rows)
+                let schema = ResultNotices.adding(
+                    outcome.notices + outcome.viewWarnings, to: rows.schema)
+                try await writer.write(result: rows.with(schema: schema))
             }
         }
     }
@@ -80,9 +82,7 @@ package struct TicketService: SQLTransactionControl {
             return try ArrowRecordBatch(.text(name), in: Self.beginSchema)
         }
         guard outcome.rows == nil else { return nil }
-        return try ArrowRecordBatch(
-            .int(outcome.rowCount), in: ResultNotices.adding(outcome.notices, to: Self.changeSchema)
-        )
+        return try ArrowRecordBatch(.int(outcome.rowCount), in: Self.changeSchema)
     }
 
     package func begin(_ mode: SQLTransactionMode, in transaction: String?) throws -> String {

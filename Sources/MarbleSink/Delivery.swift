@@ -22,6 +22,8 @@ final class Delivery: @unchecked Sendable {
     private var idleIndex: UInt64?
     /// Nil until the current stream has committed.
     private var lastCommit: ContinuousClock.Instant?
+    /// Set while the view, or an upstream one, can't be refreshed.
+    private var viewWarning: String?
 
     /// Each transaction also costs a commit in the cluster, so their rate is limited.
     private static let commitInterval: Duration = .milliseconds(20)
@@ -44,7 +46,13 @@ final class Delivery: @unchecked Sendable {
             (changes.sink, changes.follows) = ((request.name, request.key), request.follows)
             if start.index == nil { changes.details.insert(.snapshot) }
             if needsPrevious { changes.details.insert(.previous) }
-            if try await deliver(changes) == .complete { return try await confirm() }
+            if try await deliver(changes) == .complete { break }
+        }
+        try await confirm()
+        if let viewWarning {
+            throw IngestError(
+                "\(viewWarning). The destination has those rows; run the sink again after the repair"
+            )
         }
     }
 
@@ -56,7 +64,13 @@ final class Delivery: @unchecked Sendable {
         defer { reader.cancel() }
         lastCommit = nil
         while true {
-            switch try await feed.next() {
+            let event = try await feed.next()
+            if exchange(&viewWarning, with: feed.viewWarning) != viewWarning, request.follows,
+                let viewWarning
+            {
+                progress.log("warning: \(viewWarning)")
+            }
+            switch event {
             case .layout(let layout):
                 guard try await prepare(layout) else { return .columnsChanged }
             case .portion(let portion) where !portion.rows.isEmpty || openRowCount != nil:

@@ -20,6 +20,7 @@ final class SinkFeed: Sendable {
         var layout: SinkLayout?
         var buffer: CommitBuffer
         var end: Result<End, any Error>?
+        var viewWarning: String?
     }
 
     private let state: Mutex<State>
@@ -27,6 +28,9 @@ final class SinkFeed: Sendable {
     private let space: Wakeup = Wakeup()
 
     init(after index: UInt64?) { state = Mutex(State(buffer: CommitBuffer(after: index))) }
+
+    /// Why the view's rows are outdated; nil if they aren't.
+    var viewWarning: String? { state.withLock { $0.viewWarning } }
 
     /// Returns when the stream has ended or the task is cancelled.
     func read(_ request: ChangeRequest, from client: FlightClient) async {
@@ -74,7 +78,11 @@ final class SinkFeed: Sendable {
             }
             guard let layout else { throw SinkLayout.malformed }
             let (rows, index) = (try batch.map { try SinkRows($0, layout: layout) }, cursor.index)
-            state.withLock { $0.buffer.add(rows, index: index) }
+            state.withLock { [warning = cursor.notices.first] in
+                $0.buffer.add(rows, index: index)
+                // A stream that ends may not reach the rows of a repair.
+                if request.follows || warning != nil { $0.viewWarning = warning }
+            }
             if isLast { return .columnsChanged }
             arrival.signal()
             while state.withLock({ $0.buffer.isFull }) { try await space.wait() }

@@ -120,7 +120,11 @@ struct WatchCommand: AsyncParsableCommand {
         var formatter: ArrowJSONFormatter?
         for try await message in try await client.doGet(ticket) {
             received()
+            let known = cursor.notices
             let (rows, isLast) = try cursor.receive(message)
+            for notice in cursor.notices where !known.contains(notice) {
+                StandardOutput.error("warning: \(notice)")
+            }
             if let rows {
                 let lines =
                     formatter

@@ -9,7 +9,6 @@ struct RefreshReporter: Sendable {
 
     /// A long refresh reports this often, so that no other node takes over.
     static let interval: Duration = .seconds(1)
-    private static let errorLengthMax: Int = 1000
 
     private var catalog: SharedCatalog { node.database.catalog }
 
@@ -42,7 +41,8 @@ struct RefreshReporter: Sendable {
         do { try await node.barrier.linearize() } catch { return .failed(error) }
         guard !refresher.isSuperseded else { return .lost }
         let failure = EngineError(answering: error)
-        let message = String(failure.message.unicodeScalars.prefix(Self.errorLengthMax))
+        let message = String(
+            failure.message.unicodeScalars.prefix(ViewProgress.Report.errorLengthMax))
         if !failure.passesByItself, message != refresher.progress.report?.error {
             node.logger.warning(
                 "a materialized view can't be refreshed",

@@ -147,6 +147,7 @@ final class ViewRefresher: Sendable {
                 from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
+            let start = node.runtime.now
             do { try await evaluator.evaluate(refresh) } catch is ViewRefresh.Divergence
                 where !builds
             {
@@ -156,6 +157,15 @@ final class ViewRefresher: Sendable {
                 builds = true
                 snapshot.forgetAppendedRows()
                 continue
+            } catch {
+                throw await evaluator.explaining(
+                    error, of: refresh, after: node.runtime.now - start
+                ) { [self, state = snapshot.state] source in
+                    let changes = try await read(
+                        source, after: progress.position, through: state,
+                        and: outputs[source.table], clock: nil)
+                    return changes.isComplete ? changes.rows : nil
+                }
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(refresh.examinedRowCount)

@@ -34,7 +34,9 @@ struct StatementContext {
     }
 
     func portal(for statement: PreparedStatement) -> SQLPortal {
-        session.portal(for: statement, control: NoControl())
+        let portal = session.portal(for: statement, control: NoControl())
+        portal.warn = { [unowned client] in client.notify(WireError(.warning, $0)) }
+        return portal
     }
 
     /// Starts a query.

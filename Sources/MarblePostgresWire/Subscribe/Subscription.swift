@@ -21,6 +21,8 @@ final class Subscription: RowSource {
     private var pending: [ArrowRecordBatch] = []
     /// What ends the subscription after the pending rows.
     private var failure: (any Error)?
+    /// The client has received these, and they still apply.
+    private var viewWarnings: [String] = []
 
     static func schema(of statement: SubscribeStatement, _ context: StatementContext) async throws
         -> ArrowSchema
@@ -58,8 +60,10 @@ final class Subscription: RowSource {
         do {
             while remaining > 0 {
                 try Task.checkCancellation()
-                try await TableAccess(context.connection.identity(), context.session.host.database)
-                    .require(.reader, table: table, for: "SUBSCRIBE")
+                let access = try await TableAccess(
+                    context.connection.identity(), context.session.host.database)
+                try access.require(.reader, table: table, for: "SUBSCRIBE")
+                warnOfFailedView(for: access)
                 while remaining > 0, let batch = takePending(rowCountMax: remaining) {
                     remaining -= batch.rowCount
                     try await take(batch)
@@ -97,6 +101,15 @@ final class Subscription: RowSource {
         assert(
             pending.isEmpty && rows.isComplete, "A fetch returns early only after a whole commit.")
         pending = try rows.lastProgress(count: min(rowCount, 1024))
+    }
+
+    /// Warns once for each failure. An idle stream has a message every few seconds, so a waiting client learns of it too.
+    private func warnOfFailedView(for access: TableAccess) {
+        let current =
+            FailedViewWarnings(context.session.host.database, for: access)?.messages(about: [table])
+            ?? []
+        guard exchange(&viewWarnings, with: current) != current else { return }
+        for warning in current { context.client.notify(WireError(.warning, warning)) }
     }
 
     private func takePending(rowCountMax: Int) -> ArrowRecordBatch? {

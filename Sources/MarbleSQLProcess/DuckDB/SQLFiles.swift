@@ -66,6 +66,9 @@ package final class SQLRemoteRows: SQLTableSource {
         batches = NodeBatches(client) { () throws(FlightError) in ticket }
     }
 
+    /// The warnings of the result, once it has been read.
+    package var notices: [String] { batches.schema.map(ResultNotices.all) ?? [] }
+
     /// Why the node stopped sending rows; nil if it did not fail.
     package var failure: FlightError? {
         batches.failure.flatMap { $0.code == .cancelled ? nil : $0 }

@@ -12,6 +12,7 @@ final class NodeBatches: SQLBatchSource {
     private struct State {
         var batches: CircularBuffer<SQLBatch> = []
         var isComplete = false
+        var schema: ArrowSchema?
         var failure: FlightError?
         /// The reading task, while there are enough batches.
         var pause: CheckedContinuation<Void, Never>?
@@ -52,6 +53,9 @@ final class NodeBatches: SQLBatchSource {
 
     var failure: FlightError? { state.withLockedValue { $0.failure } }
 
+    /// Nil until the node has sent it.
+    var schema: ArrowSchema? { state.withLockedValue { $0.schema } }
+
     private func read(_ ticket: FlightTicket) async throws(FlightError) {
         // The node has checked what its tables hold.
         var decoder = FlightBatchDecoder(validation: .structure)
@@ -68,6 +72,7 @@ final class NodeBatches: SQLBatchSource {
                 batches = [.rows(rows)]
             }
             let isEnough = state.withLockedValue { state in
+                if state.schema == nil { state.schema = decoder.schema }
                 state.batches.append(contentsOf: batches)
                 if case .rows? = batches.first { state.memoryCount += 1 }
                 return state.hasEnough

@@ -87,6 +87,11 @@ package final class PointLookup: Sendable {
     }
 
     private func rows(with keys: ArrowRecordBatch) throws -> ArrowRecordBatch? {
+        // Only an ordinary statement returns the warning about a failed view.
+        let catalog = database.catalog
+        guard catalog.viewFailure(behind: table, among: catalog.failedViews) == nil else {
+            return nil
+        }
         let state = try database.reader.state(of: [table])
         guard database.catalog.version == catalogVersion else { return nil }
         let rows =

@@ -51,9 +51,12 @@ struct QueryRun: Sendable {
                 ).read(explanation, of: change) { try await take(ArrowStreamPart($0)) }
             } catch let error as FlightError where change.table != nil { throw error.about(change) }
         }
+        let warnings =
+            FailedViewWarnings(sql, transaction: ticket.transaction)?.messages(
+                about: statement.readsRows ? statement.names.tables : []) ?? []
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {
-            try await take(.schema(schema))
+            try await take(.schema(ResultNotices.adding(warnings, to: schema)))
             for batch in batches { try await take(.rows(batch)) }
             return
         }
@@ -61,7 +64,7 @@ struct QueryRun: Sendable {
         if sql.hasExactResults { request.isStored = true }
         try await sql.bound(to: statement.names).process.read(request, from: StatementSource(scope))
         {
-            try await take(ArrowStreamPart($0))
+            try await take(ArrowStreamPart(ResultNotices.adding(warnings, toSchemaIn: $0)))
         }
     }
 }

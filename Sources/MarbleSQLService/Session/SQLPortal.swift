@@ -1,5 +1,6 @@
 package import MarbleArrow
 internal import MarbleFlight
+internal import MarbleSQLProcess
 
 /// A statement whose rows are fetched in steps, by one task at a time. Releasing the portal ends the statement.
 ///
@@ -48,6 +49,8 @@ package final class SQLPortal {
 
     /// Known before the first rows are taken; nil for a statement that returns none.
     package private(set) var schema: ArrowSchema?
+    /// Receives each warning about a failed view during the first fetch, before any rows.
+    package var warn: (String) -> Void = { _ in }
     /// The statement, and the permissions that it runs with.
     var origin: (statement: ParsedStatement, access: StatementAccess)?
     private let isBounded: Bool
@@ -117,17 +120,20 @@ package final class SQLPortal {
 
     private func receive(_ part: ArrowStreamPart) throws {
         switch part {
-        case .schema(let columns): schema = columns
+        case .schema(let columns):
+            schema = columns
+            for warning in ResultNotices.all(in: columns) { warn(warning) }
         case .rows(let rows): if rows.rowCount > 0 { pending.append(rows) }
         case .encoded:
             let rows = try decoder.decode(part.message)
-            schema = decoder.schema
+            if schema == nil, let columns = decoder.schema { try receive(.schema(columns)) }
             if let rows { try receive(.rows(rows)) }
         }
     }
 
     private func end(with outcome: SQLOutcome) throws {
         state = .ended(outcome)
+        for warning in outcome.viewWarnings { warn(warning) }
         guard let rows = outcome.rows else { return }
         schema = rows.schema
         try receive(.rows(rows))

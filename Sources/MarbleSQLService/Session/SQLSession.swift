@@ -63,9 +63,20 @@ package struct SQLSession: Sendable {
                 let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
                 return SQLOutcome(
                     rowCount: result.rowCount ?? 0, rows: result.rows,
-                    notices: sql.notices?.all ?? [])
+                    notices: sql.notices?.all ?? [], viewWarnings: viewWarnings(ofChange: statement)
+                )
             }
         }
+    }
+
+    private func viewWarnings(ofChange statement: PreparedStatement) -> [String] {
+        let ticket = statement.ticket
+        guard let warnings = FailedViewWarnings(sql, transaction: ticket.transaction) else {
+            return []
+        }
+        let current = try? sql.parser(in: ticket.transaction).current(
+            statement.parsed, ticket, in: nil)
+        return warnings.messages(about: (current ?? statement.parsed).names.tables)
     }
 
     /// Runs the query of a `QueryDivision` on some shards of a pinned snapshot.
@@ -76,7 +87,9 @@ package struct SQLSession: Sendable {
             let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
             let sql = try sql.bound(to: StatementNames(written: ticket.sql))
             try await sql.process.read(request, from: .endpoint(shards)) {
-                try await take(ArrowStreamPart($0))
+                let warnings =
+                    FailedViewWarnings(sql, transaction: nil)?.messages(about: [shards.table]) ?? []
+                try await take(ArrowStreamPart(ResultNotices.adding(warnings, toSchemaIn: $0)))
             }
         }
     }

@@ -19,6 +19,7 @@ package final class SQLTransaction: Sendable {
         /// The catalog's version just before the snapshot was taken.
         var catalogVersion = 0
         var awaitedViews: Set<String> = []
+        var failedViews: FailedViews?
         /// Counts the changes of `transaction`.
         var version = 0
         /// What statements have read. Only `SERIALIZABLE` records it.
@@ -61,6 +62,11 @@ package final class SQLTransaction: Sendable {
 
     /// The materialized views that are known to have caught up just before the snapshot was taken.
     var awaitedViews: Set<String> { state.withLockedValue { $0.awaitedViews } }
+
+    /// The materialized views that had failed when the snapshot was taken. A later repair doesn't reach its rows.
+    var failedViews: FailedViews? {
+        state.withLockedValue { $0.transaction == nil ? nil : $0.failedViews }
+    }
 
     package var hasChanges: Bool { state.withLockedValue { $0.transaction?.isEmpty == false } }
 
@@ -141,11 +147,13 @@ package final class SQLTransaction: Sendable {
             }
             if let transaction { return Copy(transaction: transaction, version: version) }
             let catalogVersion = database.catalog.version
+            let failedViews = database.catalog.failedViews
             let snapshot = try await host.state(of: nil)
             state.withLockedValue { state in
                 // A concurrent statement may have taken a snapshot meanwhile, or even committed it.
                 guard state.transaction == nil, state.version == version else { return }
                 (state.catalogVersion, state.awaitedViews) = (catalogVersion, awaitedViews)
+                state.failedViews = failedViews
                 let begun = DatabaseTransaction(database, snapshot: snapshot)
                 state.transaction = begun
                 state.savepoints.update { $0 = begun }

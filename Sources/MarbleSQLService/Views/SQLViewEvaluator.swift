@@ -49,6 +49,20 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
     }
 
+    package func explaining(
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        readChanges: @escaping SourceChangeReader
+    ) async -> any Error {
+        guard var failure = error as? FlightError, failure.isCausedByValues,
+            let message = try? await RefreshDiagnosis(
+                refresh: refresh, sql: sql, duration: duration
+            )
+            .explaining(failure, readChanges: readChanges)
+        else { return error }
+        failure.message = message
+        return failure
+    }
+
     package func replan(_ view: MaterializedView) async throws {
         try await ViewReplanner(view, sql: sql).replan()
     }

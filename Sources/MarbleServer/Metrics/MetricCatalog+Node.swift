@@ -299,7 +299,8 @@ extension MetricCatalog {
         gauge(
             "sink_problems", by: "sink", "kind",
             meaning: "1 if a sink has a problem of this kind, otherwise 0.",
-            details: "The kinds are `lost`, `interrupted`, `behind` and `near_limit`"),
+            details: "The kinds are `lost`, `interrupted`, `behind`, `near_limit` and `failed_view`"
+        ),
         gauge(
             "sink_lag_seconds", by: "sink",
             meaning: "Age of a sink's oldest undelivered change or unfinished copy, otherwise 0.",

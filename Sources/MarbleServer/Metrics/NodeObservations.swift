@@ -79,11 +79,14 @@ struct NodeObservations: Sendable {
         )
         var unheld = Dictionary(uniqueKeysWithValues: commands.map { ($0.name.exact, $0) })
         let now = CommitTime.now
+        let failedViews = database.catalog.failedViews
         var reports = holds.map {
             SinkReport(
                 name: $0.hold.name, table: isReadable($0.hold.table) ? $0.hold.table : nil,
                 held: $0,
-                command: unheld.removeValue(forKey: $0.hold.name.exact), now: now)
+                command: unheld.removeValue(forKey: $0.hold.name.exact), now: now,
+                hasFailedView: database.catalog.viewFailure(
+                    behind: $0.hold.table, among: failedViews) != nil)
         }
         reports += unheld.values.map {
             SinkReport(name: $0.name, table: nil, held: nil, command: $0, now: now)

@@ -62,24 +62,30 @@ final class ReadService: Sendable {
     private func read(
         _ request: FlightRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
-        let sink = FlightSink(writer: writer)
+        func sink(for table: String, warningIn place: FailedViewSink.Place) -> FailedViewSink {
+            FailedViewSink(
+                writer: writer, table: table, place: place, database: engine.node.database,
+                access: access(context).tables)
+        }
         switch request {
         case .system(let request): try await write(request, to: writer, context)
         case .scan(let request):
-            try await engine.scans.write(request, to: sink)
+            try await engine.scans.write(request, to: sink(for: request.table, warningIn: .schema))
             pins.reportRead(request, context)
         case .sql(let request):
             try await TicketService(flightSQL, context).run(request.ticket, to: writer)
         case .flightSQL(let command):
             try await FlightSQLService(TicketService(flightSQL, context)).read(command, to: writer)
         case .changes(let request):
-            try await engine.history.subscribe(request, to: sink, expires: context.identity != nil)
-            {
+            try await engine.history.subscribe(
+                request, to: sink(for: request.table, warningIn: .summaries),
+                expires: context.identity != nil
+            ) {
                 ViewKeys.key(of: $0, in: engine.node.database.catalog)
             }
         case .backup(let index):
             try context.require(.admin, for: "a backup")
-            try await engine.history.backup(at: index, to: sink)
+            try await engine.history.backup(at: index, to: FlightSink(writer: writer))
         }
     }
 

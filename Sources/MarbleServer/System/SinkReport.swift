@@ -8,6 +8,7 @@ struct SinkReport: Sendable {
         enum Kind: String, CaseIterable, Sendable {
             case lost, interrupted, behind
             case nearLimit = "near_limit"
+            case failedView = "failed_view"
         }
 
         let kind: Kind
@@ -24,6 +25,8 @@ struct SinkReport: Sendable {
     /// Nil if the command has stored no valid status.
     let command: SourceReport?
     let now: CommitTime
+    /// Whether its table is a materialized view that has failed, or that depends on a failed one.
+    var hasFailedView: Bool = false
 
     /// The hold, unless the sink can't continue from it.
     private var intact: HoldStatus? { held?.hasLostChanges == false ? held : nil }
@@ -49,7 +52,7 @@ struct SinkReport: Sendable {
 
     var problems: [Problem] {
         guard let intact else { return [loss] }
-        return [interruption, delay, Self.shortage(of: intact)].compactMap { $0 }
+        return [interruption, viewFailure, delay, Self.shortage(of: intact)].compactMap { $0 }
     }
 
     private var loss: Problem {
@@ -83,6 +86,17 @@ struct SinkReport: Sendable {
                 kind: .interrupted, isCritical: $0.isCritical, message: $0.symptom,
                 remedy: $0.remedy)
         }
+    }
+
+    private var viewFailure: Problem? {
+        guard hasFailedView else { return nil }
+        return Problem(
+            kind: .failedView, isCritical: true,
+            message:
+                "has outdated rows, because its materialized view or an upstream one can't be refreshed",
+            remedy:
+                "repair the failed view, whose error is in the system flight materialized_views; the sink then catches up"
+        )
     }
 
     private var delay: Problem? {

@@ -74,13 +74,25 @@ struct ExportCommand: AsyncParsableCommand {
         return ArrowSchema(schema.fields, metadata: metadata)
     }
 
+    private func read(_ rows: FlightReader<FlightData>, _ take: (ArrowRecordBatch) throws -> Void)
+        async throws
+    {
+        var batches = rows.batches.makeAsyncIterator()
+        warn(of: ResultNotices.all(in: try await batches.schema()))
+        while let batch = try await batches.next() { try take(batch) }
+    }
+
+    private func warn(of notices: [String]) {
+        for notice in notices { StandardOutput.error("warning: \(notice)") }
+    }
+
     private func writeArrow(
         _ rows: FlightReader<FlightData>, _ schema: ArrowSchema, as format: ArrowOutput.Format
     ) async throws {
         var output = try ArrowOutput(
             path: file, format: format, schema: schema, compression: .none, metadata: [:])
         defer { output.discard() }
-        for try await batch in rows.batches { try output.write(batch) }
+        try await read(rows) { try output.write($0) }
         try output.finish()
     }
 
@@ -91,7 +103,7 @@ struct ExportCommand: AsyncParsableCommand {
             schema: schema, format: format, path: file, guardsFormulas: guardFormulas)
         let output = try OutputFile(path: file)
         defer { output.discard() }
-        for try await batch in rows.batches { try output.write(text.encode(batch)) }
+        try await read(rows) { try output.write(text.encode($0)) }
         try output.write(text.encode(nil))
         try output.finish()
         for note in text.notes { StandardOutput.error("\(file): \(note)") }
@@ -115,6 +127,7 @@ struct ExportCommand: AsyncParsableCommand {
         do throws(FlightError) { try engine.writeParquet(rows, to: path) } catch {
             failure = error
         }
+        warn(of: rows.notices)
         let check = shared.withLockedValue { $0 }
         try check.verifyIntervals(name: file)
         if let failure {

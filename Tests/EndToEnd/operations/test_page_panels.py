@@ -129,6 +129,9 @@ def test_a_failure_is_listed_and_text_stays_text(db, watch):
     wait_for(page, "#view-list .critical small", "<img src=x")
     (failed,) = page.table("#view-list")
     assert failed["State"] == "failed" and failed["Lag"] != "0 ms"
+    wait_for(page, "#error", "its rows are outdated")
+    page.run(f"from s.{quoted_name(HOSTILE)}")
+    assert "its rows are outdated" in page.text("#summary")
     assert not page.browser.find_elements("css selector", "img")
     db.sql("delete from s.t where n = 2")
     page.wait(lambda: page.table("#view-list") == [healthy], "the repaired view")

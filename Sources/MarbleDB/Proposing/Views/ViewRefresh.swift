@@ -2,6 +2,9 @@ package import MarbleArrow
 import MarbleStore
 import Synchronization
 
+/// Reads the changes of a refresh's source again, with other columns. Returns nil if the journal lacks them.
+package typealias SourceChangeReader = @Sendable (ViewSource) async throws -> WeightedRows?
+
 /// Computes the rows of materialized views. The server has DuckDB do that.
 package protocol ViewEvaluator: Sendable {
     /// Changes if the same query may give other keys or values. Throws if this node can't evaluate views.
@@ -10,12 +13,25 @@ package protocol ViewEvaluator: Sendable {
     /// Writes what makes the view equal its query on the refresh's snapshot.
     func evaluate(_ refresh: ViewRefresh) async throws
 
+    /// An error that `evaluate` has thrown after some time, with the source rows that cause it, if they can be found.
+    func explaining(
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        readChanges: @escaping SourceChangeReader
+    ) async -> any Error
+
     /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
     func blocking(_ body: () async throws -> Void) async throws
+}
+
+extension ViewEvaluator {
+    package func explaining(
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        readChanges: @escaping SourceChangeReader
+    ) async -> any Error { error }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.

@@ -66,7 +66,9 @@ struct TableDefinition {
         var fields = given.withoutDictionaries.fields
         try Self.checkNames(of: fields, table: name)
         let key = primaryKey ?? Self.primaryKey(inMetadataOf: given) ?? []
-        var hasChanged = false
+        // A result's warnings are about its read, and not about the table that a client creates from it.
+        var metadata = given.metadata
+        var hasChanged = metadata["marble.notices"].take() != nil
         for position in fields.indices where key.contains(fields[position].name) {
             switch fields[position].type {
             case .utf8View: fields[position].type = .utf8
@@ -84,7 +86,7 @@ struct TableDefinition {
         let message =
             hasChanged
             ? ByteBuffer(
-                bytes: ArrowIPC.encodeSchema(ArrowSchema(fields, metadata: given.metadata)))
+                bytes: ArrowIPC.encodeSchema(ArrowSchema(fields, metadata: metadata)))
             : schemaMessage
         try self.init(name: name, schemaMessage: message, primaryKey: primaryKey)
     }

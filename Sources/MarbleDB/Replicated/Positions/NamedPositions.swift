@@ -80,6 +80,7 @@ package struct NamedPositions: Sendable {
     private var totalUsage: PositionUsage = PositionUsage()
     /// By `schema(of:)`.
     private var schemaUsage: [[UInt8]: PositionUsage] = [:]
+    private(set) var failedViews: FailedViews = FailedViews()
 
     /// The schema of the positions of sequences and views, which clients can't set.
     private static let systemSchema: [UInt8] = Array("marble".utf8)
@@ -169,6 +170,10 @@ package struct NamedPositions: Sendable {
             schemaUsage[schema] = own == PositionUsage() ? nil : own
             positions[change.name.exact] = change.value.map {
                 Position(name: change.name, value: $0, index: index)
+            }
+            if let id = ViewProgress.viewID(ofPosition: change.name) {
+                let isFailed = ViewProgress.isFailed(viewID: id, in: self)
+                failedViews.set(id, isFailed: isFailed)
             }
         }
     }

@@ -82,6 +82,9 @@ package struct ViewProgress: Sendable {
         /// Whether it only asks other nodes to leave the next refresh to this one.
         package var isClaim: Bool?
 
+        /// The limit of `error`, in Unicode scalars.
+        package static let errorLengthMax: Int = 1000
+
         package init(node: RaftNodeID, examinedRowCount: UInt64, error: String?) {
             (self.node, self.examinedRowCount, self.error) = (node, examinedRowCount, error)
         }
@@ -95,6 +98,7 @@ package struct ViewProgress: Sendable {
     private let stored: (position: NamedPositions.Position, report: NamedPositions.Position)
 
     private static let prefix: String = "marble.view."
+    private static let reportSuffix: String = ".report"
 
     /// Nil if the view has been dropped.
     init?(of view: MaterializedView, in positions: NamedPositions) {
@@ -110,7 +114,22 @@ package struct ViewProgress: Sendable {
     }
 
     static func positionNames(of view: MaterializedView) -> [String] {
-        [prefix + view.id, "\(prefix)\(view.id).report"]
+        [prefix + view.id, prefix + view.id + reportSuffix]
+    }
+
+    /// Nil unless a named position belongs to a view.
+    static func viewID(ofPosition name: String) -> String? {
+        guard isPositionName(name) else { return nil }
+        let suffixCount = name.hasSuffix(reportSuffix) ? reportSuffix.utf8.count : 0
+        return String(name.utf8.dropFirst(prefix.utf8.count).dropLast(suffixCount))
+    }
+
+    /// Whether `report` has an error. It doesn't decode the position, which each refresh replaces.
+    static func isFailed(viewID id: String, in positions: NamedPositions) -> Bool {
+        guard let reported = positions[prefix + id + reportSuffix],
+            let last = reported.decoded.value(of: reported.value, as: Report.self)
+        else { return false }
+        return last.error != nil && last.positionEntry == positions[prefix + id]?.index
     }
 
     /// Whether a named position belongs to a view, so that clients can't set it.

@@ -38,7 +38,7 @@ async function read(view, signal) {
         rows = (whole.length > 0 ? whole : rows).reverse();
     }
     const part = time < 0 ? "the first " : "the latest ";
-    return { columns: result.columns, rows, extent: (isCut ? part : "") + count(rows.length, "row") };
+    return { columns: result.columns, rows, notices: result.notices, extent: (isCut ? part : "") + count(rows.length, "row") };
 }
 
 export function stopWatching() {
@@ -69,7 +69,7 @@ export async function watch(view) {
             if (shown === null) showTab($(result.columns.some(isNumber) ? "plot-tab" : "table-tab"));
             if (text !== shown) updateResult(result);
             shown = text;
-            say($("error"), null);
+            say($("error"), result.notices.join("\n") || null);
             say($("live-note"), `Live: ${result.extent}, read at ${new Date().toLocaleTimeString()}`);
         } catch (error) {
             if (signal.aborted) return;

@@ -31,6 +31,7 @@ export class ResultReader {
     result() {
         let columns = [];
         let isComplete = true;
+        let notices = [];
         const rows = [];
         this.members((key) => {
             if (key === "columns") {
@@ -49,11 +50,13 @@ export class ResultReader {
                 });
             } else if (key === "is_complete") {
                 isComplete = JSON.parse(this.value());
+            } else if (key === "notices") {
+                notices = JSON.parse(this.value());
             } else {
                 this.value();
             }
         });
-        return { columns, rows, isComplete };
+        return { columns, rows, isComplete, notices };
     }
 
     /** Steps over spaces, and returns the character there. */

@@ -85,13 +85,15 @@ export async function run(text) {
     let position = 0;
     try {
         let result, shown;
+        const notices = new Set();
         for (; position < statements.length; position++) {
             result = await runStatement(statements[position], signal);
             if (hasRows(statements[position], result)) shown = result;
+            for (const notice of result.notices) notices.add(`Warning: ${notice}`);
         }
         const last = statements.at(-1);
         const several = statements.length > 1 ? `${statements.length} statements run, the last: ` : "";
-        say($("summary"), `${several}${outcome(last, result)} in ${elapsed()}`);
+        say($("summary"), [`${several}${outcome(last, result)} in ${elapsed()}`, ...notices].join(". "));
         showResult(shown);
     } catch (error) {
         showResult(null);

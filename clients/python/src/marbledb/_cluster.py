@@ -13,6 +13,7 @@ from pyarrow import flight
 
 from ._channel import Channel, Lease, check_usable, reset_after_forks
 from ._cookies import Cookies
+from ._notices import warn_of_result
 from ._settings import Settings
 from ._status import FAILURES, Call, TrailerCollector, is_transient
 from .errors import ChangesUnavailableError, Error, InterfaceError, SnapshotExpiredError, UnavailableError
@@ -99,7 +100,9 @@ class Node:
 
     def get(self, ticket: bytes) -> pa.Table:
         with self.call() as options:
-            return self.client.do_get(flight.Ticket(ticket), options).read_all()
+            rows = self.client.do_get(flight.Ticket(ticket), options).read_all()
+        warn_of_result(rows.schema)
+        return rows
 
     def schema(self, command: bytes) -> pa.Schema:
         with self.call() as options:

@@ -3,13 +3,12 @@
 import enum
 import json
 import re
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import pyarrow as pa
 
-from . import _flight_sql, errors
+from . import _flight_sql
 from ._cluster import Cluster, Failover, Node
 from ._parameters import Parameters
 from ._sql_text import tokens
@@ -101,8 +100,6 @@ class Statement:
             rows = _flight_sql.query(node, self.text, self.parameters, transaction)
         if rows.schema != _ROW_COUNT:
             return Result(rows, rows.num_rows)
-        for notice in json.loads((rows.schema.metadata or {}).get(b"marble.notices", b"[]")):
-            warnings.warn(notice, errors.Warning, stacklevel=1)
         return Result(None, rows[0][0].as_py())
 
     def run(self, cluster: Cluster) -> Result:

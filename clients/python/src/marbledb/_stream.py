@@ -12,6 +12,7 @@ from pyarrow import flight
 
 from ._channel import Lease, check_usable, is_usable
 from ._cluster import Node
+from ._notices import warn_of_result
 from ._status import FAILURES, Call
 from .errors import OperationalError
 
@@ -37,6 +38,7 @@ class Stream:
         except FAILURES as cause:
             self.cancel()
             raise self._call.error(cause) from None
+        warn_of_result(self.schema)
 
     def __iter__(self) -> Generator[tuple[pa.RecordBatch, pa.Buffer | None], None, None]:
         while (chunk := self._read()) is not None:

@@ -10,6 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ._cluster import Cluster, Failover, Node
+from ._notices import warn
 from ._reading import encode
 from ._stream import Stream
 from .errors import Error
@@ -39,6 +40,7 @@ class Subscription:
         self._failover = Failover(cluster)
         self._is_closed = False
         self._is_in_snapshot = False
+        self._notices: list[str] = []
         #: The log index up to which the iterator has returned all changes; None until that is known.
         self.index: int | None = ticket.get("after")
         self._failover.run(self._open)
@@ -87,6 +89,12 @@ class Subscription:
             return None
         self._failover.progressed()
         progress = {} if metadata is None else json.loads(metadata.to_pybytes())
+        if (notices := progress.get("notices", [])) != self._notices:
+            # A filter can turn the warning into an exception, which must not lose the message.
+            self._messages = itertools.chain([(batch, metadata)], self._messages)
+            self._notices = notices
+            warn(notices)
+            return None
         if batch is not None and batch.num_rows:
             self._held.append(batch)
         if "index" not in progress:

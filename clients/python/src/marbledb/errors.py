@@ -4,7 +4,7 @@ import builtins
 
 
 class Warning(builtins.Warning):
-    """Reports data that a write leaves out, such as a pandas index, or changes that a rollback can't undo."""
+    """Reports data that a write leaves out, changes that a rollback can't undo, or the outdated rows of a failed view."""
 
 
 class Error(Exception):

@@ -28,6 +28,7 @@ class Delivery:
     """pyiceberg can delete rows only by rewriting files, so the mode `upsert` answers changes with a new snapshot."""
 
     _schema: pa.Schema
+    _last_feed: Feed
 
     def __init__(self, request: Request, cluster: Cluster, hold: Hold, target: Target, progress: Progress) -> None:
         self._request = request
@@ -47,16 +48,20 @@ class Delivery:
             if not resumes:
                 self._copy()
                 if not self._request.follows:
-                    return self._confirm()
+                    break
             if self._follow():
-                return self._confirm()
+                break
             resumes = self._request.mode != "upsert"
+        self._confirm()
+        if warning := self._last_feed.view_warning:
+            raise SinkError(f"{warning}. The target has those rows; run the sink again after the repair")
 
     def _open(self, **keys: object) -> Feed:
         if self._request.key is not None:
             keys["key"] = self._request.key
         ticket = {"changes": self._hold.table, "sink": self._request.name, "follow": self._request.follows, **keys}
-        return Feed(self._cluster, ticket)
+        self._last_feed = Feed(self._cluster, ticket)
+        return self._last_feed
 
     def _prepare(self, feed: Feed) -> None:
         self._schema = stored_schema(feed.columns + (LOG_COLUMNS if self._request.mode == "changes" else []))

@@ -11,6 +11,7 @@ import pyarrow as pa
 from .._cluster import Cluster
 from .._reading import encode
 from .._stream import Stream
+from ._progress import log
 
 WINDOW_BYTES = 2 << 20
 _TICK_SECONDS = 0.1
@@ -31,6 +32,9 @@ class Feed:
         self.has_key = b"marble.key" in (schema.metadata or {})
         #: Whether the stream has ended because the columns changed.
         self.columns_changed = False
+        #: Why the view's rows are outdated; None if they aren't.
+        self.view_warning: str | None = None
+        self._follows: bool = ticket["follow"]
 
     def __iter__(self) -> Iterator[pa.RecordBatch | int]:
         """Yields rows, and an index whenever they form whole commits. That index repeats while the stream is idle."""
@@ -47,6 +51,12 @@ class Feed:
             upcoming = self._reader.submit(next, messages, None)
             rows, metadata = message
             progress = json.loads(metadata.to_pybytes()) if metadata else {}
+            warning = next(iter(progress.get("notices", [])), None)
+            if warning and warning != self.view_warning and self._follows:
+                log(f"warning: {warning}")
+            # A stream that ends may not reach the rows of a repair.
+            if warning or self._follows:
+                self.view_warning = warning
             self.columns_changed = "columns_changed" in progress
             reached = progress.get("columns_changed", progress.get("index"))
             if reached is not None and reached >= last_row_index:

@@ -1,0 +1,217 @@
+"""Every read of a failed view, or of a view that depends on one, has a warning. No other read has one."""
+
+import contextlib
+import json
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+
+import marbledb
+import psycopg
+import pytest
+from adbc_driver_flightsql import dbapi
+from pyarrow import flight
+from rig.client import TIMEOUT, act
+from rig.commands import at, marble
+from rig.processes import wait_until
+from view_session import OFTEN, in_new_schema, session
+
+pytestmark = pytest.mark.cluster(size=1)
+OUTDATED = "its rows are outdated"
+
+
+def define(db, clauses=""):
+    db.fill(3)
+    db.create("v", "select id, note::int as n from t", f"{clauses} {OFTEN}")
+    db.create("chained", "select id, n + 1 as n from v", OFTEN)
+    db.create("healthy", "select id, n from t", OFTEN)
+    db.run("create view plain as from chained", "create table copied (id bigint, n bigint)")
+
+
+def fail(db):
+    db.run("insert into t values (77, 0, 0, 'bad')")
+    db.refuses("refresh materialized view v", "bad")
+    db.wait_state("failed")
+
+
+def repair(db):
+    db.run("delete from t where id = 77", "refresh materialized view chained")
+
+
+@pytest.fixture
+def db(cluster, table):
+    with in_new_schema(cluster.nodes[0], table) as own:
+        define(own)
+        yield own
+
+
+@contextlib.contextmanager
+def postgres(db):
+    """A connection, and the warnings that it receives."""
+    found = []
+    with psycopg.connect(f"postgresql://marble@{db.node.endpoint}/marble", autocommit=True) as connection:
+        connection.execute(f"set search_path = {db.schema}")
+        connection.add_notice_handler(lambda each: each.sqlstate == "01000" and found.append(each.message_primary))
+        yield connection, found
+
+
+def in_schema(schema):
+    return json.loads((schema.metadata or {}).get(b"marble.notices", b"[]"))
+
+
+def get(db, **ticket):
+    return db.client.do_get(flight.Ticket(json.dumps(ticket)), TIMEOUT)
+
+
+def postgres_reads(db, name, is_stored):
+    statements = [
+        f"select * from {name.upper()}",
+        f"select count(*) from {name}",
+        f"select * from {name} where id = -1",
+        f"with own as (from {name}) select (select max(n) from own) from {name}",
+        f"begin; declare c cursor for select * from {name}; fetch 1 from c; fetch 1 from c; commit",
+        f"prepare p as select * from {name}; execute p",
+        f"insert into copied select * from {name}",
+        f"create or replace table made as select * from {name}",
+        *[f"subscribe {name} with (follow = false)"] * is_stored,
+    ]
+    with postgres(db) as (connection, found):
+        for statement in statements:
+            connection.execute(statement)
+            yield statement, found
+            found.clear()
+        with connection.cursor().copy(f"copy {name} to stdout") as rows:
+            assert list(rows)
+        yield "copy", found
+
+
+def flight_reads(db, name, is_stored):
+    name = db.stored(name)
+    for statement in (f"from {name}", f"select count(*) from {name}", f"insert into copied from {name} returning id"):
+        yield statement, in_schema(db.query(statement).schema)
+    yield "action", act(db.node, "sql", {"sql": f"from {name}", "limit": 1}).get("notices", [])
+    if is_stored:
+        yield "scan", in_schema(get(db, table=name).read_all().schema)
+        for chunk in get(db, changes=name, snapshot=True, follow=False):
+            yield "changes", json.loads(chunk.app_metadata.to_pybytes()).get("notices", [])
+
+
+def adbc_reads(db, name, _):
+    with dbapi.connect(db.node.location, autocommit=True) as connection, connection.cursor() as cursor:
+        cursor.execute(f"from {db.stored(name)} where id > ?", [0])
+        yield "query", in_schema(cursor.fetch_arrow_table().schema)
+
+
+def python_reads(db, name, is_stored):
+    name = db.stored(name)
+    with marbledb.connect(db.node.endpoint) as client:
+        reads = {"sql": lambda: client.sql(f"from {name}"), "cursor": lambda: client.cursor().execute(f"from {name}")}
+        if is_stored:
+            reads["read"] = lambda: client.read(name)
+            reads["scan"] = lambda: client.scan(name).read_all()
+            reads["subscribe"] = lambda: list(client.subscribe(name, snapshot=True, follow=False))
+        for what, read in reads.items():
+            with warnings.catch_warnings(record=True, action="always") as found:
+                read()
+            yield what, [str(each.message) for each in found if each.category is marbledb.Warning]
+
+
+def check(db, reads, outdated=(), current=()):
+    for name in (*outdated, *current):
+        for what, found in reads(db, name, name != "plain"):
+            assert len(found) == (name in outdated), (name, what, found)
+            assert all(OUTDATED in each and f'"{db.stored("v")}"' in each for each in found)
+
+
+@pytest.mark.parametrize("reads", [postgres_reads, flight_reads, adbc_reads, python_reads])
+def test_each_read_warns_until_the_repair(db, reads):
+    fail(db)
+    check(db, reads, outdated=["v", "chained", "plain"], current=["healthy"])
+    repair(db)
+    check(db, reads, current=["chained"])
+
+
+def test_commands_warn_beside_their_output(db, tmp_path, start):
+    fail(db)
+    name = db.stored("chained")
+    watch = start("watch", name, *at(db.node))
+    done = marble("sql", f"from {name}", *at(db.node))
+    assert OUTDATED in done.stderr and OUTDATED not in done.stdout
+    for source, file in ((name, "a.csv"), (name, "a.arrow"), (f"from {name} where id < 0", "a.parquet")):
+        assert OUTDATED in marble("export", source, tmp_path / file, *at(db.node)).stderr
+        assert OUTDATED.encode() not in (tmp_path / file).read_bytes()
+    wait_until(lambda: OUTDATED in watch.output(), 60, "the watcher is warned")
+
+
+def test_a_lookup_that_was_batched_before_the_failure_warns(db):
+    db.run("create index by_id on v (id)")
+    with postgres(db) as (connection, found):
+        for step, count in ((lambda _: None, 0), (fail, 5), (repair, 5)):
+            step(db)
+            for _ in range(5):
+                assert connection.execute("select n from v where id = %s", [1], prepare=True).fetchall() == [(1,)]
+            assert len(found) == count
+
+
+def test_a_snapshot_from_before_the_repair_keeps_the_warning(db):
+    fail(db)
+    with postgres(db) as (connection, found):
+        connection.execute("begin; select * from t")
+        repair(db)
+        connection.execute("select * from v; commit; select * from v")
+        assert len(found) == 1
+
+
+def test_a_table_that_is_created_from_a_result_does_not_inherit_its_warning(db):
+    fail(db)
+    rows = db.query("from v")
+    assert in_schema(rows.schema)
+    writer, _ = db.client.do_put(flight.FlightDescriptor.for_path(db.stored("saved")), rows.schema, TIMEOUT)
+    with writer:
+        writer.write_table(rows)
+    saved = get(db, table=db.stored("saved")).read_all()
+    assert len(saved) == 3 and not in_schema(saved.schema)
+
+
+def test_subscribers_learn_of_a_failure_while_they_wait(db):
+    stream = get(db, changes=db.stored("chained"))
+    summaries = (json.loads(chunk.app_metadata.to_pybytes()) for chunk in stream)
+    with postgres(db) as (connection, found), ThreadPoolExecutor(1) as pool:
+        connection.execute("begin; declare c cursor for subscribe chained with (progress = false); fetch 3 from c")
+        waiting = pool.submit(lambda: connection.execute("fetch 1 from c").fetchall())
+        try:
+            assert "notices" not in next(summaries) and not found
+            fail(db)
+            assert any(OUTDATED in str(each.get("notices")) for each in summaries)
+            wait_until(lambda: found, 60, "SUBSCRIBE warns")
+        finally:
+            db.run("update t set note = '5' where id = 77", "insert into t values (78, 0, 0, '5')")
+            db.refreshed("chained")
+        assert waiting.result() and len(found) == 1
+    assert any("notices" not in each for each in summaries)
+    stream.cancel()
+
+
+def test_the_warning_outlasts_a_snapshot_and_a_restart_and_ends_with_a_replacement(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    with session(node) as db:
+        define(db)
+        fail(db)
+    act(node, "discard_log")
+    node.kill()
+    node.start()
+    with session(node) as db:
+        check(db, flight_reads, outdated=["chained"])
+        db.replace("v", "select id, try(note::int) as n from t")
+        check(db, flight_reads, current=["chained"])
+
+
+@pytest.mark.slow
+def test_every_node_warns_about_a_partitioned_view(distributed_cluster, table):
+    with in_new_schema(distributed_cluster.nodes[0], table) as db:
+        define(db, "partitioned by (*)")
+        for step, kind in ((fail, "outdated"), (repair, "current")):
+            step(db)
+            for node in distributed_cluster.nodes:
+                with db.on(node) as other:
+                    for reads in (flight_reads, postgres_reads):
+                        check(other, reads, **{kind: ["v", "plain"]})
