@@ -436,15 +436,16 @@ let package = Package(
             name: "MarbleFlightTests",
             dependencies: [
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
-                "MarbleProtobuf", "TestCertificates", "TestLog", coreMetrics, embedded, http1,
-                inMemoryTracing,
+                "MarbleProtobuf", "TestCertificates", "TestLog", "TestTier", coreMetrics, embedded,
+                http1, inMemoryTracing,
                 lifecycle, logging, locks, nioCore, nioPosix, tracing, x509,
             ] + http2 + tls,
             exclude: ["Peers"], swiftSettings: testSettings),
         .testTarget(
             name: "MarbleNetworkTests",
             dependencies: [
-                "MarbleNetwork", "TestPorts", embedded, locks, logging, nioCore, nioPosix,
+                "MarbleNetwork", "TestPorts", "TestTier", embedded, locks, logging, nioCore,
+                nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(
@@ -477,15 +478,15 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleEnvironment",
                 "MarbleFlight", "MarbleLog", "MarbleProtobuf", "MarbleRaft", "MarbleReplication",
-                "TestCertificates", "TestPorts", embedded, lifecycle, locks, logging, nioCore,
-                nioPosix,
+                "TestCertificates", "TestPorts", "TestTier", embedded, lifecycle, locks, logging,
+                nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleDBTests",
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEnvironment", "MarbleRaft",
-                "MarbleStore", nioCore,
+                "MarbleStore", "TestTier", nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(

@@ -6,6 +6,7 @@ import MarbleEnvironment
 import MarbleStore
 import NIOCore
 import Synchronization
+import TestTier
 import Testing
 
 /// Databases whose tables lie in files, on disks in memory.
@@ -329,7 +330,7 @@ import Testing
         #expect(try log.rows() == sorted(model))
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: seeds(20))
     func `compacting joins the files of a table without a key, whatever comes meanwhile`(
         seed: UInt64
     ) throws {

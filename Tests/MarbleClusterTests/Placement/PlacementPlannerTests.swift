@@ -1,10 +1,11 @@
 import MarbleEnvironment
 import MarbleRaft
 import MarbleReplication
+import TestTier
 import Testing
 
 @Suite struct PlacementPlannerTests {
-    private static let seeds: Range<UInt64> = 0..<24
+    private static let seeds: Range<UInt64> = 0..<tiered(quick: 6, slow: 24)
 
     // MARK: Properties
 

@@ -1,4 +1,5 @@
 import NIOCore
+import TestTier
 import Testing
 
 @testable import MarbleFlight
@@ -36,7 +37,7 @@ import Testing
         #expect(abs(roundTrip - link.roundTrip) < 0.001)
     }
 
-    @Test(arguments: UInt64(0)..<40)
+    @Test(arguments: seeds(40))
     func `senders that join a busy link queue about one round trip each`(seed: UInt64) {
         var numbers = SeededNumbers(state: seed)
         var link = ModelledLink(

@@ -1,4 +1,5 @@
 import NIOCore
+import TestTier
 import Testing
 
 @testable import MarbleNetwork
@@ -29,7 +30,7 @@ struct MultipathCoreTests {
         return try #require(elapsed)
     }
 
-    @Test(arguments: UInt64(0)..<24)
+    @Test(arguments: seeds(24))
     func `bytes arrive once and in order while paths fail, heal and change their delay`(
         seed: UInt64
     ) {

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOEmbedded
+import TestTier
 import Testing
 
 @testable import MarbleNetwork
@@ -58,7 +59,7 @@ import Testing
     /// Four messages with 12 bytes of payload each.
     private static let window = RDMAGreeting.Window(messageCount: 4, messageByteCount: 16)
 
-    @Test(arguments: 0..<200 as Range<UInt64>)
+    @Test(arguments: seeds(200))
     func bytesArriveInOrderUnderAnySchedule(seed: UInt64) {
         var numbers = Numbers(state: seed)
         let windows = [0, 1].map { _ in
