@@ -1,6 +1,7 @@
 import MarbleArrow
 
-/// A chunk's rows, of which some columns have been checked against their checksums. Only those columns may be read.
+/// A chunk's rows, of which some columns have been checked against their checksums. Only those columns may be read, and
+/// after a lookup only the rows that it has named.
 ///
 /// Reading decodes just the requested rows and columns, and retains nothing. Plain rows are returned as views.
 enum CheckedRows: Sendable {
@@ -84,6 +85,23 @@ enum CheckedRows: Sendable {
         }
     }
 
+    /// A file's batch in which some columns, or all for nil, don't refer to the file.
+    func detached(_ columns: [Int]?) throws(ArrowError) -> CheckedRows {
+        switch self {
+        case .plain(let batch):
+            var arrays = batch.columns
+            for position in columns ?? Array(arrays.indices) {
+                arrays[position] = try arrays[position].detached()
+            }
+            return .plain(try ArrowRecordBatch(schema: batch.schema, columns: arrays))
+        case .encoded(var encoded):
+            for position in columns ?? Array(encoded.columns.indices) {
+                encoded.columns[position] = try encoded[position].detached()
+            }
+            return .encoded(encoded)
+        }
+    }
+
     // MARK: Keys
 
     /// Appends the key bytes of a row.
@@ -161,11 +179,22 @@ struct ScatteredRows {
     /// The given steps, in terms of the sources.
     private(set) var steps: [ScanStep]
 
+    /// Verifies and decodes the rows that a lookup has found.
+    ///
+    /// - Parameter chunk: Returns the chunk at a place. It is called once per chunk.
+    init(found steps: [ScanStep], columns: [Int]?, in chunk: (Int) -> ChunkRows) throws(StoreError)
+    {
+        try self.init(steps, columns: columns) { (place, positions) throws(StoreError) in
+            try chunk(place).checked(columns: columns, rows: positions.lazy.map { steps[$0].rows })
+        }
+    }
+
     /// - Parameters:
     ///   - columns: The columns of the sources; nil for all.
-    ///   - checked: Returns a chunk's rows with those columns checked. It is called once per chunk.
+    ///   - checked: Returns a chunk's rows with those columns checked, given the positions of its steps. It is called once per chunk.
     init(
-        _ steps: [ScanStep], columns: [Int]?, _ checked: (Int) throws(StoreError) -> CheckedRows
+        _ steps: [ScanStep], columns: [Int]?,
+        _ checked: (_ chunk: Int, _ positions: [Int]) throws(StoreError) -> CheckedRows
     ) throws(StoreError) {
         self.steps = steps
         // The steps of a merge change their chunk all the time, so a dictionary would be hashed for each.
@@ -180,7 +209,7 @@ struct ScatteredRows {
             }
             groups[Int(numbers[step.chunk - lowest])].append(position)
         }
-        for group in groups { try add(group, of: checked(steps[group[0]].chunk), columns) }
+        for group in groups { try add(group, of: checked(steps[group[0]].chunk, group), columns) }
     }
 
     /// The rows as one batch.
@@ -252,11 +281,10 @@ extension ArrowGather {
             byteCount += rows.rowByteCount
             next.append(step)
         }
-        let scattered = try ScatteredRows(next, columns: columns) { (place) throws(StoreError) in
+        let scattered = try ScatteredRows(found: next, columns: columns) { place in
             let rows: ChunkRows = chunk(place)
-            let checked: CheckedRows = try rows.checked(columns: columns, oncePerRound: true)
             if rows.stored != nil { lookups?.note(values: columns, of: rows) }
-            return checked
+            return rows
         }
         let numbers: [Int] = try scattered.sources.map { try addSource($0) }
         return scattered.steps.map { ScanStep(chunk: numbers[$0.chunk], rows: $0.rows) }[...]

@@ -2,8 +2,7 @@ import MarbleArrow
 
 /// Copies the rows that a lookup has found in many chunks into one batch.
 ///
-/// Uncompressed fixed-width values are decoded straight into the result, so a chunk costs little more than its rows. As for any
-/// lookup, a column's checksum is compared once per round.
+/// Uncompressed fixed-width values are decoded straight into the result, so a chunk costs little more than its rows.
 struct CopiedRows {
     /// Ascending, without repetitions.
     private let positions: [Int]
@@ -29,7 +28,7 @@ struct CopiedRows {
 
     /// - Parameter rows: ascending; at least one.
     mutating func append(_ rows: [Int], of chunk: ChunkRows) throws(StoreError) {
-        switch try chunk.checked(columns: positions, oncePerRound: true) {
+        switch try chunk.checked(columns: positions, at: rows) {
         case .plain(let batch):
             try gathering {
                 for (number, position) in positions.enumerated() {

@@ -38,8 +38,7 @@ package struct FoundRows {
             byteCount += Int(step.count) * (capture.rows(at: step.chunk).rowByteCount + 1)
         }
         guard !part.isEmpty else { return nil }
-        return try ScatteredRows(part, columns: columns) { [capture] (chunk) throws(StoreError) in
-            try capture.rows(at: chunk).checked(columns: columns, oncePerRound: true)
-        }.gathered(schema: schema.select(columns))
+        return try ScatteredRows(found: part, columns: columns, in: capture.rows(at:))
+            .gathered(schema: schema.select(columns))
     }
 }

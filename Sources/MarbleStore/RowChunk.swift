@@ -18,7 +18,7 @@ struct RowChunk: Sendable {
 
     private(set) var rows: ChunkRows
     var level: Level
-    /// Whether a lookup has left so few rows that reading them takes far less time than comparing the batch's checksums.
+    /// Whether a lookup has left so few rows that only their blocks are verified.
     var isLookedUp: Bool = false
     /// nil while all rows live.
     private(set) var liveness: RowLiveness?
@@ -82,6 +82,14 @@ struct RowChunk: Sendable {
         } else {
             body(0..<rowCount)
         }
+    }
+
+    /// Returns the rows, of which the live ones may be read in the given columns.
+    func checked(columns: [Int]?) throws(StoreError) -> CheckedRows {
+        guard isLookedUp else { return try rows.checked(columns: columns) }
+        var live: [Range<Int>] = []
+        forEachLiveRun { live.append($0) }
+        return try rows.checked(columns: columns, rows: live)
     }
 
     /// Which rows live, as the bytes that `RowLiveness` is made of; empty if all do.
@@ -163,7 +171,7 @@ final class ChunkRows: Sendable {
         if case .file(let stored) = source { stored } else { nil }
     }
 
-    /// The rows of a chunk in memory. Those of a file are read through `checked(columns:oncePerRound:)`.
+    /// The rows of a chunk in memory. Those of a file are read through `checked(columns:)`.
     var batch: ArrowRecordBatch {
         guard case .memory(let batch) = source else {
             preconditionFailure("rows of a file are read without a check")
@@ -213,21 +221,57 @@ final class ChunkRows: Sendable {
     /// Returns the rows, of which the given columns may be read. Throws `damaged` if one of those is in a file and isn't as it was
     /// written.
     ///
-    /// - Parameters:
-    ///   - columns: positions in the schema; nil for all.
-    ///   - oncePerRound: leaves out what was checked a moment ago, for single rows.
-    func checked(columns: [Int]?, oncePerRound: Bool = false) throws(StoreError) -> CheckedRows {
-        let version: ColumnVersion? = columnMap?.columns
-        let rows: CheckedRows
+    /// - Parameter columns: positions in the schema; nil for all.
+    func checked(columns: [Int]?) throws(StoreError) -> CheckedRows {
         switch source {
-        case .memory(let batch): rows = .plain(batch)
-        case .file(let stored):
-            let positions: [Int]? = version.map {
-                (columns ?? Array($0.sources.indices)).compactMap($0.storedPosition(of:))
-            }
-            rows = try stored.check(columns: positions ?? columns, oncePerRound: oncePerRound)
+        case .memory(let batch): try viewed(.plain(batch))
+        case .file(let stored): try viewed(stored.check(columns: fileColumns(columns)))
         }
-        do throws(ArrowError) { return try version?.viewed(rows) ?? rows } catch {
+    }
+
+    /// The same for a lookup, which may read only the given rows. The cost follows their number, and not the size of the batch.
+    func checked(columns: [Int]?, rows ranges: some Collection<Range<Int>>) throws(StoreError)
+        -> CheckedRows
+    {
+        let (rows, verifier) = try unverified(columns: columns)
+        guard var verifier else { return rows }
+        try verifier.expect(rangeCount: ranges.count)
+        if verifier.hasVerifiedAll { return rows }
+        for range in ranges { try verifier.verify(range) }
+        return rows
+    }
+
+    /// The same for single rows.
+    func checked(columns: [Int]?, at rows: [Int]) throws(StoreError) -> CheckedRows {
+        try checked(columns: columns, rows: rows.lazy.map { $0..<$0 + 1 })
+    }
+
+    /// Returns rows of which only those that have passed the verifier may be read. Rows in memory need no verifier.
+    func unverified(columns: [Int]?) throws(StoreError) -> (CheckedRows, RowVerifier?) {
+        guard let stored else { return (try checked(columns: columns), nil) }
+        let (rows, verifier) = try stored.unverified(columns: fileColumns(columns))
+        return (try viewed(rows), verifier)
+    }
+
+    /// All columns, checked, and without views of a file, which could be damaged while they are retained.
+    func detached() throws(StoreError) -> CheckedRows {
+        guard let stored else { return try checked(columns: nil) }
+        let columns = fileColumns(nil)
+        let rows = try stored.check(columns: columns)
+        guard let copy = try? rows.detached(columns) else {
+            throw stored.file.damage(in: "batch \(stored.number)")
+        }
+        return try viewed(copy)
+    }
+
+    /// The positions of those columns that the file has; nil for all of the file's.
+    private func fileColumns(_ columns: [Int]?) -> [Int]? {
+        guard let version = columnMap?.columns else { return columns }
+        return (columns ?? Array(version.sources.indices)).compactMap(version.storedPosition(of:))
+    }
+
+    private func viewed(_ rows: CheckedRows) throws(StoreError) -> CheckedRows {
+        do throws(ArrowError) { return try columnMap?.columns.viewed(rows) ?? rows } catch {
             throw StoreError(.gather, "rows can't be mapped to the table's columns", cause: error)
         }
     }
@@ -255,7 +299,7 @@ final class ChunkRows: Sendable {
             for row in rows { builder.append(keys, row: row) }
             return builder.finish()
         }
-        let checked: CheckedRows = try checked(columns: keyColumns, oncePerRound: true)
+        let checked: CheckedRows = try checked(columns: keyColumns, at: rows)
         for row in rows {
             try checked.appendKey(of: row, columns: keyColumns, to: &builder.bytes)
             builder.endKey()

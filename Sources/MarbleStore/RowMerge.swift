@@ -100,11 +100,11 @@ package struct RowMerge: Sendable {
             if let version {
                 let (places, capture) = try find(ChunkKeys(of: batch, columns: keyColumns))
                 let stored: ArrowRecordBatch = try ScatteredRows(
-                    places.compactMap { $0?.step }, columns: [version.stored]
-                ) { (place) throws(StoreError) in
+                    found: places.compactMap { $0?.step }, columns: [version.stored]
+                ) { place in
                     let rows: ChunkRows = capture.rows(at: place)
                     if rows.stored != nil { lookups?.note(values: [version.stored], of: rows) }
-                    return try rows.checked(columns: [version.stored], oncePerRound: true)
+                    return rows
                 }.gathered(schema: schema.select([version.stored]))
                 batch = try LateRows.removed(
                     from: batch, keyColumns: keyColumns, column: version.given,

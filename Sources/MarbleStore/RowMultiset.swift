@@ -48,7 +48,7 @@ package struct RowMultiset: Sendable {
 
     /// The same for the chunks at some places of a capture. Returns those that change, as they are afterward.
     ///
-    /// - Parameter lookups: is told which batches of files were read without comparing their checksums anew.
+    /// - Parameter lookups: is told which batches of files were read by lookups.
     mutating func survivors(
         in capture: TableCapture, at places: some Sequence<Int>, noting lookups: KeyLookups? = nil
     ) throws(StoreError) -> [(place: Int, chunk: RowChunk)] {

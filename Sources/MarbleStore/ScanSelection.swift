@@ -225,8 +225,15 @@ struct ScanSelection {
         at row: Int, of chunk: RowChunk, _ condition: RowCondition, _ columns: [Int]?
     ) throws(StoreError) -> RowChunk? {
         let read: [Int]? = columns.map { $0 + condition.columns }
-        let batch = try chunk.rows.checked(columns: read, oncePerRound: true)
-            .read(read, rows: row..<row + 1)
+        let checked = try chunk.rows.checked(columns: read, at: [row])
+        var batch = try checked.read(read, rows: row..<row + 1)
+        if case .plain = checked, chunk.rows.stored != nil, let read {
+            // Even the size of the other columns depends on unverified offsets.
+            let arrays = Dictionary(read.map { ($0, batch.columns[$0]) }) { first, _ in first }
+            batch = try gathering {
+                try ArrowRecordBatch(placing: arrays, among: batch.columns.count, rowCount: 1)
+            }
+        }
         extent.rowCount += 1
         extent.batchCount += 1
         extent.byteCount += batch.byteCount

@@ -16,7 +16,7 @@ package struct StoredPlace: Sendable, Equatable {
 /// The next rows of a scan, for a reader that can map table files itself.
 package enum ScannedRows: Sendable {
     case batch(ArrowRecordBatch)
-    /// Nothing has been decoded. The checksums have been compared only if the file is plain.
+    /// Nothing has been decoded. The reader must compare the checksums.
     case stored(StoredPlace)
 }
 
@@ -61,7 +61,13 @@ package struct StoreScan {
     package var rowsScanned: Int { steps.rowsScanned }
     /// How many rows were handed out.
     package private(set) var rowsReturned = 0
+    /// Whether the rows may stay in a memtable, where nothing would notice later damage to the file that they are a view of.
+    package var fillsMemtable: Bool = false
+    /// The chunk that was last copied for that reason.
+    private var detached: (chunk: Int, rows: CheckedRows)?
 
+    /// Only a scan's last rows fit into the memtables. Earlier rows are flushed at once, and their copies could exhaust the memory.
+    private static let detachedByteCountMax: Int = 256 << 20
     /// Stretches from here on go out by themselves, without a copy.
     private static let stretchRowCount = 4096
     private static let stretchByteCount = 256 << 10
@@ -175,8 +181,7 @@ package struct StoreScan {
 
     private mutating func check(_ chunk: Int) throws(StoreError) -> CheckedRows {
         if let known = checked[chunk] { return known }
-        let own: RowChunk = steps.chunk(chunk)
-        let rows: CheckedRows = try own.rows.checked(columns: columns, oncePerRound: own.isLookedUp)
+        let rows: CheckedRows = try steps.chunk(chunk).checked(columns: columns)
         checked[chunk] = rows
         return rows
     }
@@ -192,7 +197,7 @@ package struct StoreScan {
         guard !rows.isEmpty else { return }
         leftCount -= rows.count
         let chunk: ChunkRows = steps.chunk(step.chunk).rows
-        if placing, chunk.stored?.isEncoded == true,
+        if placing, chunk.stored?.isEncoded == true || rows.count >= Self.stretchRowCount,
             Self.isStretch(rowCount: rows.count, byteCount: rows.count * rowByteCount(of: chunk)),
             let place = place(of: rows, in: chunk)
         {
@@ -210,17 +215,33 @@ package struct StoreScan {
                 if placing, let place = place(of: rows, in: chunk) {
                     return ready.append(.stored(place))
                 }
-                return emit(try checked.select(columns, rows: rows))
+                return emit(try stretch(rows, of: step.chunk))
             }
         }
         // As of a row that was found by its key.
         if steps.chunkCount == 1, rows.count == chunk.rowCount {
-            return emit(try checked.select(columns, rows: rows))
+            return emit(try stretch(rows, of: step.chunk))
         }
         guard case .plain(let batch) = checked else {
             return try decodeShortSteps(from: ScanStep(chunk: step.chunk, rows: rows))
         }
         try append(rows, of: step.chunk, batch)
+    }
+
+    /// Neighboring rows, which are a view of their chunk unless they may be retained for long.
+    private mutating func stretch(_ rows: Range<Int>, of number: Int) throws(StoreError)
+        -> ArrowRecordBatch
+    {
+        let chunk = steps.chunk(number).rows
+        guard fillsMemtable,
+            (extent.rowCount - rowsReturned) * chunk.rowByteCount <= Self.detachedByteCountMax
+        else { return try check(number).select(columns, rows: rows) }
+        if let detached, detached.chunk == number {
+            return try detached.rows.select(columns, rows: rows)
+        }
+        let copy = try chunk.detached()
+        detached = (number, copy)
+        return try copy.select(columns, rows: rows)
     }
 
     private static func isStretch(rowCount: Int, byteCount: Int) -> Bool {
@@ -263,7 +284,7 @@ package struct StoreScan {
             rowCount += count
             byteCount += count * size
         }
-        let rows = try ScatteredRows(short, columns: columns) { (chunk) throws(StoreError) in
+        let rows = try ScatteredRows(short, columns: columns) { (chunk, _) throws(StoreError) in
             try check(chunk)
         }
         (decoded, decodedStep) = (rows, 0)

@@ -68,10 +68,8 @@ extension TableCapture {
         }
         let places = try places(of: ChunkKeys(of: keys, columns: Array(keys.columns.indices)))
         let found = places.indices.filter { places[$0] != nil }
-        let scattered = try ScatteredRows(places.compactMap { $0?.step }, columns: nil) {
-            (chunk) throws(StoreError) in
-            try rows(at: chunk).checked(columns: nil, oncePerRound: true)
-        }
+        let scattered = try ScatteredRows(
+            found: places.compactMap { $0?.step }, columns: nil, in: rows(at:))
         return (try scattered.gathered(schema: schema), found)
     }
 

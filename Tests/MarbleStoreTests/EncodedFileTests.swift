@@ -134,7 +134,7 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
             ] {
                 let scattered = try ScatteredRows(
                     taken.map { ScanStep(chunk: 0, rows: $0..<$0 + 1) }, columns: nil
-                ) { _ in rows }
+                ) { _, _ in rows }
                 #expect(
                     try fingerprint(
                         scattered.sources[0].take(rows: scattered.steps.map { Int($0.start) }))
@@ -294,7 +294,7 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
             copy.flip(byte)
             let read = try? file.chunks[0].read(columns: nil)
             #expect(try read.map(fingerprint) ?? expected == expected, "byte \(byte)")
-            // As a key lookup does between two checks.
+            // Decoding is memory-safe even without a check.
             for column in unchecked { _ = try? column.array(70..<71) }
             let isAccepted: Bool =
                 (try? TableFile.verify(mapping, name: file.name, byteCount: 0)) != nil

@@ -92,15 +92,14 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a lookup of many rows compares checksums once per round`(compresses: Bool) throws {
+    func `a lookup verifies the blocks of its rows, and no others`(compresses: Bool) throws {
         let stored: TableCapture = try capture(
             (0..<16_000).map(Self.row), batchRowCount: 16_000, keyColumns: [0],
             compresses: compresses)
-        let numbers: [Int] = Array(stride(from: 0, to: 15_000, by: 50))
+        #expect(try values(of: [5, 15_999], in: stored) == [5, 15_999])
         try damage(1, of: stored.rows(at: 0))
-        #expect(try values(of: numbers, in: stored) == numbers)
-        directory.beginCheckRound()
-        #expect(throws: StoreError.self) { try values(of: numbers, in: stored) }
+        #expect(try values(of: [5], in: stored) == [5])
+        #expect(throws: StoreError.self) { try values(of: [15_999], in: stored) }
     }
 
     @Test(arguments: [false, true])
@@ -111,7 +110,6 @@ import Testing
             rows, batchRowCount: 500, keyColumns: [], compresses: compresses)
         _ = try IndexFiles(in: directory).requiredIndex(of: stored.placedFiles[0].file, on: [1])
         try damage(1, of: stored.rows(at: 9))
-        directory.beginCheckRound()
         var removal = RowMultiset(StoreFixtures.batch([600, 3, 600, 3, 3, 600].map(Self.row)))
         try stored.remove(&removal, at: 0..<stored.chunkCount)
         let dead: [Int] = rows.indices.filter { stored.chunks[$0 / 500]?.isLive($0 % 500) != true }
@@ -155,10 +153,9 @@ import Testing
         let table = AppendTable(schema: StoreFixtures.schema, configuration: configuration)
         let part = StoredRun.Part(runID: 1, files: [stored], liveness: [[], []])
         try table.restore(StoredRun(id: 1, rowCount: 200, sealCount: 1, parts: [part]))
-        // The damage hides the row, and the batch has been checked in this round.
-        try damage(0, of: stored.chunks[1])
         let removal = RowMultiset(StoreFixtures.batch([5, 199].map(Self.row)))
-        #expect(try table.remove(removal, version: 1) == 1)
+        #expect(try table.remove(removal, version: 1) == 2)
+        try damage(0, of: stored.chunks[1])
         #expect(throws: StoreError.self) { try directory.lookups.confirm() }
     }
 

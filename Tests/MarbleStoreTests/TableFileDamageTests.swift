@@ -38,9 +38,9 @@ import Testing
         UnsafeMutableRawBufferPointer(mutating: mapping.bytes)[bit / 8] ^= 1 << UInt8(bit % 8)
     }
 
-    private func open(round: CheckRound = CheckRound()) throws -> TableFile {
+    private func open() throws -> TableFile {
         try TableFile(
-            name: name, mapping: mapping, schema: rows.schema, keyColumns: [0], round: round,
+            name: name, mapping: mapping, schema: rows.schema, keyColumns: [0],
             markDamaged: {})
     }
 
@@ -79,13 +79,11 @@ import Testing
         }
     }
 
-    @Test func `a flipped bit hides no key from the next round on`() throws {
-        let round = CheckRound()
-        let file = try open(round: round)
+    @Test func `a flipped bit hides no key`() throws {
+        let file = try open()
         let sought = SoughtKeys(ChunkKeys(of: rows, columns: [0]), rows: Array(0..<20))
         for bit in bits {
             flip(bit)
-            round.begin()
             let found = try? file.find(file.mayHave(sought), of: sought)
             #expect(found == nil || found?.map(\.row) == Array(0..<20), "bit \(bit)")
             flip(bit)

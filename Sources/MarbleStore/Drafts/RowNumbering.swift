@@ -59,8 +59,7 @@ package struct RowNumbering: Sendable {
             $0 + $1.rows.count * parts[$1.chunk].matches.rows.rowByteCount
         }
         guard byteCount <= byteCountMax || numbers.count == 1 else { return nil }
-        return try ScatteredRows(steps, columns: nil) { (chunk) throws(StoreError) in
-            try parts[chunk].matches.rows.checked(columns: nil, oncePerRound: true)
-        }.gathered(schema: schema)
+        return try ScatteredRows(found: steps, columns: nil) { parts[$0].matches.rows }
+            .gathered(schema: schema)
     }
 }

@@ -80,9 +80,12 @@ extension TableCapture {
     )
         throws(StoreError) -> StoreScan
     {
-        try StoreScan(
+        var scan = try StoreScan(
             self, schema: schema, columns: columns, order: isKeyed ? .keyAscending : .stored,
             offset: 0, rowCountMax: nil,
             limit: ScanBatchLimit(rowCount: 65536, byteCount: batchByteCountMax))
+        // Journals and large commits store whole rows.
+        scan.fillsMemtable = columns == nil
+        return scan
     }
 }

@@ -16,7 +16,7 @@ package struct EncodedColumn: Sendable {
     package let type: ArrowType
     /// The values that the stored codes stand for, without nulls; nil for other encodings.
     package let dictionary: ArrowArray?
-    private let values: Values
+    private var values: Values
 
     /// Compressed rows that are this far apart on average are decompressed one by one.
     private static let scatteredDistance: Int = 512
@@ -40,6 +40,17 @@ package struct EncodedColumn: Sendable {
         values =
             stored.isCompressed
             ? .compressed(stored) : .mapped(try stored.array(0..<stored.length))
+    }
+
+    /// The same column, whose decoded rows are never views of a file.
+    func detached() throws(ArrowError) -> EncodedColumn {
+        var copy = self
+        switch values {
+        case .mapped(let array): copy.values = .mapped(try array.detached())
+        case .compressed(let stored): copy.values = .compressed(stored.detached)
+        case .constant: break
+        }
+        return copy
     }
 
     /// The codes, narrow numbers or plain values; nil if they are compressed or constant.

@@ -46,6 +46,9 @@ extension ArrowBuffer {
         }
     }
 
+    /// A copy, which later damage to a mapped file doesn't change.
+    var detached: ArrowBuffer { withUnsafeBytes { ArrowBuffer(copying: $0) } }
+
     /// A range of a bitmap, moved to bit 0. The bitmap must contain the range.
     func bits(_ range: Range<Int>) -> ArrowBuffer {
         let byteCount: Int = (range.count + 7) / 8
@@ -70,6 +73,18 @@ extension ArrowBuffer {
 extension ArrowArray {
     /// The validity bitmap of exactly this array's rows; nil if no row is null.
     package var alignedValidity: ArrowBuffer? { validity?.bits(offset..<offset + length) }
+
+    /// A file's array with copies of its buffers. Unlike gathered rows, its slices have the same `byteCount` as the original's.
+    func detached() throws(ArrowError) -> ArrowArray {
+        assert(offset == 0, "the arrays of a file are not slices")
+        var own = buffers[...]
+        // Except in a union, the first buffer is the validity bitmap.
+        if case .union = type {} else { own = own.dropFirst() }
+        return try ArrowArray(
+            type: type, length: length, validity: validity?.detached, buffers: own.map(\.detached),
+            children: children.map { (child) throws(ArrowError) in try child.detached() },
+            viewed: viewedBuffers.map(\.detached), validation: .structure)
+    }
 }
 
 extension ArrowError {

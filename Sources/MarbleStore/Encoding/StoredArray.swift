@@ -66,14 +66,26 @@ struct StoredArray: Sendable {
 
     /// The CRC32C of the stored bytes and of the sizes that determine their meaning.
     func checksum(continuing start: UInt32 = 0) -> UInt32 {
-        let sizes: [Int] = [length, nullCount] + buffers.map(\.byteCount)
-        var sum: UInt32 = sizes.map { UInt64($0).littleEndian }.withUnsafeBytes {
-            CRC32C.checksum($0, continuing: start)
-        }
+        var sum: UInt32 = checksumOfSizes(continuing: start)
         for buffer in buffers {
             sum = buffer.stored.withUnsafeBytes { CRC32C.checksum($0, continuing: sum) }
         }
         return children.reduce(sum) { $1.checksum(continuing: $0) }
+    }
+
+    func checksumOfSizes(continuing start: UInt32) -> UInt32 {
+        let sizes: [Int] = [length, nullCount] + buffers.map(\.byteCount)
+        return sizes.map { UInt64($0).littleEndian }.withUnsafeBytes {
+            CRC32C.checksum($0, continuing: start)
+        }
+    }
+
+    /// The same array, whose rows are never views of a file.
+    var detached: StoredArray {
+        StoredArray(
+            type: type, layout: layout, length: length, nullCount: nullCount,
+            buffers: buffers.map { $0.isCompressed ? $0 : StoredBuffer($0.stored.detached) },
+            children: children.map(\.detached))
     }
 
     /// Returns a range of rows, decompressing only their blocks. All rows together have exactly the bytes that were stored.

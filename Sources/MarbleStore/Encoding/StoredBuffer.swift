@@ -142,6 +142,22 @@ struct StoredBuffer: Sendable {
         return target.buffer(byteCount: end - start)
     }
 
+    /// Whether everything that `bytes(from:to:)` reads is unchanged, according to the checksums of the stored bytes.
+    func isIntact(from start: Int, to end: Int, by checksums: BlockChecksums) -> Bool {
+        guard isCompressed else { return checksums.isIntact(from: start, to: end) }
+        guard start >= 0, start <= end, end <= byteCount else { return false }
+        if start == end { return true }
+        let table = stored.count - trailerByteCount
+        let first = table + start / Self.blockByteCount * 4
+        let next = table + Self.blockCount(end) * 4
+        func position(_ entry: Int) -> Int {
+            entry == stored.count
+                ? table : stored.withBase { Int(($0 + entry)[0, as: UInt32.self]) }
+        }
+        return checksums.isIntact(from: first, to: min(next + 4, stored.count))
+            && checksums.isIntact(from: position(first), to: position(next))
+    }
+
     /// Decompresses the first bytes of a block.
     private func decompress(_ block: Int, prefix count: Int, into target: UnsafeMutableRawPointer)
         throws(ArrowError)

@@ -100,18 +100,43 @@ struct EncodingIndex: Sendable {
         return try values.array(0..<values.length)
     }
 
-    /// - Parameter row: The row of the directory: 0 for the dictionaries, then one per batch.
+    /// Computes the checksums of a column's blocks. Throws `malformed` if the column is corrupt.
+    func blockChecksums(of position: Int, inBatch batch: Int) throws(ArrowError) -> ColumnChecksums
+    {
+        func blocks(_ type: ArrowType, row: Int) throws(ArrowError) -> ArrayChecksums {
+            let (array, checksum) = try locate(type, position, row: row)
+            var sum: UInt32 = 0
+            let blocks = ArrayChecksums(array, continuing: &sum)
+            guard sum == checksum else { throw .corruptEncoding }
+            return blocks
+        }
+        var dictionary: ArrayChecksums?
+        if case .dictionary = encodings[position] {
+            dictionary = try blocks(schema.fields[position].type, row: 0)
+        }
+        return ColumnChecksums(
+            position: position, values: try blocks(storedTypes[position], row: batch + 1),
+            dictionary: dictionary)
+    }
+
     private func array(_ type: ArrowType, _ column: Int, row: Int, _ verification: Verification)
         throws(ArrowError) -> StoredArray
+    {
+        let (array, checksum) = try locate(type, column, row: row)
+        guard verification == .none || array.checksum() == checksum else { throw .corruptEncoding }
+        if verification == .values { _ = try array.array(0..<array.length, validation: .full) }
+        return array
+    }
+
+    /// - Parameter row: The row of the directory: 0 for the dictionaries, then one per batch.
+    private func locate(_ type: ArrowType, _ column: Int, row: Int)
+        throws(ArrowError) -> (array: StoredArray, checksum: Int)
     {
         var cursor = Cursor(
             words: words, position: directory + 2 * (row * encodings.count + column))
         let (start, checksum) = (try cursor.next(atMost: words.count), try cursor.next())
         cursor.position = directory + 2 * (plainByteCounts.count + 1) * encodings.count + start
-        let array: StoredArray = try array(type, &cursor)
-        guard verification == .none || array.checksum() == checksum else { throw .corruptEncoding }
-        if verification == .values { _ = try array.array(0..<array.length, validation: .full) }
-        return array
+        return (try array(type, &cursor), checksum)
     }
 
     private func array(_ type: ArrowType, _ cursor: inout Cursor) throws(ArrowError) -> StoredArray

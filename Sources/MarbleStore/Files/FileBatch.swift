@@ -3,15 +3,6 @@ import MarbleEnvironment
 import MarbleQuery
 import Synchronization
 
-/// Counts up when what was read from disks is to be checked anew, as they can damage it at any time.
-final class CheckRound: Sendable {
-    private let number = Atomic<UInt32>(1)
-
-    var current: UInt32 { number.load(ordering: .relaxed) }
-
-    func begin() { number.add(1, ordering: .relaxed) }
-}
-
 /// Where the rows of a chunk lie: a batch of a table's file. Nothing of it is read before it is used, so that opening a
 /// file takes no longer for its rows; its columns are checked before each use.
 final class FileBatch: Sendable {
@@ -21,20 +12,18 @@ final class FileBatch: Sendable {
         /// The range of the keys' first eight bytes; nil without a key.
         let keyPrefixes: ClosedRange<UInt64>?
         let schema: ArrowSchema
-        let round: CheckRound
         private let damaged: DamagedFiles?
         /// Called when the file is found to be damaged.
         let markDamaged: @Sendable () -> Void
 
         init(
             name: String, keyPrefixes: ClosedRange<UInt64>?,
-            schema: ArrowSchema, round: CheckRound, damaged: DamagedFiles?,
+            schema: ArrowSchema, damaged: DamagedFiles?,
             markDamaged: @escaping @Sendable () -> Void
         ) {
             self.name = name
             self.keyPrefixes = keyPrefixes
             self.schema = schema
-            self.round = round
             self.damaged = damaged
             self.markDamaged = markDamaged
         }
@@ -62,8 +51,10 @@ final class FileBatch: Sendable {
         let content: TableFileContent
         /// nil before the first check.
         var rows: CheckedRows?
-        /// The round in which each column was checked last; 0 before the first time.
-        var rounds: [UInt32]
+        /// By column, for those that lookups have read; empty if there are none. `rows` has these columns.
+        var blocks: [ColumnChecksums?] = []
+        /// Whether a lookup has used `blocks` since the last call of `releaseIdleChecksums`.
+        var isLookedUp: Bool = false
     }
 
     let file: File
@@ -84,7 +75,7 @@ final class FileBatch: Sendable {
         self.number = number
         self.rowCount = rowCount
         self.checksums = checksums
-        checked = Mutex(Checked(content: content, rounds: checksums.map { _ in 0 }))
+        checked = Mutex(Checked(content: content))
     }
 
     var isEncoded: Bool { checked.withLock { $0.content.encoding != nil } }
@@ -96,32 +87,69 @@ final class FileBatch: Sendable {
 
     /// Reads from another copy of the file from now on.
     func replace(_ content: TableFileContent) {
-        checked.withLock { $0 = Checked(content: content, rounds: checksums.map { _ in 0 }) }
+        checked.withLock { $0 = Checked(content: content) }
     }
 
     /// Returns the rows. Throws `damaged` if a column isn't as it was written.
     ///
-    /// - Parameters:
-    ///   - columns: positions in the schema; nil for all.
-    ///   - oncePerRound: leaves out what was checked in this round: for whoever reads single rows, which take far less
-    ///     time than their batch's checksums.
-    func check(columns: [Int]?, oncePerRound: Bool) throws(StoreError) -> CheckedRows {
-        let round = file.round.current
-        let (content, known, due) = checked.withLock { checked in
-            let wanted = columns ?? Array(checksums.indices)
-            let due = wanted.filter { !oncePerRound || checked.rounds[$0] != round }
-            return (checked.content, checked.rows, due)
+    /// - Parameter columns: positions in the schema; nil for all.
+    func check(columns: [Int]?) throws(StoreError) -> CheckedRows {
+        let (content, known) = checked.withLock { ($0.content, $0.rows) }
+        return try check(columns ?? Array(checksums.indices), of: content, known: known)
+    }
+
+    /// Returns the rows for a lookup, which may read only those that it has passed to the verifier.
+    ///
+    /// The first lookup in a column verifies all of it, and computes the checksums of its blocks.
+    func unverified(columns: [Int]?) throws(StoreError) -> (CheckedRows, RowVerifier) {
+        let wanted = columns ?? Array(checksums.indices)
+        let state = checked.withLock { checked in
+            checked.isLookedUp = true
+            return checked
         }
-        if let known, due.isEmpty { return known }
-        do throws(StoreError) {
-            guard let encoding = content.encoding else {
-                return try checkPlain(due, of: content, known: known, round: round)
+        let known = state.blocks.isEmpty ? [] : wanted.compactMap { state.blocks[$0] }
+        if let rows = state.rows, known.count == wanted.count {
+            return (rows, RowVerifier(known, of: self))
+        }
+        let due = Set(wanted).subtracting(known.map(\.position)).sorted()
+        let rows = try check(due, of: state.content, known: state.rows)
+        for column in due {
+            guard let blocks = blockChecksums(of: column, in: rows, state.content) else {
+                throw damage(in: column)
             }
-            return try check(due, encodedBy: encoding, of: content, known: known, round: round)
-        } catch {
-            update(content) { for column in due { $0.rounds[column] = 0 } }
-            throw error
+            update(state.content) { checked in
+                if checked.blocks.isEmpty { checked.blocks = checksums.map { _ in nil } }
+                checked.blocks[column] = blocks
+            }
         }
+        return (rows, RowVerifier(known, of: self))
+    }
+
+    /// Frees the checksums of the blocks, unless a lookup has used them since the last call.
+    func releaseIdleChecksums() {
+        checked.withLock { if !exchange(&$0.isLookedUp, with: false) { $0.blocks = [] } }
+    }
+
+    /// Nil if the column is damaged.
+    private func blockChecksums(of column: Int, in rows: CheckedRows, _ content: TableFileContent)
+        -> ColumnChecksums?
+    {
+        guard case .plain(let batch) = rows else {
+            return try? content.encoding?.blockChecksums(of: column, inBatch: number)
+        }
+        var sum: UInt32 = 0
+        let values = ArrayChecksums(batch.columns[column], continuing: &sum)
+        return sum == checksums[column] ? ColumnChecksums(position: column, values: values) : nil
+    }
+
+    private func check(_ due: [Int], of content: TableFileContent, known: CheckedRows?)
+        throws(StoreError) -> CheckedRows
+    {
+        if let known, due.isEmpty { return known }
+        guard let encoding = content.encoding else {
+            return try checkPlain(due, of: content, known: known)
+        }
+        return try check(due, encodedBy: encoding, of: content, known: known)
     }
 
     /// Changes the state, unless the file has been replaced during a check.
@@ -130,10 +158,9 @@ final class FileBatch: Sendable {
     }
 
     private func checkPlain(
-        _ due: [Int], of content: TableFileContent, known: CheckedRows?, round: UInt32
+        _ due: [Int], of content: TableFileContent, known: CheckedRows?
     ) throws(StoreError) -> CheckedRows {
         if case .plain(let batch) = known, due.allSatisfy({ isIntact($0, of: batch) }) {
-            update(content) { for column in due { $0.rounds[column] = round } }
             return .plain(batch)
         }
         // Also after a failure: the damage may have been in what says where the buffers lie, and be mended by now.
@@ -147,14 +174,14 @@ final class FileBatch: Sendable {
         }
         update(content) { checked in
             checked.rows = .plain(batch)
-            for column in needed { checked.rounds[column] = round }
+            checked.blocks = []
         }
         return .plain(batch)
     }
 
     private func check(
         _ due: [Int], encodedBy encoding: EncodingIndex, of content: TableFileContent,
-        known: CheckedRows?, round: UInt32
+        known: CheckedRows?
     ) throws(StoreError) -> CheckedRows {
         var columns: [EncodedColumn] = []
         for position in due {
@@ -174,7 +201,6 @@ final class FileBatch: Sendable {
         var result: CheckedRows?
         update(content) { checked in
             checked.rows = adding(to: checked.rows)
-            for column in due { checked.rounds[column] = round }
             result = checked.rows
         }
         return result ?? adding(to: known)
@@ -192,8 +218,10 @@ final class FileBatch: Sendable {
         }
     }
 
-    private func damage(in column: Int) -> StoreError {
-        file.damage(in: "column \"\(file.schema.fields[column].name)\" of batch \(number)")
+    /// Reports a damaged column. Later lookups verify all of it again, and so fail as scans do.
+    func damage(in column: Int) -> StoreError {
+        checked.withLock { if !$0.blocks.isEmpty { $0.blocks[column] = nil } }
+        return file.damage(in: "column \"\(file.schema.fields[column].name)\" of batch \(number)")
     }
 
     private func isIntact(_ column: Int, of batch: ArrowRecordBatch) -> Bool {

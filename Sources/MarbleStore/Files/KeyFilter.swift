@@ -69,6 +69,29 @@ package struct KeyFilter: Sendable {
         positions.removeLast(positions.count - passedCount)
     }
 
+    /// Computes the checksums for `isIntact`, one for two blocks. The caller must then verify the filter.
+    func blockChecksums() -> BlockChecksums {
+        var sum: UInt32 = 0
+        return BlockChecksums(bytes, blockByteCount: 2 * Self.blockByteCount, continuing: &sum)
+    }
+
+    /// Whether the blocks of some hashes are unchanged. A flipped bit would hide a key.
+    func isIntact(at positions: [Int], hashes: [UInt64], by checksums: BlockChecksums) -> Bool {
+        // A scattered block takes about as long as eight consecutive ones.
+        guard positions.count < blockCount / 8 else { return checksums.isIntact }
+        func offset(_ number: Int) -> Int {
+            Self.position(hashes[positions[number]], blockCount: blockCount) * Self.blockByteCount
+        }
+        let distance = 16
+        for ahead in 0..<positions.count + distance {
+            if ahead < positions.count { checksums.prefetch(at: offset(ahead)) }
+            guard ahead >= distance else { continue }
+            let start = offset(ahead - distance)
+            if !checksums.isIntact(from: start, to: start + Self.blockByteCount) { return false }
+        }
+        return true
+    }
+
     @inline(__always)
     fileprivate static func position(_ hash: UInt64, blockCount: Int) -> Int {
         Int(((hash >> 32) &* UInt64(blockCount)) >> 32)

@@ -2,9 +2,9 @@ import Synchronization
 
 /// The parts of files in which writes have looked for their keys.
 ///
-/// A write can't wait for their checksums, and goes by a check that may be a minute old. Had the disk changed them since, it
-/// would leave this node with other rows than the others, for good. So they are checked again before a snapshot keeps the
-/// outcome, and before a damaged file is replaced.
+/// A write verifies the blocks that it needs, and then reads them from the mapping. Damage between those steps would leave this node
+/// with other rows than the others. So the parts are checked again before a snapshot keeps the outcome, and before a damaged file
+/// is replaced.
 package final class KeyLookups: Sendable {
     private typealias Parts = (file: TableFile, batches: Set<Int>)
 

@@ -15,8 +15,6 @@ package final class TableDirectory: Sendable {
         /// Temporary names of files that are being written.
         var written: Set<String> = []
         var writtenCount = 0
-        /// Files that were asked for in this round, and whose index was as it was written.
-        var checked: Set<String> = []
     }
 
     package let fileSystem: any FileSystem
@@ -28,7 +26,6 @@ package final class TableDirectory: Sendable {
     private let names = Mutex(Names())
     /// Files that are damaged and not yet replaced. Marked also under the lock of `names`.
     package let damaged = DamagedFiles()
-    private let round = CheckRound()
 
     private static let partSuffix = ".part"
     private static let damagedSuffix = ".damaged"
@@ -79,7 +76,6 @@ package final class TableDirectory: Sendable {
         do throws(StoreError) {
             file = try TableFile(
                 name: name, mapping: mapping, schema: schema, keyColumns: keyColumns,
-                round: round, isIndexChecked: names.checked.remove(name) != nil,
                 damaged: damaged, markDamaged: { [weak self] in self?.markDamaged(name) })
         } catch {
             markDamaged(name)
@@ -94,10 +90,11 @@ package final class TableDirectory: Sendable {
 
     func openFile(_ name: String) -> TableFile? { names.withLock { $0.open[name]?.file } }
 
-    /// From now on what single rows are looked up in is checked once more.
-    package func beginCheckRound() {
-        names.withLock { $0.checked = [] }
-        round.begin()
+    /// Frees the block checksums of the batches in which nothing was looked up since the last call.
+    package func releaseIdleChecksums() {
+        for file in names.withLock({ $0.open.values.compactMap(\.file) }) {
+            for chunk in file.chunks { chunk.stored?.releaseIdleChecksums() }
+        }
     }
 
     /// Has a damaged file fetched anew, and leaves a mark beside it: if that fails, the next start tries it again,
@@ -293,10 +290,7 @@ package final class TableDirectory: Sendable {
             let opened = try fileSystem.open(file, .readOnly)
             defer { opened.close() }
             let mapping = try opened.map()
-            guard (try? TableFile.verifyIndex(mapping, name: name, byteCount: byteCount)) != nil
-            else { return false }
-            _ = names.withLock { $0.checked.insert(name) }
-            return true
+            return (try? TableFile.verifyIndex(mapping, name: name, byteCount: byteCount)) != nil
         } catch {
             if error.isUnreadable { return false }
             throw StoreError(error)

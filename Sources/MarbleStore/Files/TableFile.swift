@@ -10,6 +10,8 @@ package final class TableFile: Sendable {
     private struct Copy {
         let content: TableFileContent
         let keys: FileKeys?
+        /// Nil until a key is looked for, and after the index was found damaged.
+        var filterChecksums: BlockChecksums?
     }
 
     package let name: String
@@ -26,36 +28,31 @@ package final class TableFile: Sendable {
     private let keyTypes: [ArrowType]
     private let shared: FileBatch.File
     private let copy: Mutex<Copy>
-    /// The round in which the index was checked last.
-    private let indexRound: Atomic<UInt32>
 
     /// Opens a file that `TableFileWriter` has written. Rows are checked when they are read.
-    ///
-    /// - Parameter isIndexChecked: whether that was done in this round. Most of an index is needed only to look for keys.
     convenience init(
         name: String, mapping: FileMapping, schema: ArrowSchema, keyColumns: [Int],
-        round: CheckRound = CheckRound(), isIndexChecked: Bool = false,
         damaged: DamagedFiles? = nil,
         markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
         try self.init(
             name: name, content: TableFileContent(mapping, name: name), schema: schema,
-            keyColumns: keyColumns, round: round, isIndexChecked: isIndexChecked, damaged: damaged,
+            keyColumns: keyColumns, damaged: damaged,
             markDamaged: markDamaged)
     }
 
     private init(
         name: String, content: TableFileContent, schema: ArrowSchema, keyColumns: [Int],
-        round: CheckRound, isIndexChecked: Bool, damaged: DamagedFiles? = nil,
+        damaged: DamagedFiles? = nil,
         markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
-        guard content.schema.hasSameTypes(as: schema), isIndexChecked || content.hasIntactIndex
+        guard content.schema.hasSameTypes(as: schema), content.hasIntactIndex
         else { throw TableFileIndex.damaged(name) }
         let index = try TableFileIndex(content.index, file: name)
         let prefixes =
             keyColumns.isEmpty ? nil : try FileKeys.prefixes(index[.keyRange], file: name)
         let shared = FileBatch.File(
-            name: name, keyPrefixes: prefixes, schema: schema, round: round, damaged: damaged,
+            name: name, keyPrefixes: prefixes, schema: schema, damaged: damaged,
             markDamaged: markDamaged)
         let chunks = try Self.chunks(
             content, index[.batches], index[.statistics], keyColumns, file: shared)
@@ -70,7 +67,6 @@ package final class TableFile: Sendable {
         self.keyTypes = keyTypes
         self.shared = shared
         copy = Mutex(Copy(content: content, keys: keys))
-        indexRound = Atomic(round.current)
     }
 
     /// The size of this node's copy. Other replicas may have encoded theirs differently.
@@ -141,7 +137,7 @@ package final class TableFile: Sendable {
         }
         return try TableFile(
             name: name, content: content, schema: content.schema, keyColumns: [],
-            round: CheckRound(), isIndexChecked: false, markDamaged: {})
+            markDamaged: {})
     }
 
     private static func chunks(
@@ -187,9 +183,15 @@ package final class TableFile: Sendable {
     /// Which of the open keys the file may have, by their positions: most that it doesn't have aren't among them.
     func mayHave(_ sought: SoughtKeys) throws(StoreError) -> [Int] {
         guard let prefixes = keyPrefixes, sought.hull?.overlaps(prefixes) == true,
-            sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }), let keys
+            sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) })
         else { return [] }
-        if indexRound.load(ordering: .relaxed) != shared.round.current { try checkIndex() }
+        let current = copy.withLock { $0 }
+        guard let keys = current.keys else { return [] }
+        let checksums = current.filterChecksums ?? keys.filter.blockChecksums()
+        if current.filterChecksums == nil {
+            guard current.content.hasIntactIndex else { throw indexDamage() }
+            copy.withLock { if $0.content === current.content { $0.filterChecksums = checksums } }
+        }
         var passed = [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
             let (first, width) = (prefixes.lowerBound, prefixes.upperBound - prefixes.lowerBound)
             var inRangeCount = 0
@@ -200,18 +202,17 @@ package final class TableFile: Sendable {
             }
             count = inRangeCount
         }
+        guard keys.filter.isIntact(at: passed, hashes: sought.hashes, by: checksums) else {
+            throw indexDamage()
+        }
         keys.filter.removeAbsent(from: &passed, hashes: sought.hashes)
         return passed
     }
 
-    /// Filter and samples are read where they lie, so the disk can damage them like rows.
-    private func checkIndex() throws(StoreError) {
-        let round = shared.round.current
-        guard content.hasIntactIndex else {
-            indexRound.store(0, ordering: .relaxed)
-            throw shared.damage(in: "the index")
-        }
-        indexRound.store(round, ordering: .relaxed)
+    /// Reports a damaged index. Later lookups verify all of it again.
+    private func indexDamage() -> StoreError {
+        copy.withLock { $0.filterChecksums = nil }
+        return shared.damage(in: "the index")
     }
 
     /// Where the rows with some keys are, whether they still count or not.
@@ -230,7 +231,7 @@ package final class TableFile: Sendable {
 
     /// Throws `damaged` unless the index, and the keys of some batches, are as they were written.
     func checkKeys(of batches: Set<Int>) throws(StoreError) {
-        try checkIndex()
+        guard content.hasIntactIndex else { throw indexDamage() }
         for batch in batches.sorted() { try chunks[batch].check(columns: chunks[batch].keyColumns) }
     }
 
@@ -286,7 +287,7 @@ struct FoundKey {
 private final class FileKeys: Sendable {
     let prefixes: ClosedRange<UInt64>
     let filter: KeyFilter
-    /// Of every `sampleDistance`th key of each batch, one batch behind the other.
+    /// Of every `sampleDistance`th key of each batch, one batch after the other. They are a copy, so searches need no checksums.
     private let samples: ArrowBuffer
     /// Where each batch's samples begin; one more at the end.
     private let sampleStarts: [Int]
@@ -317,7 +318,7 @@ private final class FileKeys: Sendable {
                 starts[starts.count - 1]
                     + TableFileFormat.sampleCount(rowCount: chunk.rowCount))
         }
-        samples = index[.keySamples]
+        samples = index[.keySamples].detached
         sampleStarts = starts
         filter = KeyFilter(index[.keyFilter])
         guard chunks.count > 0, samples.count == starts[starts.count - 1] * 8 else {
@@ -368,30 +369,38 @@ private final class FileKeys: Sendable {
         }
         if stretches.isEmpty { return found }
         let isInOrder = found.isEmpty
-        var checked = [CheckedRows?](repeating: nil, count: chunks.count)
-        let columns: [Int] = chunks[0].keyColumns
-        for stretch in stretches where checked[stretch.chunk] == nil {
-            checked[stretch.chunk] = try chunks[stretch.chunk].checked(
-                columns: columns, oncePerRound: true)
-            read.append(stretch.chunk)
+        var searchCounts = [Int](repeating: 0, count: chunks.count)
+        for stretch in stretches { searchCounts[stretch.chunk] += 1 }
+        var searched = [SearchedKeys?](repeating: nil, count: chunks.count)
+        for (chunk, count) in searchCounts.enumerated() where count > 0 {
+            searched[chunk] = try SearchedKeys(chunks[chunk], searchCount: count)
+            read.append(chunk)
         }
-        let last = lastRows(of: stretches, sought, in: checked, column: columns[0])
-        let texts: [Range<Int>]? = textRows(of: stretches, sought, in: checked, column: columns[0])
+        let isComposite = chunks[0].keyColumns.count > 1
+        let last = lastRows(of: stretches, sought, in: searched)
+        let texts: [Range<Int>]? = textRows(of: stretches, sought, in: searched)
         for (index, stretch) in stretches.enumerated() {
+            guard let keys = searched[stretch.chunk] else { continue }
             let row = try sought.keys.withKey(Int(sought.rows[stretch.position])) {
                 (key) throws(StoreError) -> Int? in
-                func find(in rows: Range<Int>) throws(StoreError) -> Int? {
-                    try checked[stretch.chunk]?.findKey(key, columns: columns, in: rows)
-                }
+                var match: Int?
                 if let rows = texts?[index] {
-                    return columns.count == 1 || rows.isEmpty ? rows.first : try find(in: rows)
+                    if !isComposite {
+                        match = rows.first
+                    } else if !rows.isEmpty, let row = try keys.find(key, in: rows) {
+                        return row
+                    }
+                } else if let last {
+                    match = last[index]
+                    if let row = match, !areIntegers {
+                        // Rows before it may begin alike.
+                        if let row = try keys.find(key, in: row..<row + 1) { return row }
+                        return try keys.find(key, in: stretch.rows)
+                    }
+                } else {
+                    return try keys.find(key, in: stretch.rows)
                 }
-                guard let last else { return try find(in: stretch.rows) }
-                guard let row = last[index] else { return nil }
-                if areIntegers { return row }
-                // Rows before it may begin alike.
-                if let row = try find(in: row..<row + 1) { return row }
-                return try find(in: stretch.rows.lowerBound..<row)
+                return try keys.confirm(match, of: key, in: stretch.rows)
             }
             if let row {
                 found.append(FoundKey(position: stretch.position, chunk: stretch.chunk, row: row))
@@ -412,9 +421,7 @@ private final class FileKeys: Sendable {
         while low < high {
             let middle: Int = (low + high + 1) / 2
             if firstKeys[middle].isEmpty {
-                let columns: [Int] = chunks[middle].keyColumns
-                try chunks[middle].checked(columns: columns, oncePerRound: true).appendKey(
-                    of: 0, columns: columns, to: &firstKeys[middle])
+                firstKeys[middle] = try SearchedKeys(chunks[middle]).key(of: 0)
                 read.append(middle)
             }
             let isEarlier: Bool = firstKeys[middle].withUnsafeBytes {
@@ -450,12 +457,12 @@ private final class FileKeys: Sendable {
     /// For each stretch the last row that begins with the key's first eight bytes, or nil; nil for keys of types that
     /// can't be looked for together.
     private func lastRows(
-        of stretches: [Stretch], _ sought: SoughtKeys, in checked: [CheckedRows?], column: Int
+        of stretches: [Stretch], _ sought: SoughtKeys, in searched: [SearchedKeys?]
     ) -> [Int?]? {
-        let arrays: [ArrowArray?] = checked.map { $0?.searchable(column) }
+        let arrays: [ArrowArray?] = searched.map { $0?.unverifiedColumn }
         guard let storedType = stretches.first.flatMap({ arrays[$0.chunk]?.type }),
             // The types differ if the file was replaced between the checks of two batches.
-            zip(checked, arrays).allSatisfy({ $0 == nil || $1?.type == storedType }),
+            zip(searched, arrays).allSatisfy({ $0 == nil || $1?.type == storedType }),
             var search = ArrowKeySearch(firstType, storedAs: storedType)
         else { return nil }
         for stretch in stretches {
@@ -467,11 +474,11 @@ private final class FileKeys: Sendable {
 
     /// For each stretch the result of a `TextKeySearch`; nil unless the first column has strings that can be searched in place.
     private func textRows(
-        of stretches: [Stretch], _ sought: SoughtKeys, in checked: [CheckedRows?], column: Int
+        of stretches: [Stretch], _ sought: SoughtKeys, in searched: [SearchedKeys?]
     ) -> [Range<Int>]? {
         guard case .variable = StoredLayout(firstType) else { return nil }
-        let columns: [TextKeySearch.Column?] = checked.map {
-            $0?.searchable(column).flatMap(TextKeySearch.Column.init)
+        let columns: [TextKeySearch.Column?] = searched.map {
+            $0?.unverifiedColumn.flatMap(TextKeySearch.Column.init)
         }
         var search: TextKeySearch = TextKeySearch()
         for stretch in stretches {
@@ -480,7 +487,7 @@ private final class FileKeys: Sendable {
                 search.append($0, in: column, rows: stretch.rows)
             }
         }
-        return withExtendedLifetime(checked) { search.run() }
+        return withExtendedLifetime(searched) { search.run() }
     }
 
     /// The samples whose rows may have a key. Samples ascend through the whole file, so the row is behind the last one below the

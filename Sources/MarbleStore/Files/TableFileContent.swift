@@ -65,9 +65,23 @@ package final class TableFileContent: Sendable {
         return try reader.batch(at: number)
     }
 
+    /// Compares columns of a plain batch with the index. No checksum covers the metadata that locates their buffers, so every
+    /// process that reads the metadata must do this itself.
+    private func areIntact(_ positions: [Int], of batch: ArrowRecordBatch, number: Int) -> Bool {
+        let width = 1 + batch.columns.count
+        guard let section = try? TableFileIndex(index, file: "")[.batches],
+            section.count == footer.batchCount * width * 4,
+            section.load(UInt32.self, at: number * width) == batch.rowCount
+        else { return false }
+        return positions.allSatisfy {
+            batch.columns[$0].checksum == section.load(UInt32.self, at: number * width + 1 + $0)
+                && batch.columns[$0].hasTrueNullCounts
+        }
+    }
+
     /// Returns columns of a batch. Throws `malformed` if they do not exist or are corrupt.
     ///
-    /// - Parameter verifies: whether to compare the checksums of an encoded file. Only the node has those of a plain file.
+    /// - Parameter verifies: whether to compare the checksums.
     package func columns(_ positions: [Int], ofBatch number: Int, verifies: Bool = false)
         throws(ArrowError) -> (
             columns: [EncodedColumn], rowCount: Int
@@ -81,6 +95,9 @@ package final class TableFileContent: Sendable {
         guard let encoding else {
             let batch: ArrowRecordBatch =
                 try footer.schema.hasDictionaries ? plainBatch(number) : footer.batch(at: number)
+            guard !verifies || areIntact(positions, of: batch, number: number) else {
+                throw ArrowError(.malformed, "batch \(number) is damaged")
+            }
             return (positions.map { EncodedColumn(batch.columns[$0]) }, batch.rowCount)
         }
         var (columns, rowCount): ([EncodedColumn], Int) = ([], .max)

@@ -20,7 +20,7 @@ extension ChunkRows {
     ///   - rows: ascending; at least one.
     ///   - columns: nil for all.
     func take(_ rows: [Int], columns: [Int]?) throws(StoreError) -> ArrowRecordBatch {
-        let checked: CheckedRows = try checked(columns: columns, oncePerRound: true)
+        let checked: CheckedRows = try checked(columns: columns, at: rows)
         let hull: Range<Int> = rows[0]..<rows[rows.count - 1] + 1
         func batch(_ schema: ArrowSchema, _ array: (Int) throws(ArrowError) -> ArrowArray)
             throws(ArrowError) -> ArrowRecordBatch

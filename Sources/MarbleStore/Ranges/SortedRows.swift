@@ -7,7 +7,7 @@ final class SortedRows {
     /// The position of each chunk's first row, and finally the number of rows.
     private var starts: [Int] = [0]
     private let memory: (keys: ChunkKeys, order: KeyOrder)?
-    private var checked: [CheckedRows?]
+    private var checked: [SearchedKeys?]
     private var firstKeys: [[UInt8]?]
 
     var count: Int { starts[chunks.count] }
@@ -60,18 +60,16 @@ final class SortedRows {
         let (start, own) = (starts[low], range.clamped(to: starts[low]..<starts[low + 1]))
         return try key.withUnsafeBufferPointer { (key) throws(StoreError) in
             try rows(low).firstRow(
-                from: UnsafeRawBufferPointer(key), columns: chunks[low].chunk.rows.keyColumns,
+                from: UnsafeRawBufferPointer(key),
                 in: own.lowerBound - start..<own.upperBound - start
-            ).row + start
+            ) + start
         }
     }
 
     func key(at position: Int) throws(StoreError) -> [UInt8] {
         let (number, row) = locate(position)
         if let keys = memory?.keys { return keys.withKey(row) { Array($0) } }
-        var key: [UInt8] = []
-        try rows(number).appendKey(of: row, columns: chunks[number].chunk.rows.keyColumns, to: &key)
-        return key
+        return try rows(number).key(of: row)
     }
 
     func isLive(_ position: Int) -> Bool {
@@ -93,10 +91,9 @@ final class SortedRows {
         return (number, position - starts[number])
     }
 
-    private func rows(_ number: Int) throws(StoreError) -> CheckedRows {
+    private func rows(_ number: Int) throws(StoreError) -> SearchedKeys {
         if let known = checked[number] { return known }
-        let own = chunks[number].chunk.rows
-        let rows = try own.checked(columns: own.keyColumns, oncePerRound: true)
+        let rows = try SearchedKeys(chunks[number].chunk.rows)
         checked[number] = rows
         return rows
     }

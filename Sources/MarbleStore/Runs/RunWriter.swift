@@ -30,6 +30,8 @@ struct RunWriter {
     private var takenCounts: [Int] = []
     /// Whether a chunk's open batch has only its live rows.
     private var isCompacted: [Bool] = []
+    /// The batches of files that were read since their last check, by chunk.
+    private var inputs: [Int: ChunkRows] = [:]
     private var blockRowCount: Int
     private var blocks: [ArrowRecordBatch] = []
     private var blocksByteCount = 0
@@ -113,6 +115,7 @@ struct RunWriter {
     ) throws(StoreError) {
         // The gatherer retains its sources until a block is full, so decoded batches must not consist of mostly dead rows.
         if open[chunk] == nil {
+            if source.rows.stored != nil { inputs[chunk] = source.rows }
             isCompacted[chunk] =
                 source.liveCount < source.rowCount / 2 && source.rows.stored?.isEncoded == true
             open[chunk] =
@@ -211,5 +214,8 @@ struct RunWriter {
             file.abandon()
             throw error
         }
+        // A paced compaction reads a mapped batch for a long time, and damage during that time would get a valid checksum.
+        for chunk in inputs.keys.sorted() { try inputs[chunk]?.check(columns: nil) }
+        inputs = inputs.filter { open[$0.key] != nil }
     }
 }

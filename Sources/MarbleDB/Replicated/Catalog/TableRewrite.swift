@@ -34,6 +34,7 @@ enum TableRewrite {
             var scan = try StoreScan(
                 source, schema: table.schema, columns: nil, order: .stored, offset: 0,
                 rowCountMax: nil, limit: limit)
+            scan.fillsMemtable = true
             while let batch = try scan.next() {
                 let rows = try convert(batch, &byteCountMax)
                 if store == nil, shards != nil, let partitioned = successor.partitioned {

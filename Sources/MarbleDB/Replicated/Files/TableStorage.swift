@@ -377,9 +377,8 @@ package final class TableStorage: Sendable {
             let stride: Int = maintenance.stride(fileCount: fileCount)
             return (count % stride == 0, count % (stride * Maintenance.removalInterval) == 0)
         }
-        // Disks can damage what they gave before.
         let isCheckDue = count % Maintenance.checkInterval == 0
-        if isCheckDue { files.directory.beginCheckRound() }
+        if isCheckDue { files.directory.releaseIdleChecksums() }
         if isCheckDue || isQuiet { files.confirmLookups() }
         // What fails is tried again the next time.
         if listsFiles {
