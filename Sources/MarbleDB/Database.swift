@@ -238,6 +238,15 @@ public final class Database: RaftStateMachine {
         sequencer.lastWrite(ofSession: name)
     }
 
+    /// Throws `failedPrecondition` if that write went to another table, so that resuming the session would skip unwritten rows.
+    package func checkResumable(session name: String, table: String) throws(DatabaseError) {
+        guard sequencer.lastWrite(ofSession: name, isOutside: table) else { return }
+        throw DatabaseError(
+            .failedPrecondition,
+            "the session can't be resumed for table \"\(table)\", because it has written to another table, or to one that has since been dropped; use a new session name"
+        )
+    }
+
     /// Whether `lastWrite(ofSession:)` will still know a session after its eviction; nil for one that isn't an `ImportSession`.
     package func retainsImport(session name: String) -> Bool? {
         sequencer.retainsImport(session: name)

@@ -220,16 +220,18 @@ struct TableActions: Sendable {
         }
     }
 
-    /// `session`: `{"session"}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
+    /// `session`: `{"session", "table"?}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
     /// nothing.
     func session(_ reader: inout JSONObjectReader, of access: TableAccess) async throws
         -> ByteBuffer
     {
         let givenName = try reader.string("session")
+        let table = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("session") }
         try await engine.node.barrier.linearize()
         let stored: String = try BatchAccess(access)?.storedName(ofSession: name) ?? name
+        if let table { try database.checkResumable(session: stored, table: table) }
         let last = database.lastWrite(ofSession: stored)
         return JSONWriter.object { writer in
             writer.member("session", name)

@@ -19,7 +19,7 @@ struct StoreDiscardLogCommand: AsyncParsableCommand {
 
     @Flag(
         help:
-            "Omit the record of imported files that release 0.4.0 cannot read, until the nodes restart."
+            "Omit the records of imported files and of sessions' tables, which earlier releases cannot read, until the nodes restart."
     )
     var forgetImports: Bool = false
 

@@ -39,6 +39,18 @@ import Testing
         #expect(try log.rows().count == 2)
     }
 
+    @Test func `of two tables with one sequence in flight, the second is refused`() throws {
+        let log = LoggedDatabase()
+        let payloads = try ["t", "u"].map { table in
+            try log.create(table)
+            return try log.payload(
+                DatabaseFixtures.batch([Row(id: 1)]), table: table, appMetadata: metadata("s", 0))
+        }
+        let first = try log.commit(payloads[0])
+        #expect(failure(try log.apply(payloads[1])) == .failedPrecondition)
+        #expect(try log.commit(payloads[0]) == first)
+    }
+
     @Test func `a refusal is remembered too`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])

@@ -38,10 +38,10 @@ import Testing
             switch random.next() % 30 {
             case 0: options = #"{"operation": "insert"}"#
             case 1 where !key.isEmpty: options = #"{"operation": "delete"}"#
-            case 2: options = #"{"session": "s", "sequence": \#(max(sequence, 1))}"#
+            case 2: options = #"{"session": "\#(table)", "sequence": \#(max(sequence, 1))}"#
             case 3..<12:
                 sequence += 1
-                options = #"{"session": "s", "sequence": \#(sequence)}"#
+                options = #"{"session": "\#(table)", "sequence": \#(sequence)}"#
             default: break
             }
             var (header, body) = DatabaseFixtures.message(DatabaseFixtures.batch(rows))

@@ -57,6 +57,8 @@ public final class TableWriter: Sendable {
     private let isRefused: @Sendable (String, UInt64) -> Bool
     /// Whether a session's sequence has taken effect.
     private let isApplied: @Sendable (String, UInt64) -> Bool
+    /// The refusal of a session's sequence that has taken effect in another table than the one with a write ID.
+    private let reuse: @Sendable (String, UInt64, UInt64) -> DatabaseError?
     /// The table that has a write ID now. `target` is only its outline, which has no rows and misses later splits.
     private let currentTable: @Sendable (UInt64) -> Table?
 
@@ -66,6 +68,7 @@ public final class TableWriter: Sendable {
         continued: ContinuedColumns? = nil,
         isRefused: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         isApplied: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
+        reuse: @escaping @Sendable (String, UInt64, UInt64) -> DatabaseError? = { _, _, _ in nil },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
@@ -73,6 +76,7 @@ public final class TableWriter: Sendable {
         self.tableIDs = tableIDs
         self.isRefused = isRefused
         self.isApplied = isApplied
+        self.reuse = reuse
         enforcer =
             input == .raw
             ? CheckEnforcer(table.options.checks, schema: table.typedSchema, table: table.name)
@@ -284,6 +288,7 @@ public final class TableWriter: Sendable {
                 index: index, tableIDs: try tableIDs(options.unchangedTables ?? [target.name]))
         }
         if let session = options.session {
+            if let refusal = reuse(session, options.sequence, target.writeID) { throw refusal }
             options.retriesRefused = isRefused(session, options.sequence)
         }
         let way: StreamColumns.Way = try way(for: options.operation)
@@ -516,7 +521,9 @@ extension TableWriter {
     /// A batch without rows that gets the first outcome of a session's write; nil unless that write has taken effect.
     func emptyRetry(of message: StreamMessage) -> Checked? {
         guard let options = try? options(in: message.appMetadata), let session = options.session,
-            isApplied(session, options.sequence), let way = try? way(for: options.operation)
+            isApplied(session, options.sequence),
+            reuse(session, options.sequence, target.writeID) == nil,
+            let way = try? way(for: options.operation)
         else { return nil }
         let empty: ArrowRecordBatch = .empty(target.schema(of: way.layout))
         return Checked(

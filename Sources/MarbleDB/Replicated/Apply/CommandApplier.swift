@@ -82,6 +82,9 @@ final class CommandApplier: Sendable {
             {
                 state.sequencer.followRename(ofTable: table.name, to: name)
             }
+            if operation == .dropTable || operation == .dropObject {
+                state.sequencer.forgetDroppedTables()
+            }
             if let tableID { try storage.failedTables.checkOutcome(ofTable: tableID) }
             return outcome
         }

@@ -1,4 +1,5 @@
 import MarbleArrow
+import NIOCore
 
 /// The outcomes of numbered writes, so that one that is repeated has its first outcome.
 ///
@@ -7,6 +8,8 @@ struct SessionTable: Sendable, Equatable {
     struct Remembered: Sendable, Equatable {
         var sequence: UInt64
         var outcome: AppliedOutcome
+        /// The number of the table among the `SessionTargets`, if the write took effect.
+        var target: UInt64 = SessionTargets.unknown
     }
 
     struct Session: Sendable, Equatable {
@@ -26,6 +29,7 @@ struct SessionTable: Sendable, Equatable {
 
     /// What remains of the evicted sessions of imports.
     var imports: ImportLedger = ImportLedger()
+    var targets: SessionTargets = SessionTargets()
     private var sessions: [ExactText: Session] = [:]
     private(set) var outcomeCount = 0
     private let sessionCountMax: Int
@@ -67,6 +71,16 @@ struct SessionTable: Sendable, Equatable {
         return session.outcomes[position].outcome
     }
 
+    /// The number of the table in which a write took effect; nil if that isn't known.
+    func target(session name: String, sequence: UInt64) -> UInt64? {
+        guard let outcomes = sessions[name.exact]?.outcomes else { return nil }
+        let position = Self.position(of: sequence, in: outcomes)
+        guard position < outcomes.count, outcomes[position].sequence == sequence,
+            outcomes[position].target != SessionTargets.unknown
+        else { return nil }
+        return outcomes[position].target
+    }
+
     /// The highest sequence that took effect in a session, and the index of the session's last write; nil for a session
     /// that isn't remembered.
     func last(of name: String) -> (sequence: UInt64, index: UInt64)? {
@@ -91,15 +105,19 @@ struct SessionTable: Sendable, Equatable {
     ///
     /// - Returns: whether `pruneImports(for:)` is due.
     mutating func remember(
-        _ outcome: AppliedOutcome, session name: String, sequence: UInt64, at index: UInt64
+        _ outcome: AppliedOutcome, session name: String, sequence: UInt64, at index: UInt64,
+        table: String? = nil
     ) -> Bool {
+        var remembered = Remembered(sequence: sequence, outcome: outcome)
+        if let table, outcome.failure == nil {
+            remembered.target = targets.number(of: table, writtenAt: index)
+        }
         let limit = 2 * sessionOutcomeCountMin
         let dropCount = sessionOutcomeCountMin
         var forgotten = 0
         var isKnown = false
         Self.update(&sessions[name.exact, default: Session()]) { session in
             session.usedIndex = index
-            let remembered = Remembered(sequence: sequence, outcome: outcome)
             if let last = session.outcomes.last, last.sequence >= sequence {
                 let position = Self.position(of: sequence, in: session.outcomes)
                 isKnown = session.outcomes[position].sequence == sequence
@@ -129,6 +147,7 @@ struct SessionTable: Sendable, Equatable {
     ///
     /// - Returns: whether `pruneImports(for:)` is due.
     mutating func followRename(ofTable old: String, to new: String) -> Bool {
+        targets.rename(old, to: new)
         let suffix = ImportSession.ofTable(named: old).name
         var found = imports.sessions(ofTable: old)
         for (name, session) in sessions where name.text.hasSuffix(suffix) {
@@ -157,6 +176,31 @@ struct SessionTable: Sendable, Equatable {
         guard sessions.updateValue(session, forKey: name.exact) == nil else { return false }
         outcomeCount += session.outcomes.count
         return true
+    }
+
+    /// The snapshot's record of `targets`, and of the table of each outcome.
+    var targetsRecord: ByteBuffer {
+        var record = ByteBuffer()
+        targets.write(to: &record)
+        for (_, session) in sortedByName {
+            for outcome in session.outcomes {
+                record.writeInteger(outcome.target, endianness: .little)
+            }
+        }
+        return record
+    }
+
+    /// Reads that record, after all sessions have been restored.
+    mutating func restoreTargets(_ record: SnapshotRecord) throws(DatabaseError) {
+        var record = record
+        targets = try SessionTargets(reading: &record)
+        for (name, var session) in sortedByName {
+            for position in session.outcomes.indices {
+                session.outcomes[position].target = try record.integer(UInt64.self)
+            }
+            sessions[name.exact] = session
+        }
+        try record.finish()
     }
 
     /// Forgets the sessions that have been unused for longest, an eighth more than is needed, so that

@@ -34,6 +34,11 @@ final class WriteSequencer: Sendable {
         !omitsImports.load(ordering: .relaxed) && features.contains(.importLedger)
     }
 
+    /// The same for the `SessionTargets`.
+    var storesTargets: Bool {
+        !omitsImports.load(ordering: .relaxed) && features.contains(.sessionTargets)
+    }
+
     func omitImportsFromSnapshots() { omitsImports.store(true, ordering: .relaxed) }
 
     func retainsImport(session name: String) -> Bool? {
@@ -61,6 +66,50 @@ final class WriteSequencer: Sendable {
         }
     }
 
+    /// The refusal of a write whose sequence number has taken effect in another table; nil for any other write.
+    ///
+    /// Replicas may differ in what they know of that table, so the result must not affect the replicated state.
+    func reuse(session: String, sequence: UInt64, tableID: UInt64) -> DatabaseError? {
+        guard let number = sessions.withLock({ $0.target(session: session, sequence: sequence) }),
+            let name = tableName(tableID)
+        else { return nil }
+        let (targets, isImport) = sessions.withLock {
+            ($0.targets, $0.hasRoom(forImport: session) != nil)
+        }
+        // An import identifies its table in the names of its sessions.
+        if targets[name] == number || isImport { return nil }
+        let first = targets.name(of: number)
+        // A rename or a drop may be in progress, which changes the catalog before the targets.
+        let isOther = catalog.withLock { catalog in
+            guard let table = catalog.byID[tableID] else { return false }
+            return first.map { (catalog.byName[$0] ?? table) !== table } ?? true
+        }
+        guard isOther else { return nil }
+        let other = first == nil ? "a table that has since been dropped" : "another table"
+        return DatabaseError(
+            .failedPrecondition,
+            "the batch was not written to table \"\(name)\", because sequence \(sequence) of its session was used for \(other); use a new session name or sequence number"
+        )
+    }
+
+    /// Whether a session's highest sequence number is known to have taken effect in a table without this name.
+    func lastWrite(ofSession name: String, isOutside table: String) -> Bool {
+        sessions.withLock { sessions in
+            guard let last = sessions.last(of: name),
+                let number = sessions.target(session: name, sequence: last.sequence)
+            else { return false }
+            return sessions.targets[table] != number
+        }
+    }
+
+    private func tableName(_ id: UInt64) -> String? { catalog.withLock { $0.byID[id]?.name } }
+
+    /// Keeps a new table from being taken for a dropped one with its name.
+    func forgetDroppedTables() {
+        let tables = catalog.current.byName
+        sessions.withLock { $0.targets.removeAll { tables[$0] == nil } }
+    }
+
     /// What decides whether a write is carried out.
     struct Origin {
         var streamID: UInt64?
@@ -83,19 +132,22 @@ final class WriteSequencer: Sendable {
     }
 
     /// Records the outcome of a session's write that was carried out without `apply`.
-    func remember(_ outcome: AppliedOutcome, of origin: Origin) {
+    func remember(_ outcome: AppliedOutcome, of origin: Origin, table: String) {
         guard let session = origin.session else { return }
-        remember(outcome, session: session, sequence: origin.sequence)
+        remember(outcome, session: session, sequence: origin.sequence, table: table)
     }
 
-    private func remember(_ outcome: AppliedOutcome, session: String, sequence: UInt64) {
+    private func remember(
+        _ outcome: AppliedOutcome, session: String, sequence: UInt64, table: String?
+    ) {
         let isPruningDue: Bool = sessions.withLock {
-            $0.remember(outcome, session: session, sequence: sequence, at: outcome.index)
+            $0.remember(
+                outcome, session: session, sequence: sequence, at: outcome.index, table: table)
         }
         if isPruningDue { pruneImports() }
     }
 
-    /// Keeps the record of a table's imports, after the catalog has got its new name.
+    /// Keeps the record of a table's imports and writes, after the catalog has got its new name.
     func followRename(ofTable old: String, to new: String) {
         if sessions.withLock({ $0.followRename(ofTable: old, to: new) }) { pruneImports() }
     }
@@ -146,6 +198,13 @@ final class WriteSequencer: Sendable {
         if let part = command.part, part.role == .last || outcome.failure != nil {
             rows.dropStagedBatch { $0.streamID == command.streamID }
         }
+        // The leader refuses such a write before the log, unless the first one was still in flight.
+        if outcome.index != entry.index, let session = command.session,
+            let error = reuse(
+                session: session, sequence: command.sequence, tableID: command.tableID)
+        {
+            return AppliedOutcome(index: entry.index, term: entry.term, error: error)
+        }
         return outcome
     }
 
@@ -164,7 +223,9 @@ final class WriteSequencer: Sendable {
             return first
         }
         let outcome = write(command, entry)
-        remember(outcome, session: session, sequence: command.sequence)
+        remember(
+            outcome, session: session, sequence: command.sequence, table: tableName(command.tableID)
+        )
         return outcome
     }
 

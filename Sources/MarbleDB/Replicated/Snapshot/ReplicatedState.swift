@@ -23,7 +23,8 @@ struct ReplicatedState: Sendable {
             tables: catalog.sortedByID.map {
                 .init(table: $0, rows: $0.store.capture(), changes: $0.store.changes)
             },
-            sessions: sessions, refusedStreams: refusedStreams, stagedBatch: rows.staged,
+            sessions: sessions, storesSessionTargets: sessions.count > 0 && sequencer.storesTargets,
+            refusedStreams: refusedStreams, stagedBatch: rows.staged,
             scanLimit: configuration.scanLimit(columnCount: 0), files: storage.files,
             keepsFiles: false, patience: .untilFailure,
             layout: storage.distribution.layout, memtableScale: storage.memtableScale,

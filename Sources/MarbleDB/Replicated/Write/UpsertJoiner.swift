@@ -43,7 +43,7 @@ struct UpsertJoiner {
                     sequencer.remember(
                         AppliedOutcome(
                             index: change.index, term: term, rowCount: change.rows.count),
-                        of: upsert.origin)
+                        of: upsert.origin, table: table.name)
                 }
             }
         }
@@ -64,7 +64,7 @@ struct UpsertJoiner {
             guard let upsert = SmallUpsert(entry, to: table) else { continue }
             sequencer.remember(
                 AppliedOutcome(index: entry.index, term: entry.term, error: error),
-                of: upsert.origin)
+                of: upsert.origin, table: table.name)
         }
         return error
     }

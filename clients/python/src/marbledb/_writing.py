@@ -173,7 +173,7 @@ class Writer:
         """With `resumes`, skips the batches that the session has already committed."""
         committed = -1
         if resumes:
-            status = self._cluster.action("session", {"session": self._session.name})
+            status = self._session_status()
             if status["last_sequence"] is not None:
                 committed, self._index = status["last_sequence"], status["index"]
         try:
@@ -186,6 +186,17 @@ class Writer:
         finally:
             self._discard_stream()
         return WriteResult(self._row_count, self._index)
+
+    def _session_status(self) -> Any:
+        """Raises if the session has written to another table."""
+        request = {"session": self._session.name}
+        try:
+            return self._cluster.action("session", {**request, "table": self._table})
+        except Error as error:
+            if error.reason != "invalid_argument":
+                raise
+            # Releases up to 0.5.0 don't know the key "table".
+            return self._cluster.action("session", request)
 
     def _submit(self, batch: pa.RecordBatch | None) -> None:
         """None ends the stream. Batches that were rejected for their types are sent again, with the same numbers."""

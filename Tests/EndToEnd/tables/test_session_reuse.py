@@ -1,0 +1,96 @@
+"""A session's batch is acknowledged only if its table has received a batch with that number."""
+
+import json
+import random
+
+import marbledb
+import pyarrow as pa
+import pytest
+from pyarrow import flight
+from rig.commands import at, try_marble
+from rig.sql import sql
+
+pytestmark = pytest.mark.cluster(size=1)
+
+
+def put(node, table, session, *sequences):
+    """Writes one row for each number, in one stream. Returns whether all were acknowledged."""
+    with flight.connect(node.location) as client:
+        writer, results = client.do_put(flight.FlightDescriptor.for_path(table), pa.schema({"n": pa.int64()}))
+        try:
+            with writer:
+                for sequence in sequences:
+                    options = json.dumps({"session": session, "sequence": sequence}).encode()
+                    writer.write_with_metadata(pa.record_batch({"n": [sequence]}), options)
+                writer.done_writing()
+                while results.read() is not None:
+                    pass
+        except pa.ArrowInvalid as error:
+            assert "use a new session" in str(error)
+            return False
+    return True
+
+
+def numbers(node, table):
+    return [n for (n,) in sql(node, f"select n from {table} order by n")]
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 8))])
+def test_a_number_belongs_to_its_table_through_renames_rewrites_and_drops(cluster, table, seed):
+    node = cluster.nodes[0]
+    draw = random.Random(seed)
+    tables = {}
+    used = set()
+    for step in range(60):
+        name, other = draw.sample([f"{table}_{each}" for each in "abc"], 2)
+        action = draw.choice(["write"] * 7 + ["rename", "rewrite", "drop"])
+        if name not in tables:
+            sql(node, f"create table {name} (n bigint, extra int default 0)")
+            tables[name] = set()
+        elif action == "write":
+            sequence = draw.randrange(step // 4 + 1)
+            is_accepted = sequence in tables[name] or sequence not in used
+            assert put(node, name, table, sequence) == is_accepted
+            used.add(sequence)
+            if is_accepted:
+                tables[name].add(sequence)
+            assert numbers(node, name) == sorted(tables[name])
+        elif action == "rewrite":
+            sql(node, f"alter table {name} alter extra type bigint using extra + 1")
+        elif action == "drop":
+            sql(node, f"drop table {name}")
+            del tables[name]
+        else:
+            sql(node, f"drop table if exists {other}")
+            sql(node, f"alter table {name} rename to {other}")
+            tables[other] = tables.pop(name)
+
+
+@pytest.mark.parametrize("definition", [None, "(n bigint)", "(n bigint primary key) partitioned by (n)"])
+def test_the_refusal_ends_its_stream(cluster, table, definition):
+    node = cluster.nodes[0]
+    if definition:
+        sql(node, f"create table {table}_other {definition}")
+    assert put(node, table, table, 0)
+    assert not put(node, f"{table}_other", table, 0, 1, 2)
+    assert numbers(node, f"{table}_other") == []
+
+
+def test_python_does_not_resume_the_session_of_another_table(cluster, table):
+    with marbledb.connect(cluster.endpoints) as db:
+        db.write(table, {"n": [1]}, session=table)
+        with pytest.raises(marbledb.Error, match="use a new session"):
+            db.write(f"{table}_other", {"n": [2]}, session=table)
+        assert db.write(table, {"n": [1]}, session=table).rows == 0
+
+
+def test_a_snapshot_keeps_the_table_of_each_number(make_cluster):
+    cluster = make_cluster(size=1)
+    (node,) = cluster.nodes
+    assert put(node, "a", "nightly", 0) and put(node, "b", "nightly", 1)
+    assert try_marble("store", "discard-log", *at(node)).returncode == 0
+    node.kill()
+    node.start()
+    cluster.leader()
+    assert [put(node, name, "nightly", number) for name in "ab" for number in (0, 1)] == [True, False, False, True]
+    assert (numbers(node, "a"), numbers(node, "b")) == ([0], [1])
