@@ -36,6 +36,9 @@ package protocol SQLHost: Sendable {
     /// Calls `body` with the rows that a request selects, from whichever nodes hold its shards.
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
 
+    /// An error of any module, as clients receive it.
+    func status(of error: any Error) -> FlightError
+
     /// Writes a warning to the node's log.
     func logWarning(_ message: String)
 

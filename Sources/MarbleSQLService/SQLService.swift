@@ -162,7 +162,7 @@ package struct SQLService: Sendable {
             return try await commit(temporaryDefinition.alteredTables, of: transaction)
         }
         do { _ = try await commit(transaction) } catch {
-            resources.transactions.end(transaction.name)
+            resources.transactions.abort(transaction)
             throw error
         }
     }
@@ -173,21 +173,36 @@ package struct SQLService: Sendable {
             guard let part = try await transaction.takeCommit(of: tables) else { return }
             _ = try await apply(part)
         } catch {
-            resources.transactions.end(transaction.name)
+            resources.transactions.abort(transaction)
             throw error
         }
     }
 
     func commit(_ transaction: SQLTransaction) async throws -> Int64 {
-        let earlierTable = transaction.committedTables.min()
+        let effect = transaction.lastingEffect
         do {
             guard let commit = try await transaction.takeCommit() else { return 0 }
             let rowCount = try await apply(commit)
             transaction.recordCommit(commit, rowCount: rowCount)
             return rowCount
         } catch {
-            guard let earlierTable, let status = error.knownStatus else { throw error }
-            throw status.afterPartialCommit(Self.implicitCommit(of: earlierTable))
+            guard let effect else { throw error }
+            var status = host.status(of: error)
+            if status.invitesRetry { throw status.afterPartialCommit(effect) }
+            status.message += ". \(effect)"
+            throw status
+        }
+    }
+
+    /// Runs a request of a transaction. If a part of the transaction has taken effect, no error invites the client to repeat it.
+    func guardingRetries<Result>(of transaction: String?, _ body: () async throws -> Result)
+        async throws -> Result
+    {
+        do { return try await body() } catch {
+            guard let effect = transaction.flatMap(resources.transactions.lastingEffect),
+                case let status = host.status(of: error), status.invitesRetry
+            else { throw error }
+            throw status.afterPartialCommit(effect)
         }
     }
 

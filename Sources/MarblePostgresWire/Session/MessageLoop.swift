@@ -214,6 +214,7 @@ final class MessageLoop: @unchecked Sendable {
     }
 
     private func writeReady() {
+        block.noteReady()
         if client.settings.hasUnreported { client.settings.writeChanges(to: &connection.output) }
         connection.output.writeMessage("Z") {
             $0.writeInteger(UInt8(ascii: block.state.status.rawValue))

@@ -21,6 +21,8 @@ final class TransactionBlock {
     private var formerSettings: SessionSettings?
     /// The portals up to this number precede the transaction.
     private var lastPortalNumber: Int = 0
+    /// Whether a transaction with an effect has ended during the current request.
+    private var hasEffectInRequest: Bool = false
 
     init(_ client: ClientState) { self.client = client }
 
@@ -119,18 +121,35 @@ final class TransactionBlock {
         if state.status == .idle { try await end(commits: true) }
     }
 
+    /// Notes that the client has been sent `ReadyForQuery`, so a retry won't repeat what precedes it.
+    func noteReady() { hasEffectInRequest = false }
+
     /// Rolls back an implicit transaction, or lets a block fail. Returns the error for the client.
-    func fail(with cause: WireError) async -> WireError {
+    func fail(with failure: WireError) async -> WireError {
+        let cause = withoutRetry(failure)
         guard state.fail() else { return cause }
         do {
             try await end(commits: false)
             return cause
         } catch {
-            // A part was committed, so the client must not repeat the request.
-            let partial = WireError(error)
-            return WireError(
-                cause.state == .serializationFailure ? partial.state : cause.state,
-                "\(cause.message)\n\(partial.message)")
+            return WireError(cause.state, "\(cause.message)\n\(WireError(error).message)")
+        }
+    }
+
+    /// Replaces a SQLSTATE after which the client would repeat something that has taken effect.
+    private func withoutRetry(_ error: WireError) -> WireError {
+        guard
+            let effect = hasEffectInRequest
+                ? "an earlier transaction of the same request has taken effect"
+                : transaction?.lastingEffect
+        else { return error }
+        let message =
+            "\(effect), so repeat only the later statements. They failed with: \(error.message)"
+        return switch error.state {
+        case .serializationFailure, .transactionRollback:
+            WireError(.objectNotInPrerequisiteState, message)
+        case .cannotConnectNow: WireError(.transactionResolutionUnknown, message)
+        default: error
         }
     }
 
@@ -145,9 +164,13 @@ final class TransactionBlock {
         var commits = state.end(commits: isWanted)
         var failure: (any Error)?
         if let transaction = transaction.take() {
+            let hasChanges = transaction.hasChanges
             do {
                 _ = try await client.session.end(transaction.name, commits: commits, isStrict: true)
             } catch { (failure, commits) = (error, false) }
+            if commits && hasChanges || transaction.lastingEffect != nil {
+                hasEffectInRequest = true
+            }
             // Pools roll back routinely, so only committed rows make a rollback fail.
             if !commits, transaction.hasDefinitions {
                 client.notify(WireError(.warning, SQLSession.definitionsRemain))

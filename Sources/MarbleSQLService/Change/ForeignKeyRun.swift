@@ -107,7 +107,9 @@ struct ForeignKeyRun {
             for key in keys { try await add(key) }
         } catch var error as FlightError {
             let effect: String = "the table was defined, and may lack foreign keys"
-            guard error.code != .unavailable else { throw error.afterEffect(effect) }
+            guard error.code != .unavailable, !error.invitesRetry else {
+                throw error.afterEffect(effect)
+            }
             error.message = "\(effect): \(error.message)"
             throw error
         }

@@ -50,7 +50,9 @@ package struct IngestRun: Sendable {
             if let schema = access.filtered(message.dataHeader) { message.dataHeader = schema }
             return message
         }
-        return try await sql.showingOwnNames { try await write(permitted) }
+        return try await sql.guardingRetries(of: ingest.transaction ?? driverTransaction) {
+            try await sql.showingOwnNames { try await write(permitted) }
+        }
     }
 
     private func write(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64
@@ -93,7 +95,9 @@ package struct IngestRun: Sendable {
             guard let joined else {
                 // The driver's transaction is to see these rows, like those that the table was created with.
                 if isTemporary { break }
-                return try await load(forward)
+                let rowCount = try await load(forward)
+                transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
+                return rowCount
             }
             return try await append(
                 messages, in: joined, mayCommitAlone: !isNamed && !joined.depends(on: ingest.table))
@@ -118,7 +122,11 @@ package struct IngestRun: Sendable {
         try await DefinitionRun(sql: sql, transaction: transaction)
             .perform(TemporaryDefinition(creating: ingest.table)) { service in
                 if isNamed { try await service.commitImplicitly(transaction) }
-                return try await body()
+                let rowCount = try await body()
+                if !isTemporary {
+                    transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
+                }
+                return rowCount
             }
     }
 

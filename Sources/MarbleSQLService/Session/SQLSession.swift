@@ -21,7 +21,9 @@ package struct SQLSession: Sendable {
     // MARK: Statements
 
     package func prepare(_ ticket: SQLTicket) async throws -> PreparedStatement {
-        let parsed = try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+        let parsed = try await sql.guardingRetries(of: ticket.transaction) {
+            try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+        }
         return PreparedStatement(ticket: ticket, parsed: parsed)
     }
 
@@ -29,7 +31,9 @@ package struct SQLSession: Sendable {
     package func describe(_ statement: PreparedStatement) async throws -> StatementDescription {
         // ROLLBACK must work when the transaction is no longer open.
         if statement.controlsTransaction { return StatementDescription() }
-        return try await sql.describer.describe(statement.parsed, statement.ticket)
+        return try await sql.guardingRetries(of: statement.ticket.transaction) {
+            try await sql.describer.describe(statement.parsed, statement.ticket)
+        }
     }
 
     /// What descriptions depend on at present. This node may not have applied the newest definitions yet.
@@ -135,7 +139,9 @@ package struct SQLSession: Sendable {
     package func track<Result>(_ ticket: SQLTicket, _ body: () async throws -> Result) async throws
         -> Result
     {
-        try await sql.resources.running.track(ticket.sql, of: caller, body)
+        try await sql.guardingRetries(of: ticket.transaction) {
+            try await sql.resources.running.track(ticket.sql, of: caller, body)
+        }
     }
 
     /// Interrupts the caller's running statements, from any task. One that is already committing completes.
@@ -190,7 +196,9 @@ package struct SQLSession: Sendable {
         }
         // A transaction that isn't open has been rolled back, which is what the client wants.
         guard commits else { return 0 }
-        guard let transaction else { throw SQLTransactions.notOpen }
+        guard let transaction else {
+            throw sql.resources.transactions.notOpen(name)
+        }
         return try await sql.commit(transaction)
     }
 

@@ -13,25 +13,38 @@ extension FlightError {
         return error
     }
 
-    /// The error of a statement that has partly taken effect. Clients repeat a statement after the reasons that this replaces.
-    func afterEffect(_ effect: String) -> FlightError {
-        guard code == .unavailable || reason == .overloaded else { return self }
-        return FlightError(
-            .unavailable, "\(effect), but the statement then failed: \(message)",
-            reason: .outcomeUnknown, cause: self)
+    private var isTemporary: Bool { code == .unavailable || reason == .overloaded }
+
+    /// Whether clients take it to mean that nothing has happened, and repeat their statement or transaction.
+    var invitesRetry: Bool {
+        isTemporary && reason != .outcomeUnknown || code == .aborted
+            || [.conflict, .tableAltered, .transactionNotFound].contains(reason)
     }
 
-    /// The error of a commit whose transaction has partly taken effect, so that clients must not repeat it.
-    func afterPartialCommit(_ effect: String) -> FlightError {
-        guard reason == .conflict || reason == .tableAltered else {
-            var error = afterEffect(effect)
-            if error.reason != .outcomeUnknown { error.message += ". \(effect)" }
-            return error
+    /// The error of a statement that has partly taken effect, so that clients must not repeat it.
+    func afterEffect(_ effect: String) -> FlightError {
+        if isTemporary {
+            return FlightError(
+                .unavailable, "\(effect), but the statement then failed: \(message)",
+                reason: .outcomeUnknown, cause: self)
         }
-        // Programs also recognize a conflict by its message.
+        guard invitesRetry else { return self }
         return FlightError(
             .failedPrecondition,
-            "the transaction was committed only in part: \(effect), and the later ones conflict with a concurrent write. Repeat only the later statements",
+            "\(effect), but a concurrent change prevented the rest of the statement",
+            cause: self)
+    }
+
+    /// Replaces an error that invites a retry, in a transaction that has partly taken effect.
+    func afterPartialCommit(_ effect: String) -> FlightError {
+        assert(invitesRetry, "other errors keep their reason")
+        if isTemporary { return afterEffect(effect) }
+        // Programs also recognize a conflict by its message.
+        let fate =
+            reason == .transactionNotFound ? "were rolled back" : "conflict with a concurrent write"
+        return FlightError(
+            .failedPrecondition,
+            "the transaction was committed only in part: \(effect), and its remaining statements \(fate). Roll back, and repeat only those statements",
             cause: self)
     }
 

@@ -17,13 +17,29 @@ struct DefinitionRun: Sendable {
         _ definition: TemporaryDefinition?, _ body: (SQLService) async throws -> Int64
     ) async throws -> Int64 {
         func run(_ service: SQLService) async throws -> Int64 {
-            let commitCount = transaction?.commitCount
-            do { return try await body(service) } catch
-                where transaction?.commitCount != commitCount
-            {
-                // A failure after an implicit commit must not make the client repeat the transaction.
-                throw error.knownStatus?.afterEffect(
-                    "the transaction's earlier statements were committed") ?? error
+            guard let transaction else { return try await body(service) }
+            let commitCount = transaction.commitCount
+            let definitionCount = transaction.definitionCount
+            func noteEffect(mayBeApplied: Bool) {
+                if transaction.commitCount != commitCount {
+                    transaction.noteLastingEffect(
+                        "the transaction's earlier statements were committed")
+                } else if mayBeApplied, transaction.definitionCount != definitionCount,
+                    definition?.dependsOnOwnResult != false
+                {
+                    transaction.noteLastingEffect(LastingEffects.definition)
+                }
+            }
+            do {
+                let rowCount = try await body(service)
+                noteEffect(mayBeApplied: true)
+                return rowCount
+            } catch {
+                let status = sql.host.status(of: error)
+                noteEffect(
+                    mayBeApplied: status.reason == .outcomeUnknown
+                        || [.cancelled, .deadlineExceeded].contains(status.code))
+                throw error
             }
         }
         guard let definition, let session = sql.session else { return try await run(sql) }
@@ -46,7 +62,7 @@ struct DefinitionRun: Sendable {
             try await Task { try await catchUp(with: definition, in: session) }.value
         } catch {
             guard let transaction, transaction.hasSnapshot else { return }
-            sql.resources.transactions.end(transaction.name)
+            sql.resources.transactions.abort(transaction)
             throw FlightError(
                 .notFound,
                 "the statement has taken effect, but its transaction was rolled back, because the node couldn't read the result. Roll back, and begin another one",

@@ -39,6 +39,7 @@ package final class SQLTransaction: Sendable {
         /// Counts the changing statements that no savepoint has undone.
         var changeCount: Int = 0
         var definitionCount: Int = 0
+        var lastingEffect: String?
         var forbidsWrites: Bool = false
     }
 
@@ -227,6 +228,19 @@ package final class SQLTransaction: Sendable {
 
     /// Whether it has run DDL, which no rollback undoes.
     package var hasDefinitions: Bool { state.withLockedValue { $0.definitionCount > 0 } }
+
+    var definitionCount: Int { state.withLockedValue { $0.definitionCount } }
+
+    /// Describes one of its `LastingEffects`; nil if it can be repeated safely.
+    package var lastingEffect: String? {
+        state.withLockedValue { state in
+            state.committedTables.min().map(SQLService.implicitCommit)
+                ?? state.irreversibleTables.min().map(LastingEffects.ingestion)
+                ?? state.lastingEffect
+        }
+    }
+
+    func noteLastingEffect(_ effect: String) { state.withLockedValue { $0.lastingEffect = effect } }
 
     func noteDefinition() { state.withLockedValue { $0.definitionCount += 1 } }
 

@@ -70,6 +70,7 @@ package final class SQLTransactions: Sendable {
 
     private let database: Database
     private let entries = NIOLockedValueBox<[String: Entry]>([:])
+    private let effects: NIOLockedValueBox<LastingEffects> = NIOLockedValueBox(LastingEffects())
 
     init(_ database: Database) { self.database = database }
 
@@ -108,7 +109,7 @@ package final class SQLTransactions: Sendable {
                 begin: now, lastUse: now)
             return (ended, nil)
         }
-        for entry in ended.values { entry.transaction.close() }
+        for entry in ended.values { abort(entry.transaction) }
         if let refusal {
             throw FlightError(
                 .resourceExhausted,
@@ -154,7 +155,7 @@ package final class SQLTransactions: Sendable {
             entries[name]?.lastUse = .now
             return entries[name]?.transaction
         }
-        guard let found else { throw Self.notOpen }
+        guard let found else { throw notOpen(name) }
         return found
     }
 
@@ -164,6 +165,11 @@ package final class SQLTransactions: Sendable {
             let user = entries.withLockedValue({ $0[name]?.user }), user != identity.name
         else { return }
         throw FlightError(.permissionDenied, "the transaction was begun by another user")
+    }
+
+    /// The error for a transaction that has ended.
+    func notOpen(_ name: String) -> FlightError {
+        lastingEffect(of: name).map(Self.notOpen.afterPartialCommit) ?? Self.notOpen
     }
 
     static let notOpen = FlightError(
@@ -185,8 +191,21 @@ package final class SQLTransactions: Sendable {
         let ended = entries.withLockedValue { all in
             all.filter { isEnded($0.value) }.keys.compactMap { all.removeValue(forKey: $0) }
         }
-        for entry in ended { entry.transaction.close() }
+        for entry in ended { abort(entry.transaction) }
         return ended.count
+    }
+
+    /// Rolls back a transaction whose client hasn't asked for that.
+    func abort(_ transaction: SQLTransaction) {
+        effects.withLockedValue { $0.noteAbort(of: transaction) }
+        entries.withLockedValue { $0[transaction.name] = nil }
+        transaction.close()
+    }
+
+    /// The `SQLTransaction.lastingEffect` of a transaction that is open, or was aborted.
+    func lastingEffect(of name: String) -> String? {
+        entries.withLockedValue { $0[name]?.transaction }?.lastingEffect
+            ?? effects.withLockedValue { $0.effect(ofAborted: name) }
     }
 
     /// Removes a transaction, and returns it; nil if it isn't open.

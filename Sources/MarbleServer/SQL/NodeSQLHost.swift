@@ -23,6 +23,8 @@ struct NodeSQLHost: SQLHost {
 
     private var origin: CallLog.Origin { (caller?.identity, caller?.address) }
     var version: String { MarbleVersion.current }
+
+    func status(of error: any Error) -> FlightError { FlightError(answering: error) }
     var sequences: any SequenceSource { engine.pipeline.sequences }
 
     var expressions: any ExpressionEvaluator { engine.node.expressions.inTimeZone(timeZone) }

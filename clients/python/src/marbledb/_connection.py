@@ -253,7 +253,7 @@ class Connection:
         """Calls the function in a transaction, commits, and returns the function's result.
 
         After a conflict or the loss of the node, the function is called again, for up to `retry_seconds`. It should
-        therefore have no other effects, and run no `CREATE`, `ALTER` or `DROP`, which aren't rolled back. If the
+        therefore have no other effects. It isn't called again once `CREATE`, `ALTER` or `DROP` has taken effect. If the
         commit itself is interrupted, `OutcomeUnknownError` is raised.
         """
         self._check_committed()

@@ -1,6 +1,8 @@
 """The transaction that the cursors of a connection share (PEP 249)."""
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 import pyarrow as pa
@@ -9,7 +11,7 @@ from ._cluster import Backoff, Cluster
 from ._parameters import concatenated, many_rows
 from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
-from ._transaction import Isolation, Transaction, begin_statement
+from ._transaction import Isolation, Transaction, after_definition, begin_statement, has_lasting_effect
 from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
 
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
@@ -41,6 +43,8 @@ class ImplicitTransaction:
         #: The statements that made all changes so far; None unless they are the same plain INSERT.
         self._inserts: list[Statement] | None = []
         self._is_deferred = False
+        #: Whether DDL has taken effect since the last commit or rollback, and before the node's transaction began.
+        self._has_definition: bool = False
 
     @property
     def is_open(self) -> bool:
@@ -50,7 +54,24 @@ class ImplicitTransaction:
     def has_changes(self) -> bool:
         return self._is_deferred or self._transaction is not None and self._transaction._has_changes
 
+    @contextmanager
+    def _guarding_retries(self) -> Iterator[None]:
+        """Keeps the program's own retry loop from repeating DDL."""
+        transaction = self._transaction
+        has_definition = self._has_definition and not self.autocommit
+        try:
+            yield
+        except Error as error:
+            is_partial = has_definition or transaction is not None and transaction._forbids_retry(error)
+            if is_partial and (replacement := after_definition(error)) is not error:
+                raise replacement from error
+            raise
+
     def run(self, statement: Statement) -> Result:
+        with self._guarding_retries():
+            return self._run(statement)
+
+    def _run(self, statement: Statement) -> Result:
         kind = statement.kind
         if kind.controls_transaction:
             self._control(statement)
@@ -58,7 +79,9 @@ class ImplicitTransaction:
         if self._is_deferred:
             return self._defer(statement)
         if self._transaction is None and (self.autocommit or kind in (Kind.DEFINITION, Kind.REFRESH, Kind.SETTING)):
-            return statement.run(self._cluster)
+            result = statement.run(self._cluster)
+            self._has_definition |= not self.autocommit and has_lasting_effect(statement)
+            return result
         try:
             result = self._begin_with(statement) if self._transaction is None else self._transaction._run(statement)
         except Error as error:
@@ -84,7 +107,9 @@ class ImplicitTransaction:
             try:
                 return self._transaction._run(statement)
             except TransactionLostError:
+                has_definition = self._has_definition
                 self.rollback()
+                self._has_definition = has_definition
                 if not backoff.wait():
                     raise
 
@@ -113,6 +138,7 @@ class ImplicitTransaction:
                     "a transaction is already open; commit it or roll it back", "failed_precondition"
                 )
             self._transaction, self._inserts = Transaction(self._cluster, statement.text), None
+            self._has_definition = False
         elif _options_of(statement) not in ([], ["transaction"], ["work"]):
             raise NotSupportedError("COMMIT and ROLLBACK accept no options; AND CHAIN isn't supported")
         elif statement.kind is Kind.COMMIT:
@@ -121,6 +147,10 @@ class ImplicitTransaction:
             self.rollback()
 
     def commit(self) -> None:
+        with self._guarding_retries():
+            self._commit()
+
+    def _commit(self) -> None:
         transaction, inserts, is_deferred = self._transaction, self._inserts, self._is_deferred
         self._reset()
         if transaction is not None and is_deferred and inserts:

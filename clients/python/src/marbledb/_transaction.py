@@ -3,6 +3,7 @@
 import os
 import warnings
 from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
 from typing import Any, Literal, TypeVar
 
 import pyarrow as pa
@@ -11,6 +12,7 @@ from . import errors
 from ._cluster import Backoff, Cluster, Node
 from ._parameters import many_rows, one_row
 from ._reading import encode
+from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
 from ._status import is_transient, may_have_taken_effect
 from .errors import (
@@ -18,9 +20,11 @@ from .errors import (
     Error,
     ForkError,
     InterfaceError,
+    OperationalError,
     OutcomeUnknownError,
     ProgrammingError,
     TransactionLostError,
+    UnavailableError,
 )
 
 T = TypeVar("T")
@@ -39,6 +43,31 @@ def refuse_control(statement: Statement) -> Statement:
     return statement
 
 
+def has_lasting_effect(statement: Statement) -> bool:
+    """Whether it is DDL that a retry must not run again, judged by its text."""
+    if statement.kind is not Kind.DEFINITION:
+        return False
+    words = [each[0].lower() for each in islice(tokens(statement.text), 7)]
+    kind = words[3:4] if words[1:3] == ["or", "replace"] else words[1:2]
+    return words[0] != "create" or not (kind in (["temp"], ["temporary"]) or " if not exists" in " ".join(words))
+
+
+def after_definition(error: Error) -> Error:
+    """Replaces an error that invites a retry of a transaction in which DDL has taken effect."""
+    if isinstance(error, TransactionLostError | UnavailableError) or error.reason == "overloaded":
+        return OutcomeUnknownError(
+            "the transaction was lost, but CREATE, ALTER or DROP has taken effect, and may have committed earlier"
+            " changes; check before you repeat it"
+        )
+    if isinstance(error, ConflictError) or error.reason == "table_altered":
+        return OperationalError(
+            "the transaction was committed only in part: CREATE, ALTER or DROP had already taken effect, and its"
+            " remaining statements conflict with a concurrent write. Roll back, and repeat only those statements",
+            "failed_precondition",
+        )
+    return error
+
+
 class Transaction:
     """An open transaction, as `Connection.transact` passes it to its function."""
 
@@ -54,6 +83,7 @@ class Transaction:
         self._has_changes = False
         #: Whether a definition has followed a change, and so may have committed it.
         self._may_have_committed: bool = False
+        self._has_lasting_definition: bool = False
 
     def sql(self, statement: str, params: Sequence[Any] | None = None) -> pa.Table:
         """Runs a statement in the transaction. A change returns its count in the column `rows`."""
@@ -67,7 +97,13 @@ class Transaction:
     def _run(self, statement: Statement) -> Result:
         kind = statement.kind
         # A definition commits the preceding statements.
-        return self._request(kind, lambda node, name: statement.send(node, name, commits=kind is Kind.DEFINITION))
+        result = self._request(kind, lambda node, name: statement.send(node, name, commits=kind is Kind.DEFINITION))
+        self._has_lasting_definition |= has_lasting_effect(statement)
+        return result
+
+    def _forbids_retry(self, error: Error) -> bool:
+        """A node that has lost the transaction, or runs release 0.5.0 or earlier, doesn't report that itself."""
+        return self._has_lasting_definition or self._may_have_committed and isinstance(error, TransactionLostError)
 
     def _request(self, kind: Kind, send: Callable[[Node, str], Result]) -> Result:
         """Calls `send` with the transaction's node and name, and records whether the transaction can still commit."""
@@ -164,11 +200,8 @@ def transact(cluster: Cluster, function: Callable[[Transaction], T], begin: str)
             # Another attempt would repeat the changes that a definition has committed.
             if partial := transaction._end():
                 raise partial from error
-            if isinstance(error, TransactionLostError) and transaction._may_have_committed:
-                raise OutcomeUnknownError(
-                    "the transaction was lost, but CREATE, ALTER or DROP may have committed its earlier changes;"
-                    " check before you repeat it"
-                ) from error
+            if transaction._forbids_retry(error):
+                raise after_definition(error) from error
             if not backoff.wait():
                 raise
         finally:

@@ -1,0 +1,23 @@
+/// What a transaction has done that no rollback undoes. A client that repeated the transaction would do it twice.
+struct LastingEffects: Sendable {
+    static let definition: String = "CREATE, ALTER or DROP had already taken effect"
+
+    static func ingestion(into table: String) -> String {
+        "an ingestion into table \"\(table)\" was already committed"
+    }
+
+    /// The effects of the latest transactions that the node has rolled back on its own. Their clients may not know that yet.
+    private var aborted: [(transaction: String, effect: String)] = []
+
+    private static let countMax: Int = 2000
+
+    mutating func noteAbort(of transaction: SQLTransaction) {
+        guard let effect = transaction.lastingEffect else { return }
+        if aborted.count == Self.countMax { aborted.removeFirst() }
+        aborted.append((transaction.name, effect))
+    }
+
+    func effect(ofAborted name: String) -> String? {
+        aborted.last { $0.transaction == name }?.effect
+    }
+}

@@ -1,0 +1,147 @@
+"""Only a transaction without an effect gets an error that invites a retry."""
+
+import adbc_driver_flightsql.dbapi as adbc
+import marbledb
+import psycopg
+import pyarrow as pa
+import pytest
+from rig.client import act
+from rig.reasons import get, reason_of
+from rig.sql import begin, sql
+
+pytestmark = pytest.mark.cluster(size=1)
+
+MIGRATION = "alter table {t}_items alter price type bigint using price * 100"
+UPDATE = "update {t} set n = n + 1 where id = 1"
+LASTING = [
+    MIGRATION,
+    "create or replace table {t}_items as select price * 100 as price from {t}_items",
+    "alter table {t}_items rename to {t}_old",
+    "create view {t}_view as select 1",
+    "create sequence {t}_numbers",
+    "create index {t}_price on {t}_items (price)",
+    "drop table {t}_items",
+]
+HARMLESS = ["create table if not exists {t}_items (id int)", "create or replace temp table scratch (id int)"]
+
+
+@pytest.fixture
+def node(cluster, table):
+    node = cluster.nodes[0]
+    sql(node, f"create table {table} (id int primary key, n int)")
+    sql(node, f"insert into {table} values (1, 0)")
+    sql(node, f"create table {table}_items as select 5 as price")
+    return node
+
+
+@pytest.fixture
+def postgres(node):
+    with psycopg.connect(f"postgresql://marble@{node.endpoint}/marble", autocommit=True) as connection:
+        yield connection
+
+
+def disturb(node, table, fault):
+    if fault == "rollback":
+        for (number,) in sql(node, "select id from marble.transactions"):
+            act(node, "rollback_transaction", {"id": number})
+    else:
+        statement = {"write": UPDATE, "alter": "alter table {t} add m int", "drop": "drop table {t}"}[fault]
+        sql(node, statement.format(t=table))
+
+
+def state_of(connection, statement):
+    with pytest.raises(psycopg.Error) as raised:
+        connection.execute(statement)
+    return raised.value.sqlstate
+
+
+@pytest.mark.parametrize("definition", LASTING + HARMLESS)
+def test_a_conflict_is_40001_unless_ddl_has_taken_effect(node, table, postgres, definition):
+    for statement in "begin", definition, UPDATE:
+        postgres.execute(statement.format(t=table))
+    disturb(node, table, "write")
+    assert state_of(postgres, "commit") == ("40001" if definition in HARMLESS else "55000")
+    postgres.execute(f"begin; {UPDATE.format(t=table)}")
+    disturb(node, table, "write")
+    assert state_of(postgres, "commit") == "40001"
+
+
+@pytest.mark.parametrize("definition", ["alter table s alter n type int using n * 2", "create or replace temp table s as from s"])
+def test_ddl_that_builds_on_a_temporary_table_is_not_repeated(node, table, postgres, definition):
+    for statement in "create temp table s as select 1 as n", "begin", definition, UPDATE:
+        postgres.execute(statement.format(t=table))
+    disturb(node, table, "write")
+    assert state_of(postgres, "commit") == "55000"
+
+
+@pytest.mark.parametrize("fault", ["write", "alter", "drop", "rollback"])
+@pytest.mark.parametrize("last", ["commit", UPDATE, "create table {t}_new (id int)"])
+def test_no_later_statement_gets_a_retryable_reason(node, table, fault, last):
+    name = begin(node)
+    for statement in MIGRATION, UPDATE:
+        sql(node, statement.format(t=table), transaction=name)
+    disturb(node, table, fault)
+    if last != "commit":
+        try:
+            sql(node, last.format(t=table), transaction=name)
+        except pa.ArrowInvalid as error:
+            assert "only in part" in str(error)
+    assert reason_of(node, get(sql="commit", transaction=name)) == "failed_precondition"
+
+
+def test_a_request_is_not_retryable_after_its_first_commit(node, table, postgres):
+    postgres.execute("begin")
+    postgres.execute(f"update {table}_items set price = price * 100")
+    request = f"commit; begin; {UPDATE.format(t=table)}; copy {table}_items from stdin; commit"
+    postgres.pgconn.send_query(request.encode())
+    while postgres.pgconn.get_result().status != psycopg.pq.ExecStatus.COPY_IN:
+        pass
+    disturb(node, table, "write")
+    postgres.pgconn.put_copy_end()
+    *_, last = iter(postgres.pgconn.get_result, None)
+    assert last.error_field(psycopg.pq.DiagnosticField.SQLSTATE) == b"55000"
+
+
+def test_a_driver_does_not_repeat_an_ingestion_that_committed_at_once(node, table):
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        cursor.adbc_ingest(f"{table}_items", pa.table({"price": pa.array([7], pa.int32())}), mode="append")
+        cursor.execute(UPDATE.format(t=table))
+        cursor.fetchall()
+        disturb(node, table, "write")
+        with pytest.raises(adbc.Error, match="only in part"):
+            connection.commit()
+
+
+@pytest.mark.parametrize("fault", ["write", "rollback", "loss"])
+@pytest.mark.parametrize("definition", [MIGRATION, HARMLESS[0]])
+def test_transact_runs_ddl_once(node, table, definition, fault):
+    attempts = []
+
+    def work(transaction):
+        attempts.append(transaction)
+        for statement in definition, UPDATE:
+            transaction.sql(statement.format(t=table))
+        if len(attempts) == 1 and fault == "loss":
+            # The node forgets the transaction, as it does when it restarts.
+            sql(node, "rollback", transaction=transaction._name)
+        elif len(attempts) == 1:
+            disturb(node, table, fault)
+
+    with marbledb.connect(node.endpoint) as db:
+        if definition == MIGRATION:
+            with pytest.raises(marbledb.Error, match="CREATE, ALTER or DROP"):
+                db.transact(work)
+        else:
+            db.transact(work)
+    assert len(attempts) == (1 if definition == MIGRATION else 2)
+
+
+def test_a_cursor_reports_ddl_that_preceded_its_first_change(node, table):
+    with marbledb.connect(node.endpoint) as db:
+        for definition, reason in (MIGRATION, "failed_precondition"), *((each, "conflict") for each in HARMLESS):
+            for statement in definition, UPDATE:
+                db.cursor().execute(statement.format(t=table))
+            disturb(node, table, "write")
+            with pytest.raises(marbledb.Error) as raised:
+                db.commit()
+            assert raised.value.reason == reason
