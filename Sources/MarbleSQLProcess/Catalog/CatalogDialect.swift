@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
+internal import MarbleSQLSyntax
 internal import Synchronization
 
 /// The parts of the catalog's contents that depend on DuckDB's version. Each is looked up once.
@@ -25,7 +26,7 @@ final class CatalogDialect: Sendable {
             return try Self.types(of: SQLScanFunction.query(source, schema), in: database)
         }
         return zip(schemas, types).map { schema, types in
-            let names = SQLScanFunction.columnNames(of: schema)
+            let names = HiddenNames.columnNames(of: schema)
             return schema.fields.enumerated().map { position, field in
                 CatalogColumn(
                     name: names[position], type: types[position], isNullable: field.nullable,

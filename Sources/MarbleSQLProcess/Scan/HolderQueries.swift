@@ -35,7 +35,7 @@ struct HolderQueries: Sendable {
                 || clauses.top != nil && isWhole,
             columns.allSatisfy({ ScanColumn(schema.fields[$0]) != nil })
         else { return nil }
-        let names: [String] = SQLScanFunction.columnNames(of: schema)
+        let names: [String] = HiddenNames.columnNames(of: schema)
         let list: [String] = columns.map { column in
             let name: String = names[column].sqlName
             return schema.fields[column].declaredType == .uuid ? "CAST(\(name) AS VARCHAR)" : name

@@ -82,7 +82,9 @@ enum SQLScanFunction {
                 info, "\(name) is an internal function and can't be called directly")
         }
         do {
-            for (field, name) in zip(source.schema.fields, columnNames(of: source.schema)) {
+            for (field, name) in zip(
+                source.schema.fields, HiddenNames.columnNames(of: source.schema))
+            {
                 let type = try database.columnType(field)
                 duckdb.bind_add_result_column(info, name, type.logicalType)
             }
@@ -101,20 +103,6 @@ enum SQLScanFunction {
         guard let text = duckdb.get_varchar(value) else { return "" }
         defer { duckdb.free(text) }
         return String(cString: text)
-    }
-
-    /// The names of a table's columns in SQL. To DuckDB, names that differ only in case are the same.
-    static func columnNames(of schema: ArrowSchema) -> [String] {
-        var keys: Set<[UInt8]> = []
-        return schema.fields.map { field in
-            var name: String = field.name
-            var number: Int = 0
-            while !keys.insert(name.sqlKey).inserted {
-                number += 1
-                name = "\(field.name)_\(number)"
-            }
-            return name
-        }
     }
 
     // MARK: Reading

@@ -107,16 +107,12 @@ final class StatementWorkspace {
 
     /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
     private func checkNames(_ sql: SQLText, _ table: NodeTable) throws(FlightError) {
-        let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.sqlKey }
-            .filter { $0.value.count > 1 }
-        guard !alike.isEmpty else { return }
-        for name in sql.names + (request.names?.views.flatMap(\.text.names) ?? []) {
-            guard let names = alike[name.sqlKey], name != names[0] else { continue }
-            let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
-            throw FlightError(
-                .invalidArgument,
-                "SQL can't distinguish the columns \(list) of table \"\(table.name)\", and would resolve \(name) to \"\(names[0])\"; rename one with the action alter_table, or read the table with a ticket and its \"where\""
-            )
+        guard let hidden = HiddenNames(in: table.schema, table: table.name) else { return }
+        let steps = request.change.map { $0.steps + [$0.result] } ?? []
+        for text in [sql] + steps.map({ SQLText($0) }) + (request.names?.views.map(\.text) ?? []) {
+            if let refusal = hidden.refusal(of: text) {
+                throw FlightError(.invalidArgument, refusal)
+            }
         }
     }
 }

@@ -38,9 +38,9 @@ extension ArrowSchema {
 
     /// The statements that give a table of DuckDB with these columns their defaults.
     package func settingDefaults(of table: String) -> [String] {
-        fields.compactMap { field in
+        zip(fields, HiddenNames.columnNames(of: self)).compactMap { field, name in
             field.enclosedDefault.map {
-                "ALTER TABLE \(table) ALTER \(field.name.sqlName) SET DEFAULT \($0)"
+                "ALTER TABLE \(table) ALTER \(name.sqlName) SET DEFAULT \($0)"
             }
         }
     }

@@ -20,9 +20,9 @@ extension ArrowField {
 }
 
 extension ArrowSchema {
-    /// The first column that SQL finds by a name.
+    /// The column with exactly a name, or else the first whose name differs only in case.
     subscript(sqlName name: String) -> ArrowField? {
-        fields.first { $0.name.sqlKey == name.sqlKey }
+        index(of: name).map { fields[$0] } ?? fields.first { $0.name.sqlKey == name.sqlKey }
     }
 
     /// An expression over these columns, in the form that a table stores.

@@ -1,3 +1,4 @@
+internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQLProcess
@@ -14,11 +15,17 @@ struct IndexChangeRun {
         switch change {
         case .create(let name, let table, let columns, let isUnique, let ifNotExists):
             // Whether the table could have the index doesn't matter if its name is taken.
-            let stored: String = try sql.table(table).name
+            let outline = try sql.table(table)
+            let stored: String = outline.name
             if ifNotExists, !database.catalog.tables(withIndex: name, prefix: stored).isEmpty {
                 return
             }
-            let index = TableIndex(name: name, columns: columns)
+            // A statement may list a column twice, in any spelling.
+            var seen: Set<ExactText> = []
+            let distinct = columns.filter {
+                seen.insert((outline.schema[sqlName: $0]?.name ?? $0).exact).inserted
+            }
+            let index = TableIndex(name: name, columns: distinct)
             try await objects.apply(
                 .index(table: stored, IndexChange(isUnique ? .addUniqueIndex : .addIndex, index)),
                 ignoring: ifNotExists ? .objectExists : nil)

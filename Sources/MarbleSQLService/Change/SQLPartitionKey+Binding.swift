@@ -42,7 +42,11 @@ extension SQLPartitionKey {
             func refusal(_ flaw: String) -> FlightError {
                 FlightError(.invalidArgument, "the partition column \(name.sqlName) \(flaw)")
             }
-            guard let column = primaryKey.first(where: { $0.sqlKey == name.sqlKey }) else {
+            guard
+                let column = primaryKey.first(where: {
+                    $0.exact == schema[sqlName: name]?.name.exact
+                })
+            else {
                 let exists = schema[sqlName: name] != nil
                 throw refusal(
                     "\(exists ? "is not part of the primary key" : "doesn't exist"); \(remedy)")

@@ -131,7 +131,6 @@ struct TableAlteration {
     }
 
     private func field(_ column: String) throws(FlightError) -> ArrowField {
-        if let position = table.schema.index(of: column) { return table.schema.fields[position] }
         if let field = table.schema[sqlName: column] { return field }
         throw FlightError(
             .invalidArgument, "table \"\(table.name)\" has no column \"\(column)\"",

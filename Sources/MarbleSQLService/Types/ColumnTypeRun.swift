@@ -93,10 +93,16 @@ struct ColumnTypeRun: Sendable {
         let empty = ArrowRecordBatch.empty(table.schema)
         let after = try await column(of: empty, table).schema.fields[0]
         let before = try await column(of: empty, table, isAltered: false).schema.fields[0]
-        guard before != after || retyping.kind == .expression,
+        guard before != after || retyping.kind == .expression else { return nil }
+        guard
             let position = table.schema.fields.map(\.name.sqlKey).firstIndex(
                 of: retyping.column.sqlKey)
-        else { return nil }
+        else {
+            throw FlightError(
+                .invalidArgument,
+                "\"\(retyping.column)\" stands for a column whose name differs from another's only in case; rename it before you change its type"
+            )
+        }
         var fields: [ArrowField] = table.schema.fields
         if before != after { fields[position] = retyped(fields[position], as: after) }
         let schema = ArrowSchema(fields, metadata: table.schema.metadata)

@@ -36,11 +36,7 @@ struct IndexReader {
         guard input.skip("USING", "ART") || !input.skip("USING") else {
             throw .unsupported("an index with USING", "omit it; every index is a hash index")
         }
-        var columns: [String] = []
-        for column in try takeColumns(of: "an index", allowsOrder: true)
-        where !columns.contains(where: { $0.sqlKey == column.sqlKey }) {
-            columns.append(column)
-        }
+        let columns: [String] = try takeColumns(of: "an index", allowsOrder: true)
         guard !input.skip("WITH") else {
             throw .unsupported("an index with options (WITH)", "omit them")
         }
