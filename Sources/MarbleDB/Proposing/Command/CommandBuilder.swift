@@ -139,7 +139,7 @@ package final class CommandBuilder: Sendable {
         try TableWriter(
             table: table.outline(writtenAs: table.writeID), schema: schema,
             configuration: configuration, features: features, input: input, continued: continued,
-            isRefused: isRefused, isApplied: sequencer.hasApplied,
+            isRefused: isRefused, isApplied: sequencer.hasApplied, reuse: sequencer.reuse,
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 

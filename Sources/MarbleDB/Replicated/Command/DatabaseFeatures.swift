@@ -79,13 +79,16 @@ extension RaftFeatures {
     /// The command `hold_changes`, and the rows that journals record for sinks.
     package static let changeHolds: RaftFeatures = RaftFeatures(rawValue: 1 << 32)
 
+    /// Snapshots that record which table each write of a session went to.
+    package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
-        .viewGroups, .viewPlans, .journalTails, .changeHolds,
+        .viewGroups, .viewPlans, .journalTails, .changeHolds, .sessionTargets,
     ]
 }
 

@@ -40,6 +40,8 @@ enum SnapshotFormat {
         case journalTail = 28
         /// Follows the tails, with a `ChangeHold`.
         case hold = 29
+        /// Follows the sessions, with their `SessionTargets`.
+        case sessionTargets = 30
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -65,6 +67,8 @@ enum SnapshotFormat {
     static let tailsIncrement: UInt32 = 192
     /// Added to any of these if the snapshot has a `ChangeHold`.
     static let holdsIncrement: UInt32 = 384
+    /// Added to any of these if the snapshot has `SessionTargets`.
+    static let targetsIncrement: UInt32 = 768
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

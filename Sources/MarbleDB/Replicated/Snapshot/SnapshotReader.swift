@@ -67,6 +67,11 @@ struct SnapshotReader {
         for _ in 0..<tableCount { rowCount += try readTable(source, index: index) }
         if isDistributed { try readShards(source, areOwn: hasOwnShards) }
         try readSessions(source, count: sessionCount)
+        if (version - 1) / SnapshotFormat.targetsIncrement % 2 == 1 {
+            let targets = try expect(
+                .sessionTargets, in: source, or: "the tables of its sessions are missing")
+            try sessions.restoreTargets(targets)
+        }
         while let imports = try take(.imports, from: source) {
             try sessions.imports.restore(imports)
         }
@@ -114,6 +119,7 @@ struct SnapshotReader {
             + SnapshotFormat.objectsIncrement + SnapshotFormat.positionsIncrement
             + SnapshotFormat.scaleIncrement + SnapshotFormat.importsIncrement
             + SnapshotFormat.tailsIncrement + SnapshotFormat.holdsIncrement
+            + SnapshotFormat.targetsIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,

@@ -21,6 +21,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
     var index: RaftIndex
     var tables: [CapturedTable]
     var sessions: SessionTable
+    var storesSessionTargets: Bool = false
     var refusedStreams: RefusedStreams
     var stagedBatch: StagedBatch?
     var scanLimit: ScanBatchLimit
@@ -89,6 +90,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
             increment, streamIncrement, objectsIncrement, positionsIncrement, scaleIncrement,
             importsIncrement, tails.isEmpty ? 0 : SnapshotFormat.tailsIncrement,
             holds.count == 0 ? 0 : SnapshotFormat.holdsIncrement,
+            storesSessionTargets ? SnapshotFormat.targetsIncrement : 0,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion
@@ -130,6 +132,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
         if keepsFiles { files?.name(named, snapshot: index) }
         if let effective { effective.entries.save(to: effective.path, through: index) }
         try writeSessions(to: sink)
+        if storesSessionTargets {
+            try Self.write(.sessionTargets, sessions.targetsRecord, to: sink)
+        }
         try sessions.imports.forEachRecord { try Self.write(.imports, $0, to: sink) }
         for record in ChangeJournal.records(of: journals) {
             try Self.write(.journal, record, to: sink)
