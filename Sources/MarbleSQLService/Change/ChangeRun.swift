@@ -54,12 +54,14 @@ struct ChangeRun: Sendable {
             case .object, .type, .create, .drop, .alter, .index:
                 try await host.linearize()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
+                let warnings = LocalTimeWarnings(before: statement.change, sql)
                 let rowCount: Int64 = try await DefinitionRun(sql: sql, transaction: transaction)
                     .perform(TemporaryDefinition(statement.change, sql)) { service in
                         try await TableChangeRun(
                             sql: service, parameters: ticket.parameters, transaction: transaction
                         ).perform(statement.change)
                     }
+                await warnings?.report()
                 return SQLChangeResult(rowCount: rowCount)
             default:
                 if !statement.names.tables.isEmpty || !statement.names.views.isEmpty {
