@@ -45,13 +45,22 @@ package struct RowExpiry: Sendable, Equatable {
             }
         }
         let values: ArrowArray = try chunk.rows.read(columns: [column]).columns[column]
-        left.keep(
-            type == .uint64
-                ? Self.survivors(in: values, from: UInt64(cutoff))
-                : type.byteWidth == 4
-                    ? Self.survivors(in: values, from: Int32(cutoff))
-                    : Self.survivors(in: values, from: cutoff))
+        left.keep(survivors(in: values))
         return left.liveCount < chunk.liveCount ? left : nil
+    }
+
+    /// Whether it selects any value of its column. Values of another width count as selected.
+    package func selects(anyOf values: ArrowArray) -> Bool {
+        values.type.byteWidth != type.byteWidth
+            || survivors(in: values).reduce(0) { $0 + $1.nonzeroBitCount } < values.length
+    }
+
+    private func survivors(in values: ArrowArray) -> [UInt64] {
+        type == .uint64
+            ? Self.survivors(in: values, from: UInt64(cutoff))
+            : type.byteWidth == 4
+                ? Self.survivors(in: values, from: Int32(cutoff))
+                : Self.survivors(in: values, from: cutoff)
     }
 
     /// One bit per row, set for nulls and for values of at least `cutoff`.

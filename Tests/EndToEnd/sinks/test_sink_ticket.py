@@ -161,20 +161,9 @@ class Workload:
         self.run(self.change())
 
     def transact(self):
-        statements = self.change(), self.change(), self.change(), "commit"
-
-        def commits():
-            transaction = begin(self.node)
-            try:
-                for each in statements:
-                    sql(self.node, each.format(t=self.table), transaction=transaction)
-            except flight.FlightInternalError as error:
-                # Deletes from a view's source without a key conflict with expiries. A distributed table logs those even if no row is due.
-                assert self.views and not self.key and "have expired" in str(error)
-                return False
-            return True
-
-        wait_until(commits, 60, "a commit between two expiries")
+        transaction = begin(self.node)
+        for each in self.change(), self.change(), self.change(), "commit":
+            sql(self.node, each.format(t=self.table), transaction=transaction)
 
     def truncate(self):
         self.run("truncate {t}", self.insertion())

@@ -144,9 +144,9 @@ package struct DatabaseTransaction: Sendable {
         if table.isKeyed, !staysInsert, !isOnlyWriter { written.add(keys: keys, of: outline) }
         if !table.isKeyed, write.isDelete, !isOnlyWriter {
             written.add(keys: batch, of: outline)
-            // If such a row expired meanwhile, the journal would record its removal twice.
+            // A leader of release 0.5 can't tell whether these rows have expired, so any removal must count as a conflict.
             written.tables[table.name]?.usesRanks =
-                table.options.retention != nil
+                table.options.retention != nil && !database.features.contains(.checkedExpiry)
                 && !database.catalog.views.consumers(of: table.name).isEmpty
         }
         try checkApplied(against: written, skipsGaps: true)

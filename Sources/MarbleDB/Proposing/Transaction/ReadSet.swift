@@ -81,6 +81,9 @@ package struct ReadSet: Sendable {
     /// Other tables that must keep their definition version. A leader of release 0.3 compares these values instead.
     var settings: [String: Settings] = [:]
 
+    /// The rows or keys that a commit deletes, by table. Unlike `TableReads.keys`, they remain if the whole table was read.
+    var deletes: [String: [ArrowRecordBatch]] = [:]
+
     /// An empty read set.
     package init(index: RaftIndex) { self.index = index }
 
@@ -136,6 +139,14 @@ package struct ReadSet: Sendable {
     /// - Parameter keys: the key columns in key order, with the table's types and no nulls; whole rows if it has no primary key.
     package mutating func add(keys: ArrowRecordBatch, of table: DatabaseState.TableOutline) {
         modify(table) { $0.add(keys: keys) }
+    }
+
+    /// Records the deletes among the writes of its commit.
+    mutating func set(deletesOf writes: [TableWrite]) {
+        deletes = [:]
+        for write in writes where write.operation == .delete {
+            deletes[write.table, default: []].append(write.rows)
+        }
     }
 
     /// Records what the changes in drafts depend on.

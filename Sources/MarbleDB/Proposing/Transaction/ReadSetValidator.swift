@@ -14,6 +14,8 @@ struct ReadSetValidator: Sendable {
         /// The keys of a commit in parts, as far as this node has their shards.
         var staged: [TableCapture] = []
         let usesRanks: Bool
+        /// Whether views or sinks would lose a row twice if it both expired and was deleted. With a key, the delete finds no row.
+        let countsRemovals: Bool
         /// The rows that are deleted from a table without a primary key.
         var removed: RowMultiset?
         /// Conditions on the key columns, which also apply to deleted keys.
@@ -29,11 +31,12 @@ struct ReadSetValidator: Sendable {
             throws(DatabaseError)
         {
             self.table = table
-            // A view that was created after the delete must not lose an expired row twice either.
-            usesRanks =
-                reads.usesRanks
-                || !table.isKeyed && !reads.keys.isEmpty && table.options.retention != nil
-                    && !catalog.views.consumers(of: table.name).isEmpty
+            usesRanks = reads.usesRanks
+            countsRemovals =
+                !table.isKeyed && reads.hasRows
+                && catalog.withLock {
+                    $0.holds.isHeld(table.name) || !$0.views.consumers(of: table.name).isEmpty
+                }
             isWhole = reads.isWhole || reads.id != table.writeID
             if let ids = reads.stagedKeys {
                 staged = ids.compactMap { catalog.current.byID[$0] }.filter {
@@ -129,7 +132,8 @@ struct ReadSetValidator: Sendable {
                 case .removal(let id): id == test.table.id && test.usesRanks
                 case .expiry(let id):
                     id == test.table.id
-                        && (test.usesRanks || reads.tablesWithVerdicts.contains(test.table.name))
+                        && (test.usesRanks || test.countsRemovals
+                            || reads.tablesWithVerdicts.contains(test.table.name))
                 case .rows(let rows):
                     rows.table.id == test.table.id && test.hasRows
                         && (rows.table.writeID != test.table.writeID
@@ -173,6 +177,7 @@ struct ReadSetValidator: Sendable {
                     "it has no primary key, and other rows may have been deleted or have expired while this change deleted rows"
                 )
             }
+            if test.countsRemovals { try checkUnexpired(deletesFrom: test.table, after: index) }
             guard test.hasRows else { continue }
             guard
                 let changes = database.changeFeed.changes(
@@ -207,6 +212,26 @@ struct ReadSetValidator: Sendable {
         }
     }
 
+    /// Throws a conflict if a row that the commit deletes may have expired after an entry.
+    private func checkUnexpired(deletesFrom table: Table, after index: RaftIndex)
+        throws(DatabaseError)
+    {
+        guard let deletes = reads.deletes[table.name] else { return }
+        let cutoffs = database.changeFeed.cutoffs(of: table.writeID)
+        if deletes.contains(where: {
+            table.fits(rows: $0) && cutoffs.select(anyOf: $0, after: index)
+        }) {
+            throw reads.conflict(
+                in: table.name, "it has no primary key, and rows that this one changes have expired"
+            )
+        }
+        if table.options.retention != nil, index < cutoffs.begin {
+            throw reads.conflict(
+                in: table.name,
+                "a node has restarted, and can't rule out that rows which this one changes have expired"
+            )
+        }
+    }
 }
 
 extension ReadSet {

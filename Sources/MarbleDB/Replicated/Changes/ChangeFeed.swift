@@ -193,6 +193,17 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    func note(_ expiry: RowExpiry, of tableID: UInt64, at index: RaftIndex) {
+        state.withLock { state in
+            state.histories[tableID, default: ChangeHistory(after: state.begin)].cutoffs.add(
+                expiry, at: index)
+        }
+    }
+
+    func cutoffs(of tableID: UInt64) -> ExpiryCutoffs {
+        state.withLock { $0.histories[tableID]?.cutoffs ?? ExpiryCutoffs(after: $0.begin) }
+    }
+
     func noteLoss(at index: RaftIndex) { state.withLock { $0.lastLoss = index } }
 
     /// Records that lost shards were replaced. The subscribers of partitioned tables can't continue across this entry.

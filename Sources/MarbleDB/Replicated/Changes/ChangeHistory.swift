@@ -94,10 +94,12 @@ struct ChangeHistory {
     var lastExpiry: RaftIndex = 0
     /// No later entry has deleted rows, or let them expire.
     var lastRemoval: RaftIndex
+    var cutoffs: ExpiryCutoffs
 
     init(after begin: RaftIndex, isWhole: Bool = false) {
         self.begin = begin
         lastRemoval = begin
+        cutoffs = ExpiryCutoffs(after: begin)
         self.isWhole = isWhole
     }
 

@@ -79,6 +79,9 @@ extension RaftFeatures {
     /// The command `hold_changes`, and the rows that journals record for sinks.
     package static let changeHolds: RaftFeatures = RaftFeatures(rawValue: 1 << 32)
 
+    /// Expiry that conflicts only with deletes of its own rows, and that waits for the views of appending sinks, or stops those.
+    package static let checkedExpiry: RaftFeatures = RaftFeatures(rawValue: 1 << 33)
+
     /// Snapshots that record which table each write of a session went to.
     package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
 
@@ -88,7 +91,7 @@ extension RaftFeatures {
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
-        .viewGroups, .viewPlans, .journalTails, .changeHolds, .sessionTargets,
+        .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
     ]
 }
 

@@ -35,6 +35,7 @@ struct ExpiryStateMachine: Sendable {
         if table.store.holdsDeadRows { table.store.releaseDeadRows() }
         if rowCount > 0 || table.isDistributed {
             let change: TableChange = try change(expiry, of: table, at: index)
+            changeFeed.note(expiry, of: table.writeID, at: index)
             changeFeed.add(change, to: table.writeID)
             journal.append(.expire, values: change.batches.first, to: table, at: index)
             journal.append(expired, at: index)

@@ -57,6 +57,7 @@ package struct Commit: Sendable {
 
     package init(reads: ReadSet, writes: [TableWrite] = [], publication: Publication? = nil) {
         self.reads = reads
+        self.reads.set(deletesOf: writes)
         self.writes = writes
         self.publication = publication
     }
@@ -156,6 +157,7 @@ extension Commit {
             }
             writes.append(TableWrite(table: table, operation: operation, rows: try reader.rows()))
         }
+        reads.set(deletesOf: writes)
         if try reader.flag() {
             guard isEmpty else { throw Reader.malformed }
             let publication = Publication(
