@@ -46,7 +46,8 @@ package final class Engine: Sendable {
         jobs = PeriodicJobs(node)
         scrubber = Scrubber(node)
         replicas = ReplicaManager(pipeline)
-        maintenance = Maintenance(commits: commits)
+        maintenance = Maintenance(
+            commits: commits, expiries: ExpiryRuns(pipeline, refreshes: views))
     }
 
     /// Starts the background work, once Raft is running.

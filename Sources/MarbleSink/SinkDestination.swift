@@ -8,6 +8,8 @@ package protocol SinkDestination: Sendable {
     var kind: String { get }
     /// Whether `SinkRows.previous` is required.
     var needsPrevious: Bool { get }
+    /// Whether it keeps the rows that leave the table.
+    var appends: Bool { get }
 
     /// Awaits or aborts the transaction of an earlier writer, and reads the checkpoint.
     func connect(progress: SourceProgress) async throws -> any SinkWriter

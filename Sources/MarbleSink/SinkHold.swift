@@ -16,6 +16,8 @@ struct SinkHold: Decodable, Sendable {
     var updates: Bool?
     /// The same for deletes.
     var deletes: Bool?
+    /// What the sink of a view has declared.
+    var appends: Bool?
 }
 
 /// Calls the action `hold_changes`.
@@ -27,10 +29,13 @@ struct HoldCalls {
         var delivered: UInt64?
         var offered: UInt64?
         var remove: Bool?
+        var appends: Bool?
     }
 
     let name: String
     let cluster: IngestTarget
+    /// See `SinkDestination.appends`.
+    let appends: Bool
 
     /// Nil if there is none.
     func current() async throws -> SinkHold? {
@@ -47,6 +52,17 @@ struct HoldCalls {
     /// Neither index decreases.
     func advance(_ id: String, delivered: UInt64, offered: UInt64) async throws -> SinkHold {
         try await hold(Request(name: name, id: id, delivered: delivered, offered: offered))
+    }
+
+    /// Tells the cluster whether expiry must wait for the sink's view.
+    func declareKind(of hold: SinkHold) async throws {
+        guard hold.appends != appends else { return }
+        do { _ = try await call(Request(name: name, id: hold.id, appends: appends)) } catch let
+            error as FlightError
+            where error.code == .invalidArgument || error.reason == .upgradeRequired
+        {
+            // A node has release 0.5. After its upgrade, expiry also waits for a sink without a declaration.
+        }
     }
 
     func remove() async throws { _ = try await call(Request(name: name, remove: true)) }

@@ -136,7 +136,7 @@ package struct CatalogService: Sendable {
         }
     }
 
-    /// Returns the hold as it is afterward; nil after a removal. Throws a `RaftError` if this node doesn't lead.
+    /// Returns the hold as it is afterward; nil once it has ended. Throws a `RaftError` if this node doesn't lead.
     package func applyHere(_ command: HoldCommand) async throws -> ChangeHold? {
         _ = try await pipeline.preparing { proposer, index in
             try await commit(
@@ -144,9 +144,10 @@ package struct CatalogService: Sendable {
         }
         // A concurrent command may have removed or replaced the hold since.
         switch (command.step, database.catalog.hold(named: command.name)) {
-        case (.remove, _): return nil
+        case (.remove, _), (.overtake, _): return nil
         case (.create, let hold?): return hold
         case (.advance(let id, _, _), let hold?) where hold.id == id: return hold
+        case (.declare(let id, _), let hold?) where hold.id == id: return hold
         default: throw command.mismatch
         }
     }

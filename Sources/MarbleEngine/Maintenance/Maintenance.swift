@@ -5,6 +5,7 @@ internal import NIOCore
 /// Removes what is no longer needed: expired rows and changes, dead rows in runs, and abandoned staging and temporary tables.
 struct Maintenance: Sendable {
     let commits: CommitRouter
+    let expiries: ExpiryRuns
 
     private var pipeline: CommitPipeline { commits.pipeline }
     private var node: NodeContext { pipeline.node }
@@ -36,6 +37,7 @@ struct Maintenance: Sendable {
         _ planner: inout UpkeepPlanner, _ clock: ClockCheck, uptime: Duration,
         on worker: any BlockingWorker
     ) async throws {
+        for table in expiries.takeUnfinished() { planner.retry(table: table) }
         let earlier = planner
         func plan(at time: CommitTime) async throws -> ([ByteBuffer], UpkeepPlanner) {
             try await worker.run {
@@ -48,7 +50,8 @@ struct Maintenance: Sendable {
             let time = node.runtime.wallTime
             var commands: [ByteBuffer]
             (commands, planner) = try await plan(at: time)
-            if commands.contains(where: UpkeepPlanner.isExpiry) {
+            if commands.contains(where: UpkeepPlanner.isExpiry) || !planner.plannedExpiries.isEmpty
+            {
                 let confirmed = try await clock.confirm(time)
                 if confirmed < time { (commands, planner) = try await plan(at: confirmed) }
             }
@@ -60,6 +63,7 @@ struct Maintenance: Sendable {
                         "expiry_delay_seconds": "\(expiry.delay.components.seconds)",
                     ])
             }
+            for plan in planner.plannedExpiries { expiries.start(plan) }
             // Together, so that many tables share a round of replication.
             try await withThrowingDiscardingTaskGroup { tasks in
                 for command in commands { tasks.addTask { try await commit(command) } }

@@ -271,7 +271,12 @@ package final class ViewService: Sendable {
         let holdsExpiry = view.freeze != nil && catalog.watermark(of: view) != nil
         let effects: (overdueTime: Duration, isConflicting: Bool) = catalog.retentionEffects(
             of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero)
-        status.expiryOverdueTime = effects.overdueTime
+        // Expiry refreshes a healthy view for its sinks, without waiting for its interval.
+        let isHealthy = status.state != .failed && !status.hasFailedUpstream
+        let excess =
+            (status.lag ?? .zero) - (isHealthy ? view.interval + status.upstreamInterval : .zero)
+        status.expiryOverdueTime = max(
+            effects.overdueTime, catalog.overdueTime(forSinksOf: view, lag: excess))
         status.conflictsWithRetention = effects.isConflicting
         return status
     }

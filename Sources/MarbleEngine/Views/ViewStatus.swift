@@ -14,7 +14,7 @@ package struct ViewStatus: Sendable {
     package let upstreamInterval: Duration
     /// Whether a view that it reads, at any depth, has failed.
     package let hasFailedUpstream: Bool
-    /// How much longer than retention guarantees a rollup keeps the rows of its base tables.
+    /// How much longer than retention guarantees a rollup or an archived view keeps the rows of its base tables.
     package internal(set) var expiryOverdueTime: Duration = .zero
     /// Whether a base table's retention isn't one that a rollup permits.
     package internal(set) var conflictsWithRetention: Bool = false

@@ -257,6 +257,7 @@ struct ViewCompiler {
                 draft.basis?.freeze?.yields(to: $0) ?? !creator.allows(.writer, table: $0)
             }
         }
+        view.writableRelations = writableRelations(of: view, basis: draft.basis, creator: creator)
         let compiled: Compiled = Compiled(
             isPartitioned: draft.options.isPartitioned, view: view, program: program,
             schema: try schemaWithOptions(of: draft, view), sources: sources, retentionRules: rules)
@@ -322,6 +323,20 @@ struct ViewCompiler {
             freeze.isAdditive = isAdditive
         }
         view.freeze = freeze
+    }
+
+    /// See `MaterializedView.writableRelations`. A view that is planned again keeps the rights of its creator.
+    private func writableRelations(
+        of view: MaterializedView, basis: MaterializedView?, creator: TableAccess
+    ) -> [String]? {
+        guard view.freeze == nil else { return nil }
+        if let basis { return basis.writableRelations }
+        guard !creator.isUnrestricted, sql.host.database.membersHave(.checkedExpiry) else {
+            return nil
+        }
+        return Set(catalog.views.dependencies(of: view)).filter {
+            creator.allows(.writer, table: $0)
+        }.sorted()
     }
 
     /// The result of `EXPLAIN`.

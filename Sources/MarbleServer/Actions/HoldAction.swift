@@ -15,7 +15,7 @@ struct HoldAction: Sendable {
     func perform(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let (name, step) = try Self.request(&reader)
         let hold: ChangeHold?
-        if let step {
+        if let step, !isRedundant(step, for: name) {
             hold = try await engine.catalog.applyHere(HoldCommand(name: name, step))
         } else {
             try await engine.node.barrier.linearize()
@@ -27,12 +27,21 @@ struct HoldAction: Sendable {
             writer.member("table", hold.table)
             writer.member("delivered", hold.delivered)
             writer.member("offered", hold.offered)
+            if let appends = hold.appends { writer.member("appends", appends) }
             // A sink advances its hold at each commit, which must stay cheap.
             if case .advance? = step { return }
             let expected = ViewForecast.changes(of: hold.table, in: engine.node.database.catalog)
             if expected.updates { writer.member("updates", true) }
             if expected.deletes { writer.member("deletes", true) }
         }
+    }
+
+    /// Only the sink of a view needs a declaration.
+    private func isRedundant(_ step: HoldCommand.Step, for name: String) -> Bool {
+        let catalog = engine.node.database.catalog
+        guard case .declare(let id, _) = step, let hold = catalog.hold(named: name), hold.id == id
+        else { return false }
+        return catalog.views.owner(of: hold.table) == nil
     }
 
     /// Throws while the leader may be of a release that doesn't know the action.
@@ -60,9 +69,13 @@ struct HoldAction: Sendable {
             if try reader.bool("remove") == true {
                 .remove
             } else if let id = try reader.string("id") {
-                try .advance(
-                    id: id, delivered: UInt64(reader.count("delivered") ?? 0),
-                    offered: UInt64(reader.count("offered") ?? 0))
+                if let appends = try reader.bool("appends") {
+                    .declare(id: id, appends: appends)
+                } else {
+                    try .advance(
+                        id: id, delivered: UInt64(reader.count("delivered") ?? 0),
+                        offered: UInt64(reader.count("offered") ?? 0))
+                }
             } else {
                 try reader.string("table").map {
                     .create(id: UUID().uuidString.lowercased(), table: $0)

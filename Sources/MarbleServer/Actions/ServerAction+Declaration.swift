@@ -76,10 +76,10 @@ extension ServerAction {
                 purpose:
                     "Reads, creates, advances or removes the hold that retains a sink's changes.",
                 body:
-                    #"{"name"}, {"name", "table"}, {"name", "id", "delivered", "offered"}, or {"name", "remove": true}"#,
+                    #"{"name"}, {"name", "table"}, {"name", "id", "delivered", "offered"}, {"name", "id", "appends"}, or {"name", "remove": true}"#,
                 details: "See [Holds](../formats/holds.md)",
                 result:
-                    #"`{"id", "table", "delivered", "offered", "updates", "deletes"}`; without a hold, `{}`"#
+                    #"`{"id", "table", "delivered", "offered", "appends", "updates", "deletes"}`; without a hold, `{}`"#
             )
         case .materializedViews:
             Declaration(

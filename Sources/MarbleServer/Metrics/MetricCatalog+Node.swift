@@ -230,7 +230,9 @@ extension MetricCatalog {
             meaning: "1 if a materialized view reads a failed one at any depth, otherwise 0."),
         gauge(
             "view_expiry_overdue_seconds", by: "view",
-            meaning: "Time by which a view with `freeze_after` makes the expiry of rows overdue."),
+            meaning:
+                "Time by which a view with `freeze_after` or an appending sink makes the expiry of rows overdue."
+        ),
         gauge(
             "view_retention_conflict", by: "view",
             meaning: "1 if a table's retention conflicts with a view's `freeze_after`, otherwise 0."

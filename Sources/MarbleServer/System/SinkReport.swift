@@ -63,6 +63,7 @@ struct SinkReport: Sendable {
             switch held?.hold.loss {
             case .dropped: "create the table again and "
             case .tooWide: "choose a view with fewer columns and "
+            case .overtaken: "have a writer of the table replace the view and "
             case .shardsLost, nil: ""
             }
         return Problem(

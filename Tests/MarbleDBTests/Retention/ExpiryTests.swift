@@ -248,11 +248,11 @@ import Testing
         var chunks: [ByteBuffer] = []
         try source.localShards.sections(of: 1).write { chunks.append($0) }
         // Only a node with all shards can tell that nothing is due.
-        for (database, commandCount) in [(source, 0), (target, 1)] {
+        for (database, plannedCount) in [(source, 0), (target, 1)] {
             var planner = UpkeepPlanner(database)
             #expect(
-                planner.commands(at: TimedTable.time(0), uptime: .zero, isLeader: true).count
-                    == commandCount)
+                planner.commands(at: TimedTable.time(0), uptime: .zero, isLeader: true).isEmpty)
+            #expect(planner.plannedExpiries.count == plannedCount)
         }
         #expect(try table.expire(at: 130) == 0, "the outcome can't depend on a node's shards")
         catchUp()

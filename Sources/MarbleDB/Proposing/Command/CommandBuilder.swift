@@ -260,6 +260,10 @@ package final class CommandBuilder: Sendable {
     /// A proposal that creates, advances or removes the hold of a sink.
     package func holdCommand(_ command: HoldCommand) throws(DatabaseError) -> ByteBuffer {
         try features.require(command: .holdChanges, for: "a sink")
+        switch command.step {
+        case .declare, .overtake: try features.require(.checkedExpiry)
+        case .create, .advance, .remove: break
+        }
         try command.check()
         return CommandEncoder.holdChanges(command)
     }

@@ -1,3 +1,4 @@
+import MarbleRaft
 import MarbleStore
 package import NIOCore
 
@@ -26,6 +27,8 @@ package struct UpkeepPlanner: Sendable {
     private var earlyExpiries: Set<EarlyExpiry> = []
     /// Those that the last call of `commands` has found for the first time.
     package private(set) var newEarlyExpiries: [EarlyExpiry] = []
+    /// The expiries that the last call of `commands` has left to its caller, because they need further checks.
+    package private(set) var plannedExpiries: [PlannedExpiry] = []
 
     package init(_ database: Database) { self.database = database }
 
@@ -37,15 +40,17 @@ package struct UpkeepPlanner: Sendable {
     package mutating func commands(at time: CommitTime, uptime: Duration, isLeader: Bool)
         -> [ByteBuffer]
     {
+        plannedExpiries = []
         guard [.expireRows, .expireChanges, .rewriteRuns].allSatisfy(database.features.allow) else {
             return []
         }
+        let index = database.lastApplied
         let catalog: Catalog = database.catalog.current
         newEarlyExpiries = []
         if !isLeader { retry() }
         var commands: [ByteBuffer] =
             isLeader && !catalog.isExpirySuspended
-            ? expiries(in: catalog, at: time, uptime: uptime) : []
+            ? expiries(in: catalog, after: index, at: time, uptime: uptime) : []
         if isLeader {
             commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
         }
@@ -65,6 +70,12 @@ package struct UpkeepPlanner: Sendable {
     /// Makes the next call examine all tables again, after a command has failed.
     package mutating func retry() { (checks, expiryUptime) = ([:], .zero) }
 
+    /// Makes the next call examine one table again.
+    package mutating func retry(table name: String) {
+        guard let table = database.catalog.current.byName[name] else { return }
+        (checks[table.writeID], expiryUptime) = (nil, .zero)
+    }
+
     /// Whether one of its commands removes rows or changes, and so must not result from a fast clock.
     package static func isExpiry(_ command: ByteBuffer) -> Bool {
         CommandFormat.operation(of: command) != .rewriteRuns
@@ -76,7 +87,9 @@ package struct UpkeepPlanner: Sendable {
         return (try? CommandDecoder.decode(command)) != nil
     }
 
-    private mutating func expiries(in catalog: Catalog, at time: CommitTime, uptime: Duration)
+    private mutating func expiries(
+        in catalog: Catalog, after index: RaftIndex, at time: CommitTime, uptime: Duration
+    )
         -> [ByteBuffer]
     {
         if retained.version != catalog.version {
@@ -96,7 +109,10 @@ package struct UpkeepPlanner: Sendable {
         let earlier: [UInt64: Check] = exchange(&checks, with: [:])
         var commands: [ByteBuffer] = []
         for table in tables {
-            let time: CommitTime = catalog.expiryTime(of: table.name, at: time)
+            let isArchived = !catalog.archivedViews(of: table.name).isEmpty
+            let time: CommitTime = min(
+                catalog.expiryTime(of: table.name, at: time),
+                time.rewound(by: isArchived ? PlannedExpiry.viewDelay : .zero))
             guard let retention = table.options.retention,
                 let expiry = retention.expiry(at: time, in: table.schema)
             else { continue }
@@ -112,13 +128,18 @@ package struct UpkeepPlanner: Sendable {
             guard let early = try? catalog.earlyExpiries(of: table, in: rows, at: time),
                 case let delayed = time.rewound(by: early.map(\.delay).max() ?? .zero),
                 case let due = retention.expiry(at: delayed, in: table.schema) ?? expiry,
-                let hasExpiredRows = try? !rows.missingShards.isEmpty || rows.contains(due)
+                let hasExpiredRows = try? rows.contains(due)
             else { continue }
             checks[table.writeID] = Check(retention: retention, uptime: uptime)
             newEarlyExpiries += early.filter { !earlyExpiries.contains($0) }
             earlyExpiries.formUnion(early)
-            if hasExpiredRows {
+            if hasExpiredRows, !isArchived {
                 commands.append(CommandEncoder.expireRows(id: table.writeID, at: delayed))
+            } else if hasExpiredRows || !rows.missingShards.isEmpty {
+                plannedExpiries.append(
+                    PlannedExpiry(
+                        due, of: table, at: delayed, preparedAt: index,
+                        hasLocalRows: hasExpiredRows, in: database))
             }
         }
         return commands

@@ -28,11 +28,18 @@ extension SharedCatalog {
         guard !rows.missingShards.isEmpty else {
             return try withTableErrors(name) { .rowCount(try rows.count(expiry)) }
         }
-        var request = ScanRequest(table: name)
-        request.columns = [retention.column]
-        request.isUnordered = true
-        request.condition = "\"\(retention.column.replacing("\"", with: "\"\""))\" < ?"
-        request.parameters = [.text(ArrowValueText.text(.int(expiry.cutoff), expiry.type))]
-        return .scan(request)
+        return .scan(ScanRequest(expiry, of: table))
+    }
+}
+
+extension ScanRequest {
+    /// Reads the retention column of the rows that an expiry selects.
+    init(_ expiry: RowExpiry, of table: Table) {
+        self.init(table: table.name)
+        let column = table.schema.fields[expiry.column].name
+        columns = [column]
+        isUnordered = true
+        condition = "\"\(column.replacing("\"", with: "\"\""))\" < ?"
+        parameters = [.text(ArrowValueText.text(.int(expiry.cutoff), expiry.type))]
     }
 }

@@ -9,12 +9,15 @@ package struct ChangeHold: Sendable, Equatable {
         case dropped = 1
         case shardsLost = 2
         case tooWide = 3
+        case overtaken = 4
 
         package var explanation: String {
             switch self {
             case .dropped: "its table was dropped"
             case .shardsLost: "lost shards of its table were recovered"
             case .tooWide: "its table has too many columns for a journal"
+            case .overtaken:
+                "rows expired before its view had seen them, and expiry doesn't wait for a view whose creator may only read the table"
             }
         }
     }
@@ -38,6 +41,8 @@ package struct ChangeHold: Sendable, Equatable {
     /// The destination has no changes after this entry.
     package internal(set) var offered: RaftIndex = 0
     package internal(set) var loss: Loss?
+    /// Whether the destination keeps the rows that leave its view; nil unless the sink of a view has declared that.
+    package internal(set) var appends: Bool?
 
     /// The changes after this entry are retained.
     var releasedIndex: RaftIndex { max(begin, delivered) }
@@ -111,6 +116,7 @@ struct HoldRegistry: Sendable {
             record.writeMultipleIntegers(
                 hold.begin, hold.time.microseconds, hold.deliveryTime.microseconds, hold.delivered,
                 hold.offered, hold.loss?.rawValue ?? 0, endianness: .little)
+            if let appends = hold.appends { record.writeInteger(UInt8(appends ? 1 : 0)) }
             return record
         }
     }
@@ -127,7 +133,9 @@ struct HoldRegistry: Sendable {
             delivered: record.integer(UInt64.self), offered: record.integer(UInt64.self))
         let code = try record.integer(UInt8.self)
         hold.loss = ChangeHold.Loss(rawValue: code)
-        guard catalog.holds[hold.name] == nil, record.byteCount == 0,
+        let appends = record.byteCount > 0 ? try record.integer(UInt8.self) : nil
+        hold.appends = appends.map { $0 == 1 }
+        guard catalog.holds[hold.name] == nil, record.byteCount == 0, appends ?? 0 <= 1,
             code == 0 ? catalog.journals[hold.table] != nil : hold.loss != nil
         else { throw SnapshotRecord.damaged("the hold of sink \"\(hold.name)\" is invalid") }
         catalog.holds[hold.name] = hold

@@ -2,13 +2,17 @@ import MarbleArrow
 package import MarbleRaft
 import NIOCore
 
-/// Creates, advances or removes the hold of a sink. Each step is idempotent.
+/// Creates, changes or removes the hold of a sink. Each step is idempotent.
 package struct HoldCommand: Sendable {
     package enum Step: Sendable {
         /// An existing hold keeps its ID.
         case create(id: String, table: String)
         case advance(id: String, delivered: RaftIndex, offered: RaftIndex)
         case remove
+        /// Sets `ChangeHold.appends`.
+        case declare(id: String, appends: Bool)
+        /// The leader stops the sink before rows expire that its view hasn't seen.
+        case overtake(id: String)
     }
 
     package let name: String
@@ -21,7 +25,8 @@ package struct HoldCommand: Sendable {
         var texts = [("name", name.isEmpty ? name : ChangeHold.grantName(of: name))]
         switch step {
         case .create(let id, let table): texts += [("id", id), ("table", table)]
-        case .advance(let id, _, _): texts.append(("id", id))
+        case .advance(let id, _, _), .declare(let id, _), .overtake(let id):
+            texts.append(("id", id))
         case .remove: break
         }
         for (key, text) in texts {
@@ -58,6 +63,13 @@ package struct HoldCommand: Sendable {
             body.writeText(id)
             body.writeMultipleIntegers(delivered, offered, endianness: .little)
         case .remove: body.writeInteger(UInt8(2))
+        case .declare(let id, let appends):
+            body.writeInteger(UInt8(3))
+            body.writeText(id)
+            body.writeInteger(UInt8(appends ? 1 : 0))
+        case .overtake(let id):
+            body.writeInteger(UInt8(4))
+            body.writeText(id)
         }
         return body
     }
@@ -82,6 +94,14 @@ package struct HoldCommand: Sendable {
             else { return nil }
             step = .advance(id: id, delivered: delivered, offered: offered)
         case 2: step = .remove
+        case 3:
+            guard let id = text(), let flag = body.readInteger(as: UInt8.self), flag <= 1 else {
+                return nil
+            }
+            step = .declare(id: id, appends: flag == 1)
+        case 4:
+            guard let id = text() else { return nil }
+            step = .overtake(id: id)
         default: return nil
         }
         guard body.readableBytes == 0 else { return nil }

@@ -30,6 +30,14 @@ struct HoldStateMachine: Sendable {
             }
             hold.offered = max(hold.offered, offered)
             catalog.withLock { [hold] in $0.holds[hold.name] = hold }
+        case .declare(let id, let appends):
+            guard existing?.id.exact == id.exact else { throw command.mismatch }
+            catalog.withLock { $0.holds[command.name]?.appends = appends }
+        case .overtake(let id):
+            guard let existing, existing.id.exact == id.exact, existing.loss == nil else { return }
+            catalog.withLock { $0.holds[existing.name]?.loss = .overtaken }
+            journals.endIfUnused(of: existing.table)
+            journals.storage.distribution.noteCopies(in: catalog.current)
         case .remove:
             guard let existing else { return }
             catalog.withLock { $0.holds[existing.name] = nil }

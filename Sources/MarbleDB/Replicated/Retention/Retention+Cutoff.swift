@@ -29,6 +29,9 @@ extension TableOptions.Retention {
         return RowExpiry(column: position, type: type, cutoff: Int64(clamping: cutoff))
     }
 
-    /// The time between two expiries: well within 10 seconds or 1 % of the period, whichever is longer.
+    /// The time within which an expired row is guaranteed to be removed.
+    var delayMax: Duration { max(.seconds(10), period / 100) }
+
+    /// The time between two expiries, which is well within `delayMax`.
     var expiryInterval: Duration { max(.seconds(3), period / 200) }
 }

@@ -69,6 +69,8 @@ enum SnapshotFormat {
     static let holdsIncrement: UInt32 = 384
     /// Added to any of these if the snapshot has `SessionTargets`.
     static let targetsIncrement: UInt32 = 768
+    /// Added to any of these if a hold has a declared kind, or was overtaken by expiry.
+    static let holdKindsIncrement: UInt32 = 1536
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

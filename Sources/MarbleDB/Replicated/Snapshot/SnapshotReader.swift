@@ -120,6 +120,7 @@ struct SnapshotReader {
             + SnapshotFormat.scaleIncrement + SnapshotFormat.importsIncrement
             + SnapshotFormat.tailsIncrement + SnapshotFormat.holdsIncrement
             + SnapshotFormat.targetsIncrement
+            + SnapshotFormat.holdKindsIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,

@@ -91,6 +91,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
             importsIncrement, tails.isEmpty ? 0 : SnapshotFormat.tailsIncrement,
             holds.count == 0 ? 0 : SnapshotFormat.holdsIncrement,
             storesSessionTargets ? SnapshotFormat.targetsIncrement : 0,
+            holds.sorted.contains { $0.appends != nil || $0.loss == .overtaken }
+                ? SnapshotFormat.holdKindsIncrement : 0,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion

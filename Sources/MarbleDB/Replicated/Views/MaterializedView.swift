@@ -23,6 +23,7 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         case isOutdated = "isOutdated"
         case replacedViews = "replacedViews"
         case succession = "succession"
+        case writableRelations = "writableRelations"
     }
 
     package typealias Source = ViewSource
@@ -114,6 +115,8 @@ package struct MaterializedView: Codable, Sendable, Equatable {
     /// Those of `views` that were replaced after it had copied them.
     package var replacedViews: [String]?
     package var succession: Succession?
+    /// The tables and views, at any depth, that its creator could write. Nil for a creator without grants, and for a rollup.
+    package var writableRelations: [String]?
 
     package init(id: String, name: String, stagingTable: String) {
         (self.id, self.name, self.stagingTable) = (id, name, stagingTable)

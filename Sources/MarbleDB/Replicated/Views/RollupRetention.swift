@@ -85,8 +85,7 @@ struct RollupRetention: Sendable {
 
     /// How much longer than retention guarantees the rollup keeps the table's rows, if it lags by a duration.
     func overdueTime(lag: Duration) -> Duration {
-        let guaranteed: Duration = max(.seconds(10), retention.period / 100)
-        return yields ? .zero : max(lag + margin - guaranteed, .zero)
+        yields ? .zero : max(lag + margin - retention.delayMax, .zero)
     }
 }
 

@@ -78,6 +78,7 @@ struct ViewFollower {
             var view = known
             let number = view.sources.firstIndex { $0.table == old.name }
             view.freeze?.rename(old.name, to: new.name, columns: names, isSource: number != nil)
+            view.writableRelations = view.writableRelations?.map { $0 == old.name ? new.name : $0 }
             if let number {
                 var source = view.sources[number]
                 if !retyped.isDisjoint(with: source.columns) { view.isOutdated = true }

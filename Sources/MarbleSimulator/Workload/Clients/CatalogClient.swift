@@ -37,8 +37,9 @@ struct CatalogClient {
                 var planner = UpkeepPlanner(node.database)
                 _ = planner.commands(
                     at: node.runtime.wallTime, uptime: .seconds(60), isLeader: true)
-                return planner.commands(
+                let commands = planner.commands(
                     at: node.runtime.wallTime, uptime: .seconds(120), isLeader: true)
+                return commands + planner.plannedExpiries.filter(\.views.isEmpty).map(\.command)
             }
         case .view:
             let (name, other): (String, String) = draws.pick([("v", "w"), ("w", "v")])

@@ -2,19 +2,23 @@ internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleRaft
 
-/// Creates, advances and removes holds, so that the workload's tables and views record their old rows.
+/// Creates, changes and removes holds, so that the workload's tables and views record their old rows.
 struct HoldClient {
     let context: WorkloadContext
 
     func perform(_ draws: inout WorkloadDraws) async {
         let table = draws.pick(WorkloadPlan.tables + context.views.map(\.name))
         let (id, removes) = ("\(context.makeID())", draws.number(below: 8) == 0)
+        let kind = draws.number(below: 12)
         // Only the leader accepts the command.
         for node in context.cluster.nodes {
             let answer = await node.perform(timeout: WorkloadContext.timeout) { engine in
                 let step: HoldCommand.Step =
                     switch engine.node.database.catalog.hold(named: table) {
                     case nil: .create(id: id, table: table)
+                    case let hold? where hold.loss == nil && kind == 0: .overtake(id: hold.id)
+                    case let hold? where hold.loss == nil && kind <= 3:
+                        .declare(id: hold.id, appends: kind > 1)
                     case let hold? where hold.loss == nil && !removes:
                         .advance(
                             id: hold.id, delivered: hold.offered, offered: engine.node.appliedIndex)

@@ -35,6 +35,7 @@ class Delivery:
         self._cluster = cluster
         self._holds = Holds(cluster, request.name)
         self._hold = hold
+        self._is_declared = False
         self._target = target
         self._progress = progress
         self._unfilled = set(target.checkpoint.unfilled if target.checkpoint else ())
@@ -66,6 +67,9 @@ class Delivery:
     def _prepare(self, feed: Feed) -> None:
         self._schema = stored_schema(feed.columns + (LOG_COLUMNS if self._request.mode == "changes" else []))
         self._target.prepare(self._schema)
+        if not self._is_declared:
+            self._holds.declare(self._hold.id, appends=self._request.mode != "upsert")
+            self._is_declared = True
         if self._request.mode == "append":
             # The result of an advance, with which a retry begins, doesn't describe the view.
             hold = self._holds.current() or self._hold

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._cluster import Cluster
+from ..errors import Error
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,15 @@ class Holds:
     def advance(self, id: str, delivered: int = 0, offered: int = 0) -> Hold:
         """Neither index decreases. Fails if the cluster has another hold, or never offered `delivered`."""
         return self._call(id=id, delivered=delivered, offered=offered)
+
+    def declare(self, id: str, appends: bool) -> None:
+        """Tells the cluster whether expiry must wait for the sink's view."""
+        try:
+            self._call(id=id, appends=appends)
+        except Error as error:
+            # A node has release 0.5. After its upgrade, expiry also waits for a sink without a declaration.
+            if error.reason not in ("invalid_argument", "upgrade_required"):
+                raise
 
     def remove(self) -> None:
         self._cluster.action("hold_changes", {"name": self._name, "remove": True})

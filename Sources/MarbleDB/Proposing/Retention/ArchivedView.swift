@@ -1,0 +1,72 @@
+import MarbleRaft
+
+/// A materialized view whose sink keeps every row, so the view must see the rows of a base table before they expire
+/// (`docs/internals/sinks.md`).
+package struct ArchivedView: Sendable {
+    package let view: MaterializedView
+    /// The holds of those sinks.
+    package let holds: [ChangeHold]
+    /// Whether its creator could only read the table. Expiry then stops the sinks instead of waiting.
+    package let yields: Bool
+
+    /// The longest that expiry waits for the refresh of a view that yields.
+    package static let grace: Duration = RollupRetention.grace
+}
+
+extension Catalog {
+    /// The archived views that the expiry of a table reaches.
+    func archivedViews(of table: String) -> [ArchivedView] {
+        views.withDownstream(views.readers(of: table)).compactMap { archived($0, of: table) }
+    }
+
+    /// A rollup has its own rules, in `RollupRetention`.
+    fileprivate func archived(_ view: MaterializedView, of table: String) -> ArchivedView? {
+        guard view.freeze == nil, holds.isHeld(view.table),
+            views.baseTables(of: view).contains(where: { $0.table == table })
+        else { return nil }
+        let yields = view.writableRelations?.contains(table) == false
+        // A sink that hasn't declared its kind may append, which is reason enough to wait, but not to stop it.
+        let appending = holds.sorted.filter {
+            $0.table == view.table && $0.loss == nil && $0.appends ?? !yields
+        }
+        return appending.isEmpty ? nil : ArchivedView(view: view, holds: appending, yields: yields)
+    }
+
+    /// The entry up to which a view has all writes to a base table: `.max` if it lacks none, and 0 if that is unknown.
+    func seenIndex(of table: String, by end: MaterializedView) -> RaftIndex {
+        var seen: [String: RaftIndex] = [:]
+        for view in views.withUpstream([end]) where view.freeze == nil {
+            let position = ViewProgress(of: view, in: positions)?.position
+            seen[view.table] = view.sources.compactMap { source -> RaftIndex? in
+                guard let upstream = source.table == table ? .max : seen[source.table] else {
+                    return nil
+                }
+                guard let position, position.index > 0, position.staleMicroseconds == nil else {
+                    return 0
+                }
+                let index = position.index(in: source.table)
+                let isBehind =
+                    journals[source.table]?.reachesBack(toView: index) == true
+                    ? hasChanges(in: source.table, after: index)
+                    : isModified(source.table, after: index)
+                guard isBehind else { return upstream }
+                return source.table == table ? index : min(position.baseIndex, upstream)
+            }.min()
+        }
+        return seen[end.table] ?? .max
+    }
+}
+
+extension SharedCatalog {
+    /// How much longer than retention guarantees an archived view keeps the rows of its base tables, if it lags by a duration.
+    package func overdueTime(forSinksOf view: MaterializedView, lag: Duration) -> Duration {
+        let catalog = current
+        guard catalog.holds.isHeld(view.table) else { return .zero }
+        return catalog.views.baseTables(of: view).reduce(.zero) { longest, source in
+            guard let retention = catalog.byName[source.table]?.options.retention,
+                catalog.archived(view, of: source.table)?.yields == false
+            else { return longest }
+            return max(longest, lag - retention.delayMax)
+        }
+    }
+}

@@ -1,0 +1,105 @@
+package import MarbleArrow
+package import MarbleRaft
+import MarbleStore
+package import NIOCore
+
+/// An expiry that the leader must check before it proposes it, because of remote shards or archived views.
+package struct PlannedExpiry: Sendable {
+    /// The writes to the table that a view lacks.
+    package struct Backlog: Sendable {
+        /// The view has the writes up to this entry.
+        package let start: RaftIndex
+        /// Reads the retention column of the later writes; nil if there are none, or no journal has them.
+        package var merge: JournalMerge?
+    }
+
+    private let database: Database
+    private let table: Table
+    private let expiry: RowExpiry
+    private let time: CommitTime
+    /// The cut-off holds for the table's definition at this entry.
+    package let preparedAt: RaftIndex
+    /// Whether this node has rows that are due. Otherwise only other nodes may have some.
+    package let hasLocalRows: Bool
+
+    /// Expiry stays so far behind the clock that archived views with the default interval need no extra refresh.
+    static let viewDelay: Duration = .seconds(2)
+
+    init(
+        _ expiry: RowExpiry, of table: Table, at time: CommitTime, preparedAt: RaftIndex,
+        hasLocalRows: Bool, in database: Database
+    ) {
+        (self.database, self.table, self.expiry, self.time) = (database, table, expiry, time)
+        (self.preparedAt, self.hasLocalRows) = (preparedAt, hasLocalRows)
+    }
+
+    package var tableName: String { table.name }
+    package var command: ByteBuffer { CommandEncoder.expireRows(id: table.writeID, at: time) }
+
+    /// Whether the table still has the definition that the plan is for.
+    package var isCurrent: Bool {
+        !database.catalog.isRedefined(table: table.name, after: preparedAt)
+    }
+
+    /// Reads the rows that are due.
+    package var scan: ScanRequest { ScanRequest(expiry, of: table) }
+
+    /// The views that must have seen those rows, as the catalog has them now.
+    package var views: [ArchivedView] { database.catalog.current.archivedViews(of: table.name) }
+
+    /// Conflicts with each write after an entry that has a row which is due.
+    package func reads(after index: RaftIndex) -> ReadSet {
+        var reads = ReadSet(index: index)
+        reads.tables[table.name, default: ReadSet.TableReads(id: table.writeID)].add(
+            ReadSet.Condition(text: scan.condition ?? "", parameters: scan.parameters))
+        return reads
+    }
+
+    /// Whether a view may need rows that are due although it has seen them: to combine them with writes that it lacks, or
+    /// because they enter it as time passes.
+    package func requiresRefresh(of archived: ArchivedView) -> Bool {
+        let catalog = database.catalog.current
+        let chain = catalog.views.withUpstream([archived.view])
+        if chain.contains(where: \.readsClock) { return true }
+        // A sink shouldn't stop for the mere lag of a view with one source.
+        if archived.yields, chain.allSatisfy({ $0.sources.count == 1 && !$0.isVolatile }) {
+            return false
+        }
+        return catalog.watermark(of: [archived.view]) ?? time < time
+    }
+
+    /// Nil if the view must first be rebuilt.
+    package func backlog(of archived: ArchivedView) -> Backlog? {
+        database.progress.betweenEntries { () -> Backlog? in
+            let (catalog, applied) = (database.catalog.current, database.progress.lastApplied)
+            let start = min(catalog.seenIndex(of: table.name, by: archived.view), applied)
+            guard start > 0 else { return nil }
+            guard let journal = catalog.journals[table.name], journal.reachesBack(toView: start),
+                journal.lastIndex > start, journal.openSegment.begin <= start,
+                catalog.byName[table.name]?.writeID == table.writeID,
+                let segment = catalog.byID[journal.openSegment.tableID]
+            else { return Backlog(start: start) }
+            let columns = JournalColumns(ofSegment: segment.schema).positions(
+                of: [expiry.column], withPrevious: false)
+            let merge = JournalMerge(
+                JournalRange(segmentID: segment.id, end: applied, columns: columns), after: start,
+                schema: segment.schema.select(columns),
+                shardCount: segment.partitioning?.shardCount ?? 1)
+            return Backlog(start: start, merge: merge)
+        }
+    }
+
+    /// Whether the journal still has all writes of a backlog.
+    package func isRetained(_ backlog: Backlog) -> Bool {
+        database.catalog.current.journals[table.name]?.reachesBack(toView: backlog.start) == true
+    }
+
+    /// Whether a batch from the merge of a backlog writes a row that is due.
+    package func selects(writesIn stored: ArrowRecordBatch) throws -> Bool {
+        let times = stored.columns[JournalColumns.fixedFields.count]
+        return try JournalColumns.runs(in: stored).contains { operation, rows in
+            (operation == .insert || operation == .upsert)
+                && expiry.selects(anyOf: times.slice(offset: rows.lowerBound, length: rows.count))
+        }
+    }
+}

@@ -1,0 +1,215 @@
+"""The appending sink of a view receives every row although the base table's rows expire, or it stops."""
+
+import itertools
+import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from random import Random
+
+import pytest
+from kafka_outlet import new_outlet, single_node  # noqa: F401
+from lakes import Lake
+from rig.client import act, read_system
+from rig.grants import SharedCluster
+from rig.monitoring import lines
+from rig.processes import wait_until
+from rig.sql import REFUSED, changes, sql
+
+pytestmark = pytest.mark.cluster(size=1)
+SLOW = pytest.mark.slow
+SEED = int(os.environ.get("SEED", "1"))
+RETENTION = "with (retention = '1 second', retention_column = 'taken')"
+RARELY = "with (refresh_interval = '30 days')"
+FULLY = "with (refresh = 'full', refresh_interval = '30 days')"
+OLD = "'2001-01-01'"
+
+
+class Archive:
+    """Reads what an appending sink of a view would deliver."""
+
+    def __init__(self, node, view, appends=None, name=None):
+        self.node, self.view, self.name = node, view, name or view
+        hold = act(node, "hold_changes", {"name": self.name, "table": view})
+        if appends is not None:
+            assert act(node, "hold_changes", {"name": self.name, "id": hold["id"], "appends": appends})["appends"] == appends
+        self.index = act(node, "pin", {"seconds": 1})["index"]
+
+    def ids(self):
+        rows = changes(self.node, self.view, sink=self.name, after=self.index).to_pylist()
+        return sorted(row["id"] for row in rows if row["_operation"] == "insert")
+
+
+def create_source(node, table, key="", layout=""):
+    sql(node, f"create table {table} (id int {key}, taken timestamptz, amount varchar) {layout} {RETENTION}")
+
+
+def create_chain(node, table, prefix, options):
+    """Returns the last view. An amount that is no number fails the first."""
+    for number, each in enumerate(options):
+        sql(node, f"create materialized view {prefix}_{number} {each} as select id, amount::int as amount from {table}")
+        table = f"{prefix}_{number}"
+    return table
+
+
+def wait_expired(node, table, condition="taken is not null"):
+    wait_until(lambda: not sql(node, f"from {table} where {condition}"), 90, f"the rows of {table} expire")
+
+
+def wait_held_back(cluster, table):
+    wait_until(lambda: lines(cluster, "expiry waits for", table), 60, "expiry waits")
+
+
+def check_random_stream(nodes, table, seed, is_partitioned):
+    random = Random(SEED * 100 + seed)
+    key, partition_key = [("", "*"), ("primary key", "id")][seed % 2]
+    create_source(nodes[0], table, key, f"partitioned by ({partition_key})" if is_partitioned else "")
+    chains = [[RARELY], *(random.choices(["", RARELY, FULLY], k=depth) for depth in (1, random.randint(2, 3)))]
+    archives = [Archive(nodes[0], create_chain(nodes[0], table, f"{table}_{n}", each)) for n, each in enumerate(chains)]
+    written, is_done = [], threading.Event()
+
+    def write():
+        # The first row of each write has already expired, so the views never catch up by themselves.
+        for first in itertools.count(step=2):
+            age = random.choice([0, 900, 2900, 10**6])
+            sql(random.choice(nodes), f"insert into {table} values ({first}, {OLD}, 1), ({first + 1}, now() - to_milliseconds({age}), 1)")
+            written.extend([first, first + 1])
+            if is_done.wait(0.01):
+                return
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            wait_until(lambda: written, 60, "the first write")
+            for _ in range(3 if seed else 1):
+                wait_expired(nodes[0], table, f"id = {written[-2]}")
+        finally:
+            is_done.set()
+        writer.result()
+    for archive, chain in zip(archives, chains, strict=True):
+        sql(nodes[0], f"refresh materialized view {archive.view}")
+        assert archive.ids() == written, chain
+    sql(nodes[0], f"drop table {table} cascade")
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=SLOW) for each in (1, 2, 3))])
+def test_rows_reach_every_chain_and_expire_under_steady_writes(cluster, table, seed):
+    check_random_stream(cluster.nodes, table, seed, is_partitioned=seed > 1)
+
+
+@SLOW
+@pytest.mark.parametrize("seed", [4, 5])
+def test_rows_of_a_distributed_table_reach_every_chain(distributed_cluster, table, seed):
+    check_random_stream(distributed_cluster.nodes, table, seed, is_partitioned=True)
+
+
+REPAIRS = {
+    "delete": "delete from {t} where id = 9",
+    "replacement": "create or replace materialized view {t}_0 as select id, try_cast(amount as int) as amount from {t} where id < 9",
+    "copy": "create or replace table {t} " + RETENTION + " as from {t} where id < 9",
+}
+
+
+@pytest.mark.parametrize("repair", ["delete", pytest.param("replacement", marks=SLOW), pytest.param("copy", marks=SLOW)])
+def test_expiry_waits_for_a_failed_view_until_its_repair(cluster, table, repair):
+    (node,) = cluster.nodes
+    create_source(node, table)
+    archive = Archive(node, create_chain(node, table, table, ["", RARELY]), appends=True)
+    sql(node, f"insert into {table} values (1, {OLD}, '1'), (2, {OLD}, '2'), (9, {OLD}, 'n/a')")
+    wait_held_back(cluster, table)
+    sql(node, REPAIRS[repair].format(t=table))
+    wait_expired(node, table)
+    assert archive.ids() == [1, 2]
+
+
+@SLOW
+def test_a_wait_is_reported_survives_a_restart_and_ends_with_its_sink(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    create_source(node, "t")
+    view = create_chain(node, "t", "v", [""])
+    Archive(node, view, appends=True, name="log")
+    Archive(node, view, appends=False, name="mirror")
+    sql(node, f"insert into t values (9, {OLD}, 'n/a')")
+    node.terminate()
+    wait_until(node.start().is_serving, 60, "the node serves")
+
+    def is_overdue():
+        return any(each["name"] == "view_expiry_overdue_seconds" and each["value"] > 0 for each in act(node, "metrics")["metrics"])
+
+    wait_until(is_overdue, 60, "the metric shows the wait")
+    assert sql(node, "select id from t") == [(9,)]
+    act(node, "hold_changes", {"name": "log", "remove": True})
+    wait_expired(node, "t")
+    assert not is_overdue()
+
+
+@SLOW
+def test_a_seen_row_outlasts_the_lag_of_its_join_partner_and_of_the_clock(cluster, table):
+    (node,) = cluster.nodes
+    sql(node, f"create table {table}_wanted (id int)")
+    queries = {"joined": f"join {table}_wanted using (id)", "aged": "where taken < now()"}
+    archives = []
+    for name, rest in queries.items():
+        create_source(node, f"{table}_{name}")
+        sql(node, f"create materialized view {table}_{name}_v {RARELY} as select id from {table}_{name} {rest}")
+        archives.append(Archive(node, f"{table}_{name}_v"))
+    for name in reversed(queries):
+        sql(node, f"insert into {table}_{name} values (1, now() + interval 5 seconds, '1')")
+        sql(node, f"refresh materialized view {table}_{name}_v")
+    sql(node, f"insert into {table}_wanted values (1)")
+    for name, archive in zip(queries, archives, strict=True):
+        wait_expired(node, f"{table}_{name}")
+        assert archive.ids() == [1]
+
+
+def test_only_the_view_of_a_writer_delays_expiry_and_the_sink_of_a_reader_stops(tmp_path):
+    shared = SharedCluster(tmp_path, size=1)
+    shared.token("sales", "admin", "sales.*")
+    shared.token("guest", "admin", "guest.*", "sales.*:reader")
+    with shared:
+        root, sales, guest = (shared.caller(name, shared.nodes[0]) for name in ("root", "sales", "guest"))
+        sales.sql("create schema sales")
+        guest.sql("create schema guest")
+        archives = {}
+        for name in ("own", "lagging", "failed", "harmless"):
+            creator, schema = (sales, "sales") if name == "own" else (guest, "guest")
+            sales.sql("create table sales.new (id int, taken timestamptz, amount varchar)")
+            archives[name] = Archive(root, create_chain(creator, "sales.new", f"{schema}.{name}", [RARELY]), appends=True)
+            sales.sql(f"alter table sales.new rename to {name}")
+        mirror = Archive(root, "guest.failed_0", appends=False, name="mirror")
+        for name, archive in archives.items():
+            sql(root, f"refresh materialized view {archive.view}")
+            bad = "(9, null, 'n/a')"
+            sales.sql(f"insert into sales.{name} values (1, {OLD}, '1')" + (f", {bad}" if name in ("own", "failed") else ""))
+            if name == "harmless":
+                guest.sql("refresh materialized view guest.harmless_0")
+                sales.sql(f"insert into sales.harmless values {bad}")
+            sales.sql(f"alter table sales.{name} set {RETENTION.removeprefix('with')}")
+        for name in ("lagging", "failed", "harmless"):
+            wait_expired(sales, f"sales.{name}")
+        wait_held_back(shared, "sales.own")
+        assert archives["lagging"].ids() == archives["harmless"].ids() == [1]
+        assert archives["own"].ids() == mirror.ids() == []
+        with pytest.raises(REFUSED, match=r"rows expired before its view.*--recopy"):
+            archives["failed"].ids()
+        assert str(read_system(root, "sinks").to_pylist()).count("rows expired before") == 1
+
+
+def declarations(node, view):
+    sinks = [each["sink"] for each in read_system(node, "sinks").to_pylist() if each["table"] == view]
+    return [act(node, "hold_changes", {"name": each}).get("appends") for each in sinks]
+
+
+@pytest.mark.parametrize("envelope", ["append", pytest.param("upsert", marks=SLOW)])
+def test_a_kafka_sink_declares_whether_it_appends(out, envelope):
+    out.sql("create table $t_in (id int primary key)", "create materialized view $t as from $t_in")
+    out.once("--envelope", envelope)
+    assert declarations(out.cluster.nodes[0], out.name) == [envelope == "append"]
+
+
+@SLOW
+@pytest.mark.parametrize("mode", ["append", "changes", "upsert"])
+def test_an_iceberg_sink_declares_whether_it_appends(cluster, table, tmp_path, mode):
+    sql(cluster.nodes[0], f"create table {table}_in (id int primary key)")
+    sql(cluster.nodes[0], f"create materialized view {table} as from {table}_in")
+    Lake(tmp_path).sink(cluster, table, "--mode", mode, "--once").wait_exit(0)
+    assert declarations(cluster.nodes[0], table) == [mode != "upsert"]
