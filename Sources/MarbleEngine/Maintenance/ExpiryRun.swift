@@ -23,20 +23,29 @@ struct ExpiryRun: Sendable {
         let lagging = plan.views.filter(plan.requiresRefresh).map(\.view.id)
         if lagging.isEmpty, try await commit().isEmpty { return [] }
 
+        let awaited = plan.views.filter { !$0.yields }
         let started = node.runtime.now
-        let failed = await refresh(plan.views, within: nil)
+        // The healthy views are spared a refresh until the failed ones have been repaired.
+        var failed = await refresh(awaited.filter(hasFailed), within: nil)
+        if failed.isEmpty { failed = await refresh(awaited, within: nil) }
+        guard failed.isEmpty else { return failed.map(\.view.name) }
         let isQuick = node.runtime.now - started < Self.pauseMax
-        let awaited = failed.filter { !$0.yields }
-        guard awaited.isEmpty else { return awaited.map(\.view.name) }
-        try await stopSinks(of: failed.filter { lagging.contains($0.view.id) })
-        if try await commit().isEmpty { return [] }
+
+        for own in await refresh(plan.views.filter(\.yields), within: ArchivedView.grace) {
+            let index = lagging.contains(own.view.id) ? nil : try await checkedIndex(of: own)
+            if index == nil { try await stopSinks(of: [own]) }
+        }
+        var behind = try await commit()
+        guard !behind.isEmpty, isQuick || behind.allSatisfy(\.yields) else {
+            return behind.map(\.view.name)
+        }
 
         // While rows arrive already expired, a view catches up only if their writes pause.
         let reservation = try await pipeline.reserve(
             plan.reads(after: node.database.lastApplied), for: Self.pauseMax)
         defer { pipeline.gate.release(reservation) }
-        if isQuick { _ = await refresh(plan.views.filter { !$0.yields }, within: Self.pauseMax) }
-        let behind = try await commit(under: reservation)
+        if isQuick { _ = await refresh(awaited, within: Self.pauseMax) }
+        behind = try await commit(under: reservation)
         guard !behind.isEmpty, behind.allSatisfy(\.yields) else { return behind.map(\.view.name) }
         try await stopSinks(of: behind)
         return try await commit(under: reservation).map(\.view.name)
@@ -45,13 +54,13 @@ struct ExpiryRun: Sendable {
     /// A shard that doesn't answer must not delay the expiry of the others, so its rows count as due.
     private func hasDueRows() async -> Bool {
         if plan.hasLocalRows { return true }
-        let isEmpty = await holds(within: Self.scanTimeMax) {
+        let isEmpty = try? await holds(within: Self.scanTimeMax) {
             var (request, rowCount) = (plan.scan, 0)
             request.limit = 1
             try await ReadView(node).scan(request) { rowCount += $0.rowCount }
             return rowCount == 0
         }
-        return !isEmpty
+        return isEmpty != true
     }
 
     /// Commits the expiry, or returns the views that may lack a row which it would remove.
@@ -77,14 +86,19 @@ struct ExpiryRun: Sendable {
         return []
     }
 
-    /// An entry up to which a view has seen all rows that are due; nil if it lacks one.
+    /// An entry up to which a view has seen all rows that are due; nil if it may lack one.
     private func checkedIndex(of view: ArchivedView) async throws -> RaftIndex? {
         while let backlog = plan.backlog(of: view) {
             guard let merge = backlog.merge else { return backlog.start }
-            // The view may consume the journal meanwhile, whose rows then expire.
-            do { if try await writesDueRow(merge) { return nil } } catch
-                where !plan.isRetained(backlog)
-            { continue }
+            do {
+                let isClear = try await holds(within: view.yields ? ArchivedView.grace : nil) {
+                    try await !writesDueRow(merge)
+                }
+                guard isClear else { return nil }
+            } catch  where !plan.isRetained(backlog) {
+                // The view has consumed the journal meanwhile, whose rows have then expired.
+                continue
+            }
             if plan.isRetained(backlog) { return merge.range.end }
         }
         return nil
@@ -97,24 +111,28 @@ struct ExpiryRun: Sendable {
             guard missing.isEmpty else { throw node.directory.unavailable(missing) }
             guard let rows = try merge.next() else { return false }
             if try plan.selects(writesIn: rows) { return true }
+            try Task.checkCancellation()
             await Task.yield()
         }
     }
 
-    /// Returns the views that weren't refreshed. A failed view is left to its own retries.
-    private func refresh(_ views: [ArchivedView], within limit: Duration?) async -> [ArchivedView] {
+    private func hasFailed(_ archived: ArchivedView) -> Bool {
         let catalog = node.database.catalog
-        return await withTaskGroup(of: ArchivedView?.self) { tasks in
+        return catalog.views.withUpstream([archived.view]).contains {
+            catalog.progress(of: $0)?.report?.error != nil
+        }
+    }
+
+    /// Returns the views that weren't refreshed.
+    private func refresh(_ views: [ArchivedView], within limit: Duration?) async -> [ArchivedView] {
+        await withTaskGroup(of: ArchivedView?.self) { tasks in
             for own in views {
                 tasks.addTask {
-                    let isRefreshed = await holds(within: own.yields ? ArchivedView.grace : limit) {
-                        let isHealthy = catalog.views.withUpstream([own.view]).allSatisfy {
-                            catalog.progress(of: $0)?.report?.error == nil
-                        }
-                        if isHealthy { try await refreshes.refresh(own.view) }
-                        return isHealthy
+                    let isRefreshed = try? await holds(within: limit) {
+                        try await refreshes.refresh(own.view)
+                        return true
                     }
-                    return isRefreshed ? nil : own
+                    return isRefreshed == true ? nil : own
                 }
             }
             var failed: [ArchivedView] = []
@@ -138,12 +156,12 @@ struct ExpiryRun: Sendable {
         }
     }
 
-    /// Returns false if a test fails, throws, or exceeds a time limit.
+    /// Returns false if a test fails or exceeds a time limit.
     private func holds(within limit: Duration?, _ test: @escaping @Sendable () async throws -> Bool)
-        async -> Bool
+        async throws -> Bool
     {
-        await withTaskGroup(of: Bool.self) { tasks in
-            tasks.addTask { (try? await test()) ?? false }
+        try await withThrowingTaskGroup(of: Bool.self) { tasks in
+            tasks.addTask { try await test() }
             if let limit {
                 tasks.addTask {
                     try? await node.runtime.sleep(for: limit)
@@ -151,7 +169,7 @@ struct ExpiryRun: Sendable {
                 }
             }
             defer { tasks.cancelAll() }
-            return await tasks.next() ?? false
+            return try await tasks.next() ?? false
         }
     }
 }

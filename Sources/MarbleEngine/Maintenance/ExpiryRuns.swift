@@ -17,8 +17,8 @@ final class ExpiryRuns: Sendable {
     private let refreshes: ViewService
     private let state: Mutex<State> = Mutex(State())
 
-    /// The next attempt follows a run without an expiry after this time, however long the retention period is.
-    private static let retryPause: Duration = .seconds(2)
+    /// An unfinished run is repeated after a pause that doesn't depend on the retention period.
+    private static let retryPauseMin: Duration = .seconds(2)
 
     init(_ pipeline: CommitPipeline, refreshes: ViewService) {
         (self.pipeline, self.refreshes) = (pipeline, refreshes)
@@ -33,8 +33,12 @@ final class ExpiryRuns: Sendable {
             return state.withLock { _ = $0.unfinished.insert(table) }
         }
         pipeline.node.runtime.spawn { [self] in
+            let runtime = pipeline.node.runtime
+            let started = runtime.now
             let isDone = await run(plan)
-            if !isDone { try? await pipeline.node.runtime.sleep(for: Self.retryPause) }
+            // Futile refreshes take at most a fifth of the time.
+            let pause = max(Self.retryPauseMin, (runtime.now - started) * 4)
+            if !isDone { try? await runtime.sleep(for: pause) }
             state.withLock { state in
                 state.running.remove(table)
                 if isDone { state.waiting.remove(table) } else { state.unfinished.insert(table) }

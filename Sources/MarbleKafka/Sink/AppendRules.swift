@@ -31,7 +31,7 @@ struct AppendRules {
     func warnings(for layout: SinkLayout) -> [String] {
         if ignoresDeletes, layout.key == nil {
             return [
-                "warning: \"\(layout.table)\" has no key, so --ignore-deletes appends an updated row again; specify --key to stop at updates"
+                "warning: \"\(layout.table)\" has no key, so --ignore-deletes appends an updated row again, and skips a new row if an equal one leaves in the same commit; specify --key to stop at updates"
             ]
         }
         var warnings: [String] = []

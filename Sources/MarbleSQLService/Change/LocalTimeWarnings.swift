@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax

@@ -8,7 +8,7 @@ package struct RetentionRule: Codable, Sendable, Equatable {
 
     package var table: String
     /// The column that the rollup's time comes from; nil if none of this table is known to be.
-    var column: String?
+    package var column: String?
     /// When the column has this age, the row's bucket is frozen.
     var secondsMin: Double
 

@@ -56,7 +56,8 @@ def append_warnings(hold: Hold, has_key: bool, ignores_deletes: bool) -> Iterato
     """What the operator should know at the start."""
     if ignores_deletes and not has_key:
         yield (
-            f'"{hold.table}" has no key, so --ignore-deletes appends an updated row again; specify --mode append '
+            f'"{hold.table}" has no key, so --ignore-deletes appends an updated row again, and skips a new row if an '
+            "equal one leaves in the same commit; specify --mode append "
             "with --key to stop at updates"
         )
     elif hold.updates:
