@@ -15,6 +15,7 @@ struct ConnectorConflicts {
         guard let message = try await conflict(in: ConnectorMap(in: target)) else { return }
         guard !isNew else { throw IngestError(message) }
         progress.notice("warning: \(message)")
+        progress.update { $0.error = message }
     }
 
     private func conflict(in map: ConnectorMap) async throws -> String? {

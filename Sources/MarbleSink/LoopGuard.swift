@@ -13,6 +13,7 @@ enum LoopGuard {
                 "source \"\(inflow.source)\" loads this sink's destination into table \"\(inflow.table)\", from which the sink's rows come, so they would circulate in a loop; choose another destination, or retire that source with --remove"
             guard writer.checkpoint != nil else { throw IngestError(message) }
             progress.notice("warning: \(message)")
+            progress.update { $0.error = message }
         }
         progress.update { $0.outflow = flow }
     }

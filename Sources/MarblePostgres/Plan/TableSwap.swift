@@ -26,8 +26,11 @@ struct TableSwap {
         self.record = record
         formerName = former.name
         isPublished = successor != nil
+        // The replacement overwrites the rows of the original, which must therefore be available for a new target.
+        let canCopyOriginal =
+            record.leftIndex == nil && plan.tables.contains { $0.oid == record.oid }
         isCertain =
-            isPublished && readers.isSubset(of: former.readerNames)
+            isPublished && canCopyOriginal && readers.isSubset(of: former.readerNames)
             && columns.isSuperset(of: record.bindings?.map(\.name) ?? [])
             && (isInterrupted || !names.contains(former.name.stored))
             && !plan.records.contains { $0.name == former.name }

@@ -2,13 +2,13 @@ internal import MarbleArrow
 
 /// Decides which rows a repeated copy omits, because the target has had them and they have expired. A sink would deliver them again.
 ///
-/// A row that is due to expire stays if the target still has it, or if it was inserted after the table was last followed.
+/// A row that is due to expire stays if the target still has it, or if it was written after the table was last followed.
 struct ExpiredRowFilter {
     let target: TargetTable
     let cutoff: RetentionCutoff
     private(set) var omittedCount: Int = 0
     /// Whether the stream has shown all inserts since the table was last followed.
-    private(set) var knowsInserts: Bool
+    private var knowsInserts: Bool
 
     private let oid: UInt32
     /// Without the inserts, a row counts as new unless its time is before the interruption.
@@ -43,7 +43,7 @@ struct ExpiredRowFilter {
     /// Keeps the due rows that the target has.
     mutating func keep(stored rows: ArrowRecordBatch) { keep(rows, by: storedColumns) }
 
-    /// Keeps the due rows that the stream inserts. The messages must precede the copied rows.
+    /// Keeps the due rows that the stream inserts or updates. The messages must precede the copied rows.
     mutating func note(_ message: ReplicationMessage) {
         switch message {
         case .relation(oid, let columns):
@@ -54,10 +54,9 @@ struct ExpiredRowFilter {
                 }
                 return target.position(of: column.name).map { ($0, place) }
             }
-        case .insert(oid, let cells):
-            inserted.append(
-                layout.map { cells.indices.contains($0.place) ? cells[$0.place] : .null })
-            if inserted.count >= Self.insertedCountMax { keepInserted() }
+        case .insert(oid, let cells): note(written: cells)
+        case .update(oid, let old, let new):
+            note(written: zip(new, old ?? new).map { $0 == .unchanged ? $1 : $0 })
         default: break
         }
     }
@@ -71,7 +70,7 @@ struct ExpiredRowFilter {
             for row in isOmitted.indices where isOmitted[row] {
                 let hash = RowHash.of(row, in: columns)
                 guard let count = kept[group].counts[hash], count > 0 else { continue }
-                kept[group].counts[hash] = count - 1
+                kept[group].counts[hash] = target.key.isEmpty ? count - 1 : 0
                 isOmitted[row] = false
             }
         }
@@ -80,6 +79,19 @@ struct ExpiredRowFilter {
         }
         omittedCount += isOmitted.count { $0 }
         return try rows.filter { !isOmitted[$0] }
+    }
+
+    /// Whether all omitted rows are known to have expired, after the copy. A row that should stay and wasn't found may have been
+    /// deleted, or a migration may have changed the values that identify it.
+    var isExact: Bool {
+        knowsInserts && kept.allSatisfy { $0.counts.values.allSatisfy { $0 == 0 } }
+    }
+
+    private mutating func note(written cells: [Cell]) {
+        let row = layout.map { cells.indices.contains($0.place) ? cells[$0.place] : .unchanged }
+        guard !row.contains(.unchanged) else { return knowsInserts = false }
+        inserted.append(row)
+        if inserted.count >= Self.insertedCountMax { keepInserted() }
     }
 
     private var requiredColumns: [String] { storedColumns + [cutoff.column] }

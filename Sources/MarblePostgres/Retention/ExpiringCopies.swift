@@ -60,7 +60,10 @@ final class ExpiringCopies {
         var selection = ChangeStream.Selection(end: snapshot.position)
         selection.observer = {
             [self, oids = Array(filters.keys), visible = snapshot.visible] message, transaction in
-            if case .insert = message, !visible.contains(transaction) { return }
+            switch message {
+            case .insert, .update: guard visible.contains(transaction) else { return }
+            default: break
+            }
             for oid in oids { filters[oid]?.note(message) }
         }
         var stream = try await link.stream(from: start, selection) { _, _, _ in }
@@ -78,9 +81,10 @@ final class ExpiringCopies {
     /// Throws if rows have expired despite the pause, because the copy would restore them.
     func checkNoExpiry() async throws {
         for (name, count) in rowCounts where try await rowCount(of: name) < count {
-            ledger.progress.log(
+            let message =
                 "rows of table \(name.sql) expired during its copy, which starts over; if this recurs, check that no other program uses the position \(name.stored.identifier)"
-            )
+            ledger.progress.log(message)
+            ledger.progress.update { $0.error = message }
             throw OutdatedPlan()
         }
     }
@@ -89,7 +93,7 @@ final class ExpiringCopies {
         for filter in filters.values where filter.omittedCount > 0 {
             var message =
                 "the copy of table \(filter.target.name.sql) omitted \(filter.omittedCount) rows beyond its retention, so that its sinks don't repeat them"
-            if !filter.knowsInserts {
+            if !filter.isExact {
                 message +=
                     "; the sinks lack any of them that were inserted with an old time while the table was not followed"
                 ledger.progress.update { $0.error = message }

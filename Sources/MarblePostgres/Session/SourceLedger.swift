@@ -8,6 +8,8 @@ final class SourceLedger {
     private let state: SourceState
     /// The retention columns, by table. A transaction doesn't read these tables, because an expiry could then abort it.
     private var expiring: [String: String] = [:]
+    /// The targets that another client has changed since their last copy.
+    private var disturbed: Set<String> = []
 
     init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
         (self.state, self.checkpoint, self.progress) = (state, checkpoint, progress)
@@ -71,6 +73,7 @@ final class SourceLedger {
             return nil
         }
         checkpoint = next
+        disturbed.subtract(written)
         progress.update { $0.position = next.lsn?.description }
         guard isTransaction else { return }
         let others = UnchangedTables(
@@ -132,8 +135,13 @@ final class SourceLedger {
     func noteLeaving(of departed: [TableRecord]) async throws {
         var records = records
         let names = Set(departed.map(\.name))
-        for place in records.indices where names.contains(records[place].name) {
-            records[place].leftIndex = records[place].leftIndex ?? state.index
+        for (place, record) in records.enumerated()
+        where names.contains(record.name) && record.leftIndex == nil {
+            records[place].leftIndex = state.index
+            // Release 0.5.0 recorded no interruption, so the table may have left long ago.
+            if record.interruption == nil || disturbed.contains(record.name.stored) {
+                records[place].isBorrowed = true
+            }
         }
         try await store(records)
     }
@@ -155,6 +163,7 @@ final class SourceLedger {
     private func unfollow(changed: [String]) async throws -> Bool {
         guard !changed.isEmpty else { return false }
         try await unfollow { changed.contains($0.name.stored) }
+        disturbed.formUnion(changed)
         for name in changed {
             let doubt =
                 expiring[name] == nil ? "" : ", or its expiries are no longer in the change stream"

@@ -45,11 +45,8 @@ final class TargetEditor {
 
     /// Gives a target its former name back. Returns false if that isn't possible, so that the swap remains a problem.
     func restoreName(after swap: TableSwap) async throws -> Bool {
-        guard try await !ownership.hasChangedSinceLeaving(swap.record) else { return false }
-        var record = swap.record
-        record.leftIndex = nil
         do {
-            guard try await rename(record, to: swap.formerName) != nil else { return false }
+            guard try await rename(swap.record, to: swap.formerName) != nil else { return false }
         } catch let error as IngestError where !error.isTransient {
             ledger.progress.notice(error.description)
             return false

@@ -29,7 +29,7 @@ struct TargetOwnership {
     }
 
     /// Whether another client has used a target after its upstream table left the publication.
-    func hasChangedSinceLeaving(_ record: TableRecord) async throws -> Bool {
+    private func hasChangedSinceLeaving(_ record: TableRecord) async throws -> Bool {
         guard let index = record.leftIndex else { return false }
         return try await !WriteAudit(ledger.cluster).tables(
             violating: UnchangedTables([record.name.stored], since: index)

@@ -108,6 +108,19 @@ def test_rows_that_a_user_writes_to_an_unused_target_stop_the_table(pipeline, hi
     pipeline.wait_rows(table="alerts")
 
 
+@slow
+def test_a_target_that_a_user_took_over_while_the_source_was_down_keeps_its_rows(pipeline):
+    pipeline.follow(TABLE)
+    with pipeline.stopped():
+        pipeline.upstream("drop table t")
+        pipeline.sql(f"insert into {pipeline.target('t')} values (3, 'mine')")
+    pipeline.catch_up()
+    pipeline.catch_up()
+    pipeline.upstream(TABLE)
+    pipeline.problem("aren't from this source")
+    assert (3, "mine") in pipeline.rows()
+
+
 @pytest.fixture
 def kafka():
     with Kafka() as running:

@@ -29,7 +29,6 @@ def migrate(pipeline, *steps):
     [
         pytest.param(["alter table new rename to t"], id="two renames"),
         pytest.param(["create table t (like old including all)"], id="created", marks=slow),
-        pytest.param(["drop table old", "select 1", "alter table new rename to t"], id="dropped", marks=slow),
         pytest.param(["alter table old rename to older", "alter table new rename to t"], id="twice", marks=slow),
         pytest.param(["alter table new rename to t", "alter table old rename to new"], id="exchanged", marks=slow),
         pytest.param(["alter table old rename to t"], id="undone", marks=slow),
@@ -48,7 +47,7 @@ def test_views_and_sinks_read_the_table_that_takes_the_name(pipeline, steps):
     pipeline.verify()
 
 
-@pytest.mark.parametrize("doubt", ["later view", pytest.param("other columns", marks=slow)])
+@pytest.mark.parametrize("doubt", ["later view", *(pytest.param(each, marks=slow) for each in ("alter table new drop v", "drop table old"))])
 def test_an_uncertain_swap_is_reported_until_the_view_is_defined_again(pipeline, doubt):
     pipeline.follow(TABLE, REPLACEMENT)
     define(pipeline)
@@ -56,13 +55,13 @@ def test_an_uncertain_swap_is_reported_until_the_view_is_defined_again(pipeline,
     if doubt == "later view":
         define(pipeline, "later", "old")
     else:
-        migrate(pipeline, "alter table new drop v")
+        migrate(pipeline, doubt)
     migrate(pipeline, "alter table new rename to t")
     assert "still read the earlier table" in pipeline.verify(1)
     pipeline.problem("still read the earlier table")
-    define(pipeline, table="t" if doubt == "later view" else "old")
+    define(pipeline, table="old" if "drop v" in doubt else "t")
     pipeline.verify()
-    pipeline.wait_healthy()
+    assert len(pipeline.rows("old")) == 2
 
 
 def test_a_replacement_outside_the_publication_is_reported_until_it_is_published(pipeline):

@@ -26,7 +26,7 @@ class Archive:
         pipeline.sql(f"create table {target} {columns} with ({options})")
         if is_view:
             pipeline.sql(f"create materialized view {pipeline.target('m')} as select id, placed from {target}")
-        pipeline.follow(f"create table t {columns}")
+        pipeline.follow(f"create table t {columns}; alter table t replica identity full")
         kafka.create_topic(f"marble-sink.{self.topic}.{pipeline.name}")
         options = ["--table", f"{pipeline.schema}.{'m' if is_view else 't'}", *(["--ignore-deletes"] * is_view)]
         self.sink = Sink(
@@ -79,6 +79,8 @@ def test_a_copy_neither_repeats_expired_rows_nor_loses_late_ones(pipeline, kafka
     archive.expire()
     with pipeline.stopped():
         archive.insert(-5, *chance.choices([-7, -6, -5, 5], k=4))
+        archive.insert(5)
+        pipeline.upstream(f"update t set n = 1, placed = current_date - 5 where id = {archive.count}")
         pipeline.upstream("alter table t add gift boolean default false, alter n type int using n + 0")
         archive.insert(*chance.choices([-7, -6, -5, 5], k=4))
     archive.check()
