@@ -13,7 +13,7 @@ struct TargetOwnership {
         record.leftIndex = nil
         guard record.isBorrowed == true, !record.isFollowed else { return record }
         let name = record.name
-        if let owner = try await ledger.otherOwner(of: name) {
+        if !replacesRows, let owner = try await ledger.otherOwner(of: name) {
             throw IngestError(
                 "table \(name.sql) belongs to source \"\(owner)\"; choose another --schema, or retire that source with --remove"
             )
