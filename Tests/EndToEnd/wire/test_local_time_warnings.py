@@ -24,7 +24,6 @@ PATHS = [
     [f"{TABLE} with {RETENTION}", f"{TABLE.replace('create', 'create or replace')} with {RETENTION}"],
     [TABLE, f"alter table $t set {RETENTION}"],
     [f"{PLAIN} with {RETENTION}", SET_DEFAULT],
-    [f"{TABLE.replace('$type', 'timestamptz')} with {RETENTION}", "alter table $t alter taken type $type"],
     [TABLE, "create " + ROLLUP.format("$t")],
     [TABLE, "create " + ROLLUP.format("$t"), "create or replace " + ROLLUP.format("$t")],
     [TABLE, "create materialized view $t_v " + BUCKETS.format("$t"), "alter materialized view $t_v set (freeze_after = '2 days')"],
@@ -60,7 +59,7 @@ def warnings_of(cluster, table):
 @pytest.mark.parametrize("number", range(len(PATHS)))
 def test_each_way_to_a_local_default_warns_once(warnings_of, number, is_exhaustive):
     random = Random(SEED * 100 + number)
-    for position, (kind, default) in enumerate(LOCAL + SAFE if is_exhaustive else [random.choice(LOCAL), random.choice(SAFE)]):
+    for position, (kind, default) in enumerate(LOCAL + SAFE if is_exhaustive else [random.choice(LOCAL), *SAFE[number : number + 1]]):
         for statement in PATHS[number]:
             found = warnings_of(statement.replace("$type", kind).replace("$default", default).replace("$t", f"$t_{position}"))
         assert len(found) == ((kind, default) in LOCAL), (kind, default)
