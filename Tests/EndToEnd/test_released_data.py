@@ -19,7 +19,8 @@ from rig.processes import binary, wait_until
 from rig.releases import rows_as_json
 from rig.sql import REFUSED, query, sql
 
-RELEASED = sorted((Path(__file__).parent / "released").glob("*.tar.xz"))
+# storage/test_released_pipelines.py opens the data of 0.5.0.
+RELEASED = sorted(each for each in (Path(__file__).parent / "released").glob("*.tar.xz") if each.name != "1befa78.tar.xz")
 # Builds between two releases.
 UNRELEASED = {"90a4a4a.tar.xz", "77b5527.tar.xz"}
 
@@ -164,12 +165,13 @@ CONTINUATIONS = {
 }
 
 
+@pytest.mark.parametrize("continues_restored", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     "archive",
     [pytest.param(each, marks=pytest.mark.slow if each.name in UNRELEASED else []) for each in RELEASED],
     ids=lambda each: each.name.split(".")[0],
 )
-def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive):
+def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive, continues_restored):
     released = tmp_path / "released"
     sparse_files.extract(archive, released)
     expected = json.loads((released / "expected.json").read_text())
@@ -194,5 +196,5 @@ def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive):
         to = ["--data-dir", restored.nodes[0].data_directory, "--cluster-id", "restored"]
         subprocess.run([*marble, "restore", backups, *to], check=True)
         check(restored.start().nodes[0], expected)
-        for continuation in continuations:
+        for continuation in continuations if continues_restored else []:
             continuation(restored.nodes[0])
