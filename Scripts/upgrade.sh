@@ -38,6 +38,7 @@ exec 9>&-
 [ ${#earlier[@]} -gt 0 ] || { echo "upgrade: RELEASES names no commit" >&2; exit 1; }
 MARBLE_EARLIER=$(IFS=:; echo "${earlier[*]}") \
     .venv/bin/python -m pytest Tests/EndToEnd/test_mixed_versions.py \
+    Tests/EndToEnd/sources/test_ingest_upgrade.py Tests/EndToEnd/sinks/test_sink_upgrade.py \
     Tests/EndToEnd/shards/test_large_catalog.py::test_a_cut_spans_two_releases \
     Tests/EndToEnd/network/test_multipath.py::test_a_peer_restarts_without_addresses_and_then_with_them \
     Tests/EndToEnd/transactions/test_sql_isolation.py::test_writes_are_atomic_while_the_leader_runs_the_release_before "$@"

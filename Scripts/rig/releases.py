@@ -13,8 +13,12 @@ EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":"
 COMMITS_BEFORE_0_2: tuple[str, ...] = ("dd6f2b5", "90a4a4a")
 #: The commits without partitioned tables.
 COMMITS_BEFORE_0_3: tuple[str, ...] = (*COMMITS_BEFORE_0_2, "4c91bd0")
+#: The commits of the releases with sinks.
+COMMITS_SINCE_0_5: tuple[str, ...] = ("1befa78",)
+#: The commits of the releases with materialized views.
+COMMITS_SINCE_0_4: tuple[str, ...] = ("9d654d8", *COMMITS_SINCE_0_5)
 #: The commits of the releases that place shards on subsets of the nodes.
-COMMITS_SINCE_0_3: tuple[str, ...] = ("0177f23", "9d654d8", "1befa78")
+COMMITS_SINCE_0_3: tuple[str, ...] = ("0177f23", *COMMITS_SINCE_0_4)
 
 
 def name(program: Path) -> str:
