@@ -18,7 +18,7 @@ from rig.commands import at, marble
 from rig.placement import join, wait_settled
 from rig.processes import binary, wait_until
 from rig.reasons import action, get, put, reason_of
-from rig.releases import COMMITS_BEFORE_0_2, COMMITS_BEFORE_0_3, COMMITS_SINCE_0_3, EARLIER, name
+from rig.releases import COMMITS_BEFORE_0_2, COMMITS_BEFORE_0_3, COMMITS_SINCE_0_3, COMMITS_SINCE_0_4, EARLIER, name
 from rig.shards import partitioned, shards_of, wait_balanced
 from rig.sql import begin, sql
 from rig.table_files import compact, wait_written
@@ -38,6 +38,7 @@ without_placement = pytest.mark.parametrize("earlier", [each for each in EARLIER
 release_0_3 = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
 since_0_3 = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) in COMMITS_SINCE_0_3], ids=name)
 release_0_4 = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "9d654d8"], ids=name)
+since_0_4 = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) in COMMITS_SINCE_0_4], ids=name)
 # Version 0.2.0 brought changes by SQL, changes of the members, and backups.
 BEFORE_0_2 = [each for each in EARLIER if name(each) in COMMITS_BEFORE_0_2]
 last_before_0_2 = pytest.mark.parametrize("earlier", BEFORE_0_2[-1:], ids=name)
@@ -146,6 +147,8 @@ def test_an_upgraded_cluster_is_taken_back_under_load(make_cluster, tmp_path, ea
     query(node, "insert into notes values (1, 'one'), (2, 'two')")
     assert query(node, "select count(*) as n from notes").column("n").to_pylist() == [2]
     back_up(node, tmp_path)
+    # The snapshots have the tables of the clients' sessions, which earlier releases can't read.
+    marble("store", "discard-log", "--forget-imports", *at(node))
     replace_programs(cluster, earlier, clients)
     wait_for_progress(streams, 500)
     for stream in streams:
@@ -451,7 +454,7 @@ def test_holds_wait_for_the_last_node_and_can_be_taken_back(make_cluster, earlie
     assert [each["value"] for each in act(old, "positions")["positions"]] == ["rows"]
 
 
-@release_0_4
+@since_0_4
 def test_both_versions_maintain_each_other_s_views_and_counters(make_cluster, earlier):
     cluster = make_cluster(flags=["--election-timeout-ms", "3000"], start=False)
     for node in cluster.nodes:
@@ -495,7 +498,7 @@ def test_both_versions_maintain_each_other_s_views_and_counters(make_cluster, ea
     write_and_compare()
 
 
-@release_0_4
+@since_0_4
 @pytest.mark.parametrize("leader", [0, 2], ids=["old", "new"])
 def test_both_versions_write_the_same_files_after_a_split(make_cluster, earlier, leader):
     cluster = make_cluster(flags=["--election-timeout-ms", "3000"], start=False)
@@ -522,7 +525,7 @@ def test_both_versions_write_the_same_files_after_a_split(make_cluster, earlier,
         assert sql(each, "select count(*), sum(n) from rows") == [(50_000, 10_000)]
 
 
-@release_0_4
+@since_0_4
 def test_both_versions_journal_large_changes_and_expire_rows(make_cluster, earlier):
     cluster = make_cluster(flags=["--election-timeout-ms", "3000"], start=False)
     old, _, new = cluster.nodes
@@ -668,7 +671,7 @@ def test_a_cluster_that_used_the_additions_of_0_5_is_taken_back(make_cluster, tm
         assert (ids(node), sql(node, "select total from daily")) == ([1, 2], [(4,)])
 
 
-@release_0_4
+@since_0_4
 def test_replaced_views_and_dropped_columns_allow_a_downgrade(make_cluster, earlier):
     (node,) = make_cluster(size=1).nodes
     views = {
