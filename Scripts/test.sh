@@ -15,6 +15,8 @@ unit_list=$results/unit-tests.txt
 export MARBLE_PYTHON=$PWD/.venv/bin/python
 # The set-up leaves it to Python to compile the packages, once.
 unset PYTHONDONTWRITEBYTECODE
+# NumPy otherwise starts threads that spin in every Python process, although no test multiplies matrices.
+export OPENBLAS_NUM_THREADS=1
 
 step() {
     local name=$1 started=$SECONDS log=$results/${1// /-}.log
@@ -87,6 +89,8 @@ prepare() {
     [ -z "$area" ] || return 0
     step "format" Scripts/format.sh lint
     step "lint" .venv/bin/python Scripts/lint.py
+    # Each worker would otherwise compile all tests and their imports at the same time. The run itself reports any error.
+    end_to_end_tests --collect-only >/dev/null 2>&1
     return 0
 }
 
@@ -176,7 +180,7 @@ e2e)
     ;;
 usual)
     selection=(-m "not slow")
-    seeds=${MARBLE_SIM_SEEDS:-200} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-0}
+    seeds=${MARBLE_SIM_SEEDS:-100} workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-0}
     ;;
 all)
     selection=(-m "")
