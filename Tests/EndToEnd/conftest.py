@@ -15,12 +15,13 @@ from rig.cluster import Cluster
 from rig.processes import Process, binary, build_folder
 from rig.wan import WanCluster
 
-pytest_plugins = ["browser_fixtures", "sql_files"]
+pytest_plugins = ["browser_fixtures", "sql_files", "tiers"]
 numbers = itertools.count(1)
 # The files that take longest in the quick tier.
 LONGEST = [
     f"test_{name}.py"
     for name in (
+        *("pipelines", "sink_guarantee", "released_pipelines", "rollup_life", "view_aggregates", "view_changes"),
         *("view_results", "large_changes", "distributed_operations", "view_lifecycle", "partitions", "sql_scans"),
         *("member_changes", "view_operation", "distributed_sql", "page", "security", "full_disk", "repair"),
         *("distributed_backups", "sql_differential", "page_panels", "readme", "distributed", "sql_permissions"),

@@ -185,6 +185,7 @@ def test_a_delete_that_is_sent_with_whole_rows_has_only_the_key(cluster, table, 
     assert changes.select(["id", "value"]).to_pydict() == {"id": [1, 1], "value": [5, None]}
 
 
+@pytest.mark.quick_cases("kept")
 @pytest.mark.parametrize("options", ["", "with (keep_changes = '1 hour')"], ids=["in memory", "kept"])
 def test_a_subscription_resumes_after_a_change_of_the_members(make_cluster, options):
     cluster = make_cluster(size=1)

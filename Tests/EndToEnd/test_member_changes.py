@@ -68,6 +68,7 @@ def test_a_dead_node_is_replaced(make_cluster):
     assert ids(new) == list(range(100))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.slow)])
 def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster, size):
     cluster = make_cluster(size=size, flags=SNAPSHOTS)
@@ -531,6 +532,7 @@ def test_a_founder_that_never_comes_is_replaced(make_cluster):
     missing.process.wait_for_line("was removed")
 
 
+@pytest.mark.slow
 def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_cluster):
     cluster = make_cluster(size=5, flags=FAST, start=False)
     *first, late, missing = cluster.nodes
@@ -544,6 +546,7 @@ def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_clus
     wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case",
     [

@@ -138,6 +138,7 @@ def write_until_released(node, model):
     return indexes
 
 
+@pytest.mark.slow
 def test_a_lease_on_one_node_retains_the_pieces_on_all_and_lost_pieces_are_a_gap(make_cluster, tmp_path):
     first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
     back_up(directory, first)
@@ -163,6 +164,7 @@ def test_a_lease_on_one_node_retains_the_pieces_on_all_and_lost_pieces_are_a_gap
     assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()
 
 
+@pytest.mark.slow
 def test_an_archive_continues_across_a_split_and_the_restored_shards_spread_again(make_cluster, tmp_path):
     single_replicas = ["--shard-replicas", "1"]
     cluster = make_cluster(size=1, flags=[*placement.FLAGS, *single_replicas])
@@ -302,6 +304,7 @@ def test_a_file_that_no_node_has_is_not_found(distributed_cluster):
         client.do_get(flight.Ticket("raft.file/1/0/t1-s99-r1-0-00000000.arrow")).read_all()
 
 
+@pytest.mark.slow
 def test_a_table_that_was_partitioned_online_is_backed_up(distributed_cluster, make_cluster, tmp_path):
     nodes, directory, model = distributed_cluster.nodes, tmp_path / "backups", {}
     create_table(nodes[0], "online", COLUMNS, ["id"])

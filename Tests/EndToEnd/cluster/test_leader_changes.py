@@ -95,6 +95,7 @@ def test_statements_and_actions_wait_for_the_next_leader(cluster, table):
     assert sum(beside_transfers(cluster, work)) == read(cluster.nodes[0], table)["n"][0].as_py()
 
 
+@pytest.mark.quick_cases("0-True")
 @pytest.mark.parametrize("deltas", [False, True])
 @pytest.mark.parametrize("number", NODES)
 def test_a_stream_keeps_its_dictionaries(cluster, table, number, deltas):

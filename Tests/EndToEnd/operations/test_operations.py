@@ -168,6 +168,7 @@ def test_commands_use_the_first_available_endpoint(cluster, table, tmp_path):
     assert (refused.returncode, "no node is available" in refused.stderr) == (1, True)
 
 
+@pytest.mark.quick_cases("3")
 @pytest.mark.parametrize("size", [1, 3])
 def test_watch_resumes_when_its_node_stops(make_cluster, tmp_path, size):
     cluster = make_cluster(size=size)

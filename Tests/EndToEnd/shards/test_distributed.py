@@ -32,9 +32,9 @@ def bulk_rows():
     return table.replace_schema_metadata(partitioned(keyed(table.schema, "id")).metadata)
 
 
-def start_with_bulk_rows(make_cluster, flags=FLAGS):
-    """Three nodes that have the table `bulk` in files."""
-    cluster = make_cluster(flags=flags)
+def start_with_bulk_rows(make_cluster, flags=FLAGS, size=3):
+    """Nodes that have the table `bulk` in files."""
+    cluster = make_cluster(size=size, flags=flags)
     write(cluster.nodes[0], "bulk", bulk_rows())
     compact_fully(cluster, "bulk", BULK_ROWS)
     return cluster
@@ -132,7 +132,7 @@ def test_the_first_new_nodes_receive_only_their_own_shards(make_cluster):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a nice value per thread")
 def test_flushes_yield_to_requests(make_cluster):
-    pid = start_with_bulk_rows(make_cluster).nodes[0].process.pid
+    pid = start_with_bulk_rows(make_cluster, size=1).nodes[0].process.pid
     nice = {}
     for thread in Path(f"/proc/{pid}/task").iterdir():
         with suppress(OSError):
@@ -210,6 +210,7 @@ def test_the_replicas_of_a_lost_node_are_rebuilt(make_cluster):
     assert_all_rows(cluster, ledger)
 
 
+@pytest.mark.slow
 def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster, tmp_path):
     sparse_files.extract(Path(__file__).parents[1] / "released/77b5527.tar.xz", tmp_path / "released")
     expected = json.loads((tmp_path / "released/expected.json").read_text())

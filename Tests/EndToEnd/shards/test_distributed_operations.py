@@ -323,6 +323,7 @@ def test_a_small_commit_without_a_shard_s_quorum_survives_the_loss_of_its_last_r
     wait_until(has_all_rows, 120, "the returned replicas have the commit")
 
 
+@pytest.mark.slow
 def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster):
     cluster = make_cluster(size=1, flags=placement.FLAGS)
     before = distribute(cluster, 4)
@@ -431,6 +432,7 @@ def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_clu
     assert stored_ids(cluster.nodes[0]) == IDS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("voter_count", "lost", "too_few"), [(2, "2", "3"), pytest.param(3, "2,3", "2,4", marks=pytest.mark.slow)]
 )

@@ -177,6 +177,7 @@ def test_a_transaction_reads_remote_shards_at_its_snapshot(cluster, node, twins)
     sql(node, "commit", transaction=transaction)
 
 
+@pytest.mark.slow
 def test_a_transaction_empties_and_refills_a_table_without_a_key(cluster, node, table):
     sql(node, f"create table {table} (n bigint) partitioned by (*)")
     for number in range(24):
@@ -192,6 +193,7 @@ def test_a_transaction_empties_and_refills_a_table_without_a_key(cluster, node, 
     assert sql(cluster.nodes[1], f"select * from {table}") == [(101,)]
 
 
+@pytest.mark.slow
 def test_runs_of_a_prepared_statement_see_each_other(node, twins):
     with adbc.connect(node.location, autocommit=True) as connection, connection.cursor() as cursor:
         for table in twins:
@@ -230,6 +232,7 @@ def test_tables_are_copied_and_altered_with_all_their_shards(node, new_twins):
         assert outcome(node, statement, new_twins[0]) == expected, statement
 
 
+@pytest.mark.slow
 def test_an_ingestion_in_a_transaction_replaces_remote_rows(node, twins):
     rows = pa.table({"id": range(300, 500), "kind": [0] * 200, "amount": [1] * 200, "note": ["new"] * 200})
     with adbc.connect(node.location) as connection, connection.cursor() as cursor:
@@ -242,6 +245,7 @@ def test_an_ingestion_in_a_transaction_replaces_remote_rows(node, twins):
     assert rows_of(read(node, twins[0])) == rows_of(read(node, twins[1]))
 
 
+@pytest.mark.slow
 def test_an_export_and_an_import_have_all_rows(cluster, constant_twins, table, tmp_path):
     def marble(node, *arguments):
         command = [binary("marble"), *arguments, "--endpoint", node.endpoint]
@@ -258,6 +262,7 @@ def test_an_export_and_an_import_have_all_rows(cluster, constant_twins, table, t
 # Isolation
 
 
+@pytest.mark.slow
 def test_concurrent_increments_are_not_lost(cluster, node, twins):
     table = twins[0]
     first, second = keys_on(node, table, 2, is_held=False)
@@ -407,6 +412,7 @@ def test_any_node_reads_any_endpoint_and_the_pin_is_then_released(node, constant
     wait_until(lambda: pin not in pins(), 30, "the pin is released")
 
 
+@pytest.mark.slow
 def test_schemas_views_and_temporary_tables_work_on_distributed_tables(cluster, node, table):
     sql(node, f"create schema {table}")
     divided, _ = create_twins(node, f"{table}.t")

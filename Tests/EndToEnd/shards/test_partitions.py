@@ -809,6 +809,7 @@ def test_a_backup_and_the_archive_restore_partitioned_tables(make_cluster, tmp_p
         assert sum(each["rows"] for each in shards_of(restored)) >= count * batches.ROWS
 
 
+@pytest.mark.slow
 def test_a_witness_keeps_the_shards_available_without_one_data_node(make_cluster):
     cluster = start(make_cluster, size=2)
     witness = cluster.add(flags=["--witness"])
@@ -856,6 +857,7 @@ def test_members_are_added_replaced_and_removed_under_writes(make_cluster, repli
         assert wait_balanced(cluster) == {5: SHARDS}
 
 
+@pytest.mark.slow
 def test_a_cluster_is_recovered_from_one_of_three_disks(make_cluster):
     cluster = start(make_cluster)
     count = fill(cluster.nodes[1], 0, 70)

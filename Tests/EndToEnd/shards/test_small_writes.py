@@ -59,6 +59,7 @@ def insert_together(node, streams, batches):
         node.resume()
 
 
+@pytest.mark.quick_cases("20")
 @pytest.mark.parametrize("row_count", [1, 20])
 def test_streams_share_calls_and_each_batch_has_its_own_index(cluster, table, row_count):
     gateway = cluster.followers()[0]

@@ -141,6 +141,7 @@ def check_expiry(nodes, table, count, clauses=""):
         copy.check(each)
 
 
+@pytest.mark.quick_cases("10")
 @pytest.mark.parametrize("count", [10, 70_000])
 def test_sinks_and_views_receive_expired_rows(cluster, table, count):
     check_expiry(cluster.nodes, table, count)

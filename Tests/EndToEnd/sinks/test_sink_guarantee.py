@@ -177,6 +177,7 @@ CHANGES = {
 }  # fmt: skip
 
 
+@pytest.mark.quick_cases("postgres-*", "kafka-added_column", "iceberg-changes-replacement")
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_running_sink_follows_a_change_of_the_definition(pipe, change):
     definition, steps = CHANGES[change]
@@ -187,6 +188,7 @@ def test_a_running_sink_follows_a_change_of_the_definition(pipe, change):
         sink.wait_until(pipe.is_equal, f"the result of {statements} arrives")
 
 
+@pytest.mark.quick_cases("kafka-*")
 @pytest.mark.parametrize("change", [x if x == "replacement" else pytest.param(x, marks=SLOW) for x in CHANGES])
 def test_a_stopped_sink_catches_up_with_it_after_a_restart(pipe, make_cluster, change):
     pipe.cluster = make_cluster(size=1)
@@ -200,6 +202,7 @@ def test_a_stopped_sink_catches_up_with_it_after_a_restart(pipe, make_cluster, c
     pipe.once()
 
 
+@pytest.mark.quick_cases("postgres", "iceberg-changes")
 def test_only_a_log_ignores_expiry(pipe):
     pipe.sql("create table $t (id int primary key, day date)", "insert into $t values (1, '2001-01-01'), (2, null)")
     sink = pipe.start()
@@ -211,6 +214,7 @@ def test_only_a_log_ignores_expiry(pipe):
     sink.wait_until(lambda: sorted(row["id"] for row in pipe.destination.rows()) == expected, f"it has {expected}")
 
 
+@pytest.mark.quick_cases("postgres", "iceberg-changes")
 def test_a_duplicate_key_stops_the_sink(pipe):
     pipe.sql("create table $t as select 1 as id, 1 as n")
     sink = pipe.follow("--key", "id")
@@ -220,6 +224,7 @@ def test_a_duplicate_key_stops_the_sink(pipe):
     assert pipe.destination.rows() == [{"id": 1, "n": 1}]
 
 
+@pytest.mark.quick_cases("postgres", "iceberg-changes")
 def test_a_sink_stops_beyond_the_limit(pipe):
     pipe.sql(*ACCOUNTS, "alter table $t set (keep_changes = '1 day', keep_changes_bytes = '1 kB')")
     pipe.once()
@@ -230,6 +235,7 @@ def test_a_sink_stops_beyond_the_limit(pipe):
     pipe.requires_recopy()
 
 
+@pytest.mark.quick_cases("postgres")
 def test_a_sink_stops_after_a_restore_of_marbledb(pipe, make_cluster, tmp_path):
     pipe.cluster = make_cluster(size=1)
     pipe.sql(*ACCOUNTS)
@@ -245,6 +251,7 @@ def test_a_sink_stops_after_a_restore_of_marbledb(pipe, make_cluster, tmp_path):
     pipe.requires_recopy()
 
 
+@pytest.mark.quick_cases("postgres", "kafka")
 def test_a_sink_stops_after_a_restore_of_the_destination(pipe):
     pipe.sql(*ACCOUNTS)
     pipe.once()

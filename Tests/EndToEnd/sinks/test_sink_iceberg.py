@@ -61,6 +61,7 @@ def create(lake, table, **columns):
     return lake.catalog().create_table(f"iot.{table}", pa.schema(columns))
 
 
+@pytest.mark.quick_cases("*update*", "*delete*")
 @pytest.mark.parametrize("change", ["update $t set n = 5", "delete from $t", "truncate $t"])
 def test_appends_stop_just_before_a_change_that_they_cannot_express(deliver, lake, table, change):
     deliver("create table $t (id int primary key, n int)", "insert into $t values (1, 1)")
@@ -306,6 +307,7 @@ def test_a_new_copy_repeats_no_row_after_either_side_has_lost_a_column(deliver, 
     assert values(lake, table, "id") == [(1,), (2,), (3,)]
 
 
+@pytest.mark.quick_cases("*-append")
 @pytest.mark.parametrize("mode", ["append", "changes", "upsert"])
 def test_nested_types_widen(deliver, lake, table, mode):
     deliver("create table $t as select {l: [1], m: map {'k': 1}} as s", mode=mode)

@@ -20,6 +20,7 @@ BALANCES = """
     union all select 'history', tid, sum(delta)::bigint, count(*) from pgbench_history group by tid"""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rounds", [1, pytest.param(6, marks=pytest.mark.slow)])
 def test_balances_agree_at_each_read_and_rows_at_the_end(make_cluster, tmp_path, rounds):
     cluster, chance = make_cluster(), random.Random(rounds)

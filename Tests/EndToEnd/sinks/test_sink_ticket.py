@@ -182,7 +182,7 @@ class Workload:
             self.run("alter table {t} alter v type int using v % 2 + 1")
 
 
-def check_random_changes(nodes, table, seed, key, layout, has_views, restart=lambda: None):
+def check_random_changes(nodes, table, seed, key, layout, has_views, restart=lambda: None, is_brief=False):
     random = Random(SEED * 100 + seed)
     work = Workload(nodes[0], table, random, key, layout)
     if has_views:
@@ -190,6 +190,8 @@ def check_random_changes(nodes, table, seed, key, layout, has_views, restart=lam
     copies = [Copy(nodes[0], table, key=["code"]), *(Copy(nodes[-1], each) for each in (table, *work.views))]
     assert [each.key for each in copies] == [["code"], ["id"] if key else None, ["k"], None][: len(copies)]
     steps = [*[work.write] * 10, *[work.transact, work.replace, work.add_column] * 3, work.truncate, work.expire, restart]
+    if is_brief:
+        steps = list(dict.fromkeys(steps))
     random.shuffle(steps)
     for step in steps:
         step()
@@ -209,15 +211,16 @@ CASES = [("primary key", "", True), ("", "partitioned by (*)", False)]
 MORE_CASES = [pytest.param(*each, marks=pytest.mark.slow) for each in [("", "", True), ("primary key", "partitioned by (id)", False)]]
 
 
+@pytest.mark.parametrize("is_brief", [True, pytest.param(False, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("key", "layout", "has_views"), CASES + MORE_CASES)
-def test_the_stream_equals_the_table_at_each_index(make_cluster, key, layout, has_views):
+def test_the_stream_equals_the_table_at_each_index(make_cluster, key, layout, has_views, is_brief):
     (node,) = make_cluster(size=1).nodes
 
     def restart():
         node.kill() if key else node.terminate()
         wait_until(node.start().is_serving, 60, "the node serves")
 
-    check_random_changes([node], "t", len(key + layout), key, layout, has_views, restart)
+    check_random_changes([node], "t", len(key + layout), key, layout, has_views, restart, is_brief)
 
 
 @pytest.mark.slow

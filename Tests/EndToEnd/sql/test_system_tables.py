@@ -204,6 +204,7 @@ def test_a_condition_on_the_log_index_loses_no_entry(root):
         assert sql(root, f"select index from marble.log where ({condition}) and index <= {indexes[-1]}") == expected
 
 
+@pytest.mark.slow
 def test_every_node_of_a_distributed_cluster_joins_them_with_remote_rows(distributed_cluster):
     nodes = distributed_cluster.nodes
     sql(nodes[0], "create table spread (id bigint primary key) partitioned by (id)")

@@ -114,6 +114,7 @@ def slow(*values):
     return pytest.param(*values, marks=pytest.mark.slow)
 
 
+@pytest.mark.quick_cases("delete")
 @pytest.mark.parametrize("free", [slow(drop), truncate, delete])
 def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
@@ -147,6 +148,7 @@ def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, s
     assert free is drop or read(leader, "large").num_rows == 0
 
 
+@pytest.mark.slow
 def test_the_table_that_filled_the_disk_is_dropped(make_cluster):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
     write(node, "kept", rows(0))

@@ -62,6 +62,7 @@ def killed_after_writes(make_cluster, is_partitioned):
     return node, indexes[1]
 
 
+@pytest.mark.quick_cases("root", "shard")
 @pytest.mark.parametrize(("is_partitioned", "offset"), [(False, OPERATION), (True, FLAGS), (True, TRAILER)], ids=["root", "shard", "links"])
 def test_a_node_exits_at_an_unknown_command_and_loses_nothing(make_cluster, is_partitioned, offset):
     node, index = killed_after_writes(make_cluster, is_partitioned)

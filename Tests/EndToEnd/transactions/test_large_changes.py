@@ -291,6 +291,7 @@ def test_returning_keeps_the_limit_of_a_statement(t):
 # Transactions
 
 
+@pytest.mark.quick_cases("keyed-ordinary-single")
 @on(ONE_KEYED, "unkeyed-distributed", others=KEYED + UNKEYED)
 def test_a_transaction_reads_its_small_and_large_changes(t):
     before = t.expected()
@@ -368,6 +369,7 @@ def test_writes_of_other_rows_do_not_conflict(t):
     t.check()
 
 
+@pytest.mark.quick_cases("unkeyed-ordinary-single")
 @on(ONE_UNKEYED, "keyed-distributed", others=KEYED + UNKEYED)
 def test_a_write_of_the_same_row_aborts_the_commit(t):
     start = last_index(t.node)
@@ -469,6 +471,7 @@ def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):
     assert_same(replayed(changes(t.cluster.leader(), t.name), t.is_keyed), t.expected())
 
 
+@pytest.mark.quick_cases("keyed-ordinary-single")
 @on(ONE_KEYED, ONE_UNKEYED_PARTITIONED, others=[ONE_UNKEYED, ONE_KEYED_PARTITIONED])
 def test_nothing_waits_for_the_journal_of_a_commit_and_a_restart_writes_it(make_cluster, kind, tmp_path):
     cluster = make_cluster(start=False, size=1, flags=SMALL_ENTRIES)
@@ -595,6 +598,7 @@ def test_a_change_that_does_not_fit_on_the_disk_is_refused(make_cluster):
     assert wait_until(is_accepted, 30, "the node accepts writes again") == [(500,)]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not SmallDisk.is_available(), reason="needs a mount namespace for a small disk")
 @pytest.mark.parametrize("options", [slow(""), "with (version_column = 'v')"], ids=["plain", "versioned"])
 def test_a_delete_whose_keys_fit_in_the_statement_buffer_works_on_a_full_disk(make_cluster, options):
@@ -627,6 +631,7 @@ def journal_on_small_disk(make_cluster):
     return node, disk
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_a_delete_of_large_old_rows_works_on_a_full_disk(journal_on_small_disk, in_transaction):
     node, disk = journal_on_small_disk
@@ -726,6 +731,7 @@ def fragile(tmp_path_factory):
         yield cluster, disks
 
 
+@pytest.mark.quick_cases("leader-*")
 @pytest.mark.parametrize(
     ("role", "kind"), [("leader", "unkeyed-ordinary"), ("gateway", "keyed-ordinary"), slow("leader", "unkeyed-partitioned")]
 )

@@ -212,6 +212,7 @@ def test_a_range_with_expired_rows_is_refused(db, source):
     assert counts(db) == {0: 1, 10: 1, 20: 1, 40: 2, 50: 1}
 
 
+@pytest.mark.quick_cases("False-truncate t-t", "True-delete*-copied")
 @pytest.mark.parametrize("source", ["t", "copied"])
 @pytest.mark.parametrize("cleanup", ["truncate t", "delete from t where n > 30"])
 @pytest.mark.parametrize("replaces", [False, True])
@@ -305,6 +306,7 @@ def test_a_refused_recomputation_leaves_the_view_intact(db):
     assert (db.status()["state"], counts(db)[10]) == ("current", 1)
 
 
+@pytest.mark.slow
 def test_any_node_recomputes_a_busy_rollup(make_cluster):
     nodes, done = make_cluster(size=3).nodes, threading.Event()
 
@@ -403,6 +405,7 @@ def recompute_late_rows(db, suffix=""):
     return found
 
 
+@pytest.mark.quick_cases("sum*")
 @pytest.mark.parametrize("value", ["count(*)", "sum(n / 7)", "product(n + length('first('))"])
 def test_rebuilds_report_late_rows_and_count_them_once(db, value):
     db.create("copied", "from t", "with (refresh = 'full')")
@@ -425,6 +428,7 @@ def test_late_rows_after_a_truncation_are_reported(db):
     assert counts(db) == {10: 2, 20: 1, 40: 1, 50: 1}
 
 
+@pytest.mark.quick_cases("order", "cleanup", "source retention")
 @pytest.mark.parametrize("cause", ["order", "cleanup", "source retention", "own retention", "replacement"])
 def test_a_rebuild_reports_no_other_difference(db, cause):
     db.run("insert into t select now() - to_minutes(range), range from range(50000)")

@@ -184,6 +184,7 @@ def test_a_refilled_reserve_outlasts_large_removals(db):
     follow(db, *(f"delete from t where id < {end}" for end in (400, 600, 800)), examined_max=1000)
 
 
+@pytest.mark.slow
 def test_refills_of_many_extremes_fit_into_memory(make_cluster):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
         db.run(TABLE, insert(0, 12_000))
@@ -204,6 +205,7 @@ def test_many_groups_do_without_reserves_if_memory_is_short(make_cluster):
         follow(db, insert(100_000, 100_005), "delete from t where id < 9 or id > 99990")
 
 
+@pytest.mark.quick_cases("signup-*", "time_bucket*")
 @pytest.mark.parametrize(
     ("key", "has_reserve"),
     [
@@ -225,8 +227,8 @@ def test_only_short_buckets_lack_reserves(db, key, has_reserve):
     follow(db, "delete from t where id < 100")
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
-def test_extremes_under_random_changes(db, seed):
+@pytest.mark.parametrize(("seed", "step_count"), [(0, 4), *(pytest.param(seed, 40, marks=pytest.mark.slow) for seed in range(6))])
+def test_extremes_under_random_changes(db, seed, step_count):
     random, end = Random(seed), 6000
     db.run(insert(0, end))
     calls = ["min(time)", "max(time) filter (y = 3)", "max(id)", "first(y order by time, id)"]
@@ -235,7 +237,7 @@ def test_extremes_under_random_changes(db, seed):
     create(db, [*calls, "count(distinct y)"], "whole", key="0")
     create(db, ["min(x)", "max(y)", "max(id || repeat('é', id % 150))"], "others")
     create(db, [*calls, IN_SQL], "in_sql")
-    for _ in range(40 if seed else 10):
+    for _ in range(step_count):
         count = random.choice([1, 5, 60, 300])
         order = random.choice(["id", "id desc", "x", "time desc nulls first", f"hash(id, {end})"])
         change = random.choice(["time = null", "time = time - interval 1 hour", "x = -x", "y = null", "k = 3 - k"])

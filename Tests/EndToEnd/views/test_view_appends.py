@@ -150,6 +150,7 @@ def test_a_backup_has_the_unconsumed_appends(make_cluster, tmp_path):
         check_incremental(copy)
 
 
+@pytest.mark.slow
 def test_all_replicas_refresh_while_appends_and_deletes_alternate(make_cluster):
     cluster = make_cluster(size=3, flags=["--snapshot-distance", "20"])
     with session(cluster.leader()) as db:

@@ -57,6 +57,7 @@ def test_a_view_follows_swapped_names_with_changes_pending(db, clauses):
     db.check()
 
 
+@pytest.mark.quick_cases("int-bigint*", "decimal*")
 @pytest.mark.parametrize(
     ("old", "new", "small", "large"),
     [
@@ -79,6 +80,7 @@ def test_a_wider_type_passes_down_a_chain_and_keeps_frozen_rows(db, old, new, sm
     db.check("copied", "last")
 
 
+@pytest.mark.quick_cases("partitioned*")
 @pytest.mark.parametrize("layout", ["", "partitioned by (id)"])
 def test_keys_of_tables_and_joins_are_widened(db, layout):
     db.run(f"create table p (id int primary key, name text) {layout}", "create table c (id int primary key, p int)")

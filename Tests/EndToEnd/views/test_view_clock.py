@@ -134,6 +134,7 @@ def test_another_node_takes_over_an_idle_view(make_cluster):
         survivor.wait_equal()
 
 
+@pytest.mark.slow
 def test_another_node_takes_over_while_a_slower_upstream_view_is_behind(make_cluster):
     cluster = make_cluster()
     with session(cluster.nodes[0]) as db:

@@ -22,6 +22,7 @@ def positions(db):
     return {each["position"] for each in db.statuses()}
 
 
+@pytest.mark.quick_cases("one-group", "slower-sources")
 @pytest.mark.parametrize(
     ("first", "second", "last"),
     [(OFTEN, OFTEN, OFTEN), (FULL, f"partitioned by (*) {RARELY}", OFTEN), (OFTEN, OFTEN, RARELY)],
@@ -98,6 +99,7 @@ def test_a_slow_view_holds_back_neither_its_group_nor_its_source(db):
     assert db.status("slow")["state"] == "behind"
 
 
+@pytest.mark.slow
 def test_slow_views_in_all_slots_of_a_round_do_not_hold_back_a_waiting_view(db):
     db.fill(1)
     # It takes longer than the others at first, so it starts last.

@@ -139,6 +139,7 @@ def follow_random_writes(db, queries, random, clauses=RARELY):
             assert "truncate" not in copy.check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clauses", [RARELY, pytest.param(FULL, marks=pytest.mark.slow)], ids=["incremental", "full"])
 @pytest.mark.parametrize("kind", [each if each == "windows" else pytest.param(each, marks=pytest.mark.slow) for each in LISTED])
 def test_keyed_changes_reproduce_listed_views(db, kind, clauses):
@@ -176,6 +177,7 @@ def test_the_key_of_a_rollup_also_identifies_the_frozen_rows_of_its_predecessor(
     Copy(db).check()
 
 
+@pytest.mark.quick_cases("incremental", "kept")
 @pytest.mark.parametrize("clauses", [RARELY, FULL, KEPT], ids=["incremental", "full", "kept"])
 def test_a_changed_row_is_one_upsert_and_the_default_stream_is_unaffected(db, clauses):
     db.fill()

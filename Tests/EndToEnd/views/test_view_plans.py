@@ -72,7 +72,8 @@ def test_kept_plans_are_right_after_bounds_sizes_and_columns_change(db):
     )
 
 
-def test_a_top_n_follows_changes_around_its_last_row(db):
+@pytest.mark.parametrize("step_count", [6, pytest.param(32, marks=pytest.mark.slow)])
+def test_a_top_n_follows_changes_around_its_last_row(db, step_count):
     create_all(db, 45)
     random = Random(0)
 
@@ -80,7 +81,7 @@ def test_a_top_n_follows_changes_around_its_last_row(db):
         values = (f"({id}, {id % 3}, {random.choice(['null', *range(8)])}, '')" for id in random.sample(range(60), 4))
         return f"insert or replace into t values {', '.join(values)}"
 
-    follow(db, *(change() if step % 4 else f"delete from t where id % 11 = {step % 11}" for step in range(32)))
+    follow(db, *(change() if step % 4 else f"delete from t where id % 11 = {step % 11}" for step in range(step_count)))
 
 
 def test_intermediate_results_can_exceed_their_memory(make_cluster):

@@ -9,7 +9,7 @@ import pytest
 from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
-from view_queries import LISTED, TABLES, definitions, generated, insertion, network, rounds, timed, two_rounds, write
+from view_queries import LISTED, TABLES, Variation, definitions, generated, insertion, network, rounds, timed, two_rounds, write
 from view_session import RARELY, bag, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -59,7 +59,8 @@ def follow_random_writes(db, queries, random, is_partitioned, is_brief=False):
 )
 @pytest.mark.parametrize("kind", LISTED)
 def test_listed_views_follow_random_writes(db, kind, is_partitioned, is_brief):
-    follow_random_writes(db, LISTED[kind], Random(SEED), is_partitioned, is_brief)
+    queries = [each for each in LISTED[kind] if not (is_brief and isinstance(each, Variation))]
+    follow_random_writes(db, queries, Random(SEED), is_partitioned, is_brief)
 
 
 @pytest.mark.parametrize(("seed", "view_count"), [(0, 3), *(slow(seed, 6) for seed in range(12))])
@@ -143,15 +144,15 @@ def compare_with_history(db, seen):
             assert bag(rows) == bag(oracle.execute(db.queries[view]).fetchall()), (position, db.queries[view])
 
 
-@pytest.mark.parametrize("seed", [0, *map(slow, range(1, 9))])
-def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_cluster, seed):
+@pytest.mark.parametrize(("seed", "step_count"), [(0, 3), *(slow(seed, 12) for seed in range(9))])
+def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_cluster, seed, step_count):
     random, seen = Random(SEED + seed), []
     with session(make_cluster(size=1).nodes[0]) as db:
         fill(db, random, is_partitioned=seed % 2 == 1, options="with (keep_changes = '1 hour')")
         for view in network(random, 6):
             db.create(*view)
             db.run(write(random))
-        for _ in range(12):
+        for _ in range(step_count):
             db.run(write(random), insertion(random, random.choice(TABLES), 2))
             db.refreshed(random.choice(list(db.queries)))
             observe(db, seen)
@@ -160,6 +161,7 @@ def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_clust
         compare_with_history(db, seen)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "kill_count"), [(3, 1), slow(3, 6), slow(5, 6)])
 def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(make_cluster, size, kill_count):
     random, seen = Random(SEED + size * kill_count), []
@@ -195,6 +197,7 @@ def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(mak
     assert len({each[:2] for each in seen}) > len(db.queries)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("key", "layout"), [("", ""), slow("primary key", "partitioned by (id)")])
 def test_large_appends_are_read_from_the_journal_in_place(db, key, layout):
     db.run(f"create table t (id int {key}, index int, time uuid, e enum ('b', 'a')) {layout}")

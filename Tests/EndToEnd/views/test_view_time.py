@@ -114,8 +114,8 @@ class Series:
             change(table)
 
 
-@pytest.mark.parametrize("seed", [slow(0), 1, *map(slow, range(2, 18))])
-def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, seed):
+@pytest.mark.parametrize(("seed", "is_brief"), [(1, True), *(slow(seed, False) for seed in range(18))])
+def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, seed, is_brief):
     random, first_index = Random(SEED + seed), last_index(db.node)
     db.run(f"set timezone = '{'UTC' if seed % 3 == 0 else 'Europe/Berlin'}'")
     series = Series(db, random, random.choice([SPRING, AUTUMN]), is_partitioned=seed % 5 == 4)
@@ -123,6 +123,9 @@ def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, se
         db.create(f"v{number}", query, f"{'partitioned by (*)' * (seed % 5 == 4)} {RARELY}")
     compare(db, "build")
     steps = [series.append, series.arrive_late, series.correct, series.open_gap, series.retract_latest, series.expire]
+    if is_brief:
+        # The final mix has the other changes.
+        steps = [series.retract_latest, series.expire]
     for number, step in enumerate([*random.sample(steps, len(steps)), series.mix]):
         if seed % 2 and number % 4 == 0:
             move_to_files(cluster, db, first_index)
@@ -230,12 +233,20 @@ def examined(db, *writes):
     return counts
 
 
-@pytest.mark.parametrize(("size", "is_filed"), [(1000, False), slow(10_000, True)])
-def test_rows_examined_stay_flat_at_ten_times_the_history(cluster, table, size, is_filed):
+#: One construct for each way in which a refresh limits the rows that it reads.
+BASIC = ["clock", "latest", "neighbors", "running", "moving_range", "preceding_match", "ranged", "outer_keyed", "computed"]
+
+
+@pytest.mark.parametrize(
+    ("names", "size", "is_filed"),
+    [(BASIC, 1000, False), slow(CONSTRUCTS, 1000, False), slow(CONSTRUCTS, 10_000, True)],
+    ids=["basic", "memory", "files"],
+)
+def test_rows_examined_stay_flat_at_ten_times_the_history(cluster, table, names, size, is_filed):
     def costs(count):
         with in_new_schema(cluster.nodes[0], f"{table}_{count}") as db:
             first_index = last_index(db.node)
-            create_readings(db, count, CONSTRUCTS)
+            create_readings(db, count, names)
             if is_filed:
                 move_to_files(cluster, db, first_index)
             found = {}

@@ -16,9 +16,10 @@ UNKNOWN = ("E 08007", "closed")
 class Bank:
     """Each transfer adds its number to a journal."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, transfers_per_step):
         self.cluster, self.stopped, self.outcomes, self.connections = cluster, threading.Event(), defaultdict(set), {}
         self.newest = None
+        self.transfers_per_step = transfers_per_step
         self.column("create table accounts (id int primary key, n int); create table journal (id bigint primary key)")
         self.column("insert into accounts select range, 0 from range(20)")
 
@@ -56,7 +57,7 @@ class Bank:
             assert "C SELECT 0" not in raw.ask(bind([b"%d" % self.newest], "s"), execute(), SYNC)
 
     def advance(self, meanwhile=lambda: None):
-        goal = len(self.outcomes["done"]) + 150
+        goal = len(self.outcomes["done"]) + self.transfers_per_step
         wait_until(lambda: meanwhile() or len(self.outcomes["done"]) >= goal, 90, "transfers succeed")
 
     def cancel(self):
@@ -65,11 +66,13 @@ class Bank:
 
 
 @pytest.mark.parametrize(
-    "faults", [["kill"], pytest.param(["pause", "terminate", "kill"] * 2, marks=pytest.mark.slow)], ids=["one", "all"]
+    ("faults", "transfers_per_step"),
+    [(["kill"], 40), pytest.param(["pause", "terminate", "kill"] * 2, 150, marks=pytest.mark.slow)],
+    ids=["one", "all"],
 )
-def test_only_acknowledged_and_unknown_transfers_are_stored(make_cluster, faults):
+def test_only_acknowledged_and_unknown_transfers_are_stored(make_cluster, faults, transfers_per_step):
     cluster = make_cluster()
-    bank = Bank(cluster)
+    bank = Bank(cluster, transfers_per_step)
     with ThreadPoolExecutor(9) as pool:
         workers = [pool.submit(bank.work, seed) for seed in range(9)]
         try:
