@@ -13,7 +13,7 @@ SUM = "sum(amount::int)"
 CASES = {
     "deleted": (SUM, "n/a", ["delete from {} where id = 8", "delete from {} where id = 9"], 2),
     "corrected": (SUM, "n/a", ["update {} set amount = 'still bad' where id > 7", "update {} set amount = 10 where id > 7"], 22),
-    "cleaned": (SUM, "n/a", ["delete from {}"], 2),
+    "cleaned": (SUM, "n/a", ["delete from {} where id > 0"], 2),
     "extreme": ("max(amount::int)", "n/a", ["update {} set amount = id where id > 7; delete from {} where id = 1"], 9),
     "mixed": (SUM, "n/a", ["update {} set amount = 10 where id > 7; delete from {} where id < 3"], 22),
     "overflow": (f"{SUM}::tinyint", "100", ["delete from {} where id in (1, 3, 9)"], 102),

@@ -105,9 +105,12 @@ def test_a_failing_rollup_does_not_suspend_retention(callers):
     sales, guest = callers
     set_retention(sales)
     create_rollup(guest, "sales.visits", "freeze_after = '1 second'")
-    sales.sql("insert into sales.visits values (null, 'n/a'), (now(), '1')")
+    sales.sql("insert into sales.visits values (null, 'n/a'), (now() + interval 1 second, 'expires')")
     wait_expired(sales)
     assert states(guest) == {"guest.rollup": "failed"}
+    # No one can repair the row that has expired, so it must not stop the rollup.
+    sales.sql("delete from sales.visits where taken is null")
+    wait_until(lambda: states(guest) == {"guest.rollup": "current"}, 60, "the rollup resumes")
 
 
 @each_depth
