@@ -30,7 +30,7 @@ def deliver(pipeline, table, target, code=0):
     ("first", "depth", "target"),
     [
         ("source", 0, "alerts"),
-        ("sink", 2, "alerts"),
+        pytest.param("sink", 2, "alerts", marks=slow),
         pytest.param("sink", 0, "alerts", marks=slow),
         pytest.param("source", 1, "alerts", marks=slow),
         pytest.param("source", 1, "v0", marks=slow),
@@ -41,7 +41,8 @@ def test_a_table_that_a_sink_delivers_upstream_keeps_its_rows(pipeline, first, d
     name = create_alerts(pipeline, depth)
     if first == "sink":
         deliver(pipeline, name, target)
-    pipeline.follow(TABLE, *(["create table alerts (n int)"] if first == "adoption" else []))
+    creation = ["create table alerts (n int)", "alter table alerts replica identity full"]
+    pipeline.follow(TABLE, *(creation if first == "adoption" else []))
     deliver(pipeline, name, target)
     pipeline.catch_up()
     pipeline.sql(f"insert into {pipeline.target('alerts')} values (1)")
@@ -81,7 +82,7 @@ def test_a_sink_refuses_the_table_that_its_rows_come_from(pipeline):
     pipeline.check()
 
 
-@pytest.mark.parametrize("history", ["adopted", "dropped upstream", pytest.param("refused", marks=slow)])
+@pytest.mark.parametrize("history", ["adopted", pytest.param("dropped upstream", marks=slow), pytest.param("refused", marks=slow)])
 def test_rows_that_a_user_writes_to_an_unused_target_stop_the_table(pipeline, history):
     target, creation = pipeline.target("alerts"), "create table if not exists alerts (n int)"
     create_alerts(pipeline)

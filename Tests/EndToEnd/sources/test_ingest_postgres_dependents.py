@@ -108,6 +108,10 @@ def check_refused_migrations(pipeline, seed, view_schema):
     for table in tables:
         pipeline.problem(f'"{table}"', "incompatible")
     assert targets() == before, statements
+    return tables
+
+
+def check_recovery(pipeline, tables, view_schema):
     for table in tables:
         pipeline.sql(f"drop materialized view {view_schema}.of_{table}")
     pipeline.apply_remedy("uuid")
@@ -128,4 +132,4 @@ def test_a_view_that_the_source_may_not_read_protects_the_target_too(server, tmp
         pipeline.options = ["--token-file", tmp_path / "token"]
         with cluster:
             pipeline.sql(f"create schema {pipeline.name}")
-            check_refused_migrations(pipeline, 1, "main")
+            check_recovery(pipeline, check_refused_migrations(pipeline, 1, "main"), "main")

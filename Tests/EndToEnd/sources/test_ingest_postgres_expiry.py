@@ -81,7 +81,7 @@ def test_a_copy_neither_repeats_expired_rows_nor_loses_late_ones(pipeline, kafka
         archive.insert(-5, *chance.choices([-7, -6, -5, 5], k=4))
         archive.insert(5)
         pipeline.upstream(f"update t set n = 1, placed = current_date - 5 where id = {archive.count}")
-        pipeline.upstream("alter table t add gift boolean default false, alter n type int using n + 0")
+        pipeline.upstream("alter table t " + ("add gift boolean default false" if key else "alter n type int using n + 0"))
         archive.insert(*chance.choices([-7, -6, -5, 5], k=4))
     archive.check()
     pipeline.command.stop()
