@@ -1,11 +1,28 @@
 // Preloaded into a node, advances its calendar time by AHEAD seconds; see clocks.py.
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+#ifdef AHEAD_FILE
+// The seconds are in a shared file instead, so that a test can change them for all processes at once.
+static const volatile int64_t *ahead;
+#define AHEAD (ahead ? *ahead : 0)
+
+__attribute__((constructor)) static void map_file(void) {
+    int file = open(AHEAD_FILE, O_RDONLY);
+    ahead = mmap(NULL, sizeof *ahead, PROT_READ, MAP_SHARED, file, 0);
+    if (ahead == MAP_FAILED) abort();
+    close(file);
+}
+#endif
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
