@@ -7,7 +7,7 @@ RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
 RELEASE_TO_TEST := $(if $(MARBLE_BIN),@:,$(RELEASE))
 # A variable of the environment must not narrow the tests unnoticed.
 SELECTED_AREA := $(if $(findstring command,$(origin AREA)),$(AREA))
-.PHONY: help demo build build-all test test-all test-unit test-e2e test-partitioned test-rdma package package-build test-install test-wheel test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
+.PHONY: help demo build build-all test test-all test-unit test-e2e pipelines test-partitioned test-rdma package package-build test-install test-wheel test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -39,6 +39,9 @@ test-unit: ## run the unit tests that FILTER selects
 
 test-e2e: ## run the end-to-end tests that ARGS selects
 	@Scripts/test.sh e2e $(ARGS)
+
+pipelines: ## run the model test of pipelines with fresh seeds
+	@SEED=$(or $(SEED),$$(date +%s)) COUNT=$(or $(COUNT),100) Scripts/test.sh e2e pipelines -m slow --numprocesses 3 $(ARGS)
 
 TABLE_TESTS := $(patsubst %,test_%.py,tables writing reading streams changes types backups archived_log restarts sql_transactions) \
 	cluster/test_leader_changes.py

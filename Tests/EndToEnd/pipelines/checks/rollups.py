@@ -1,0 +1,60 @@
+"""A rollup's bucket may differ from its query only if it reports late rows, or outlives rows that were removed late."""
+
+from datetime import timedelta
+
+from ..model.rows import difference, subtract
+from ..record import require
+
+
+def repair_late_buckets(pipeline, rollup):
+    oracle = pipeline.oracle
+    if late := oracle.late_changes(rollup):
+        pipeline.record.reach("late rows")
+    found, wrong = _compare(pipeline, rollup)
+    if not wrong:
+        return
+    (report,) = pipeline.sql.query(f"select late_from, late_to from marble.materialized_views where view = '{rollup.name}'")
+    start, end = report.values()
+    reported = [bucket for bucket in wrong if start and oracle.buckets(rollup, [start])[0] <= bucket < end]
+    for bucket in wrong:
+        rows = _in_bucket(found, bucket)
+        problem = f"rollup {rollup.name} {difference(rows, _in_bucket(oracle.rows(rollup), bucket))}"
+        require(bucket in late, f"although no change was late, {problem}")
+        if bucket not in reported:
+            results = oracle.outliving(rollup, [each for each in late[bucket] if each.is_removal])
+            outlives = any(not difference(rows, _in_bucket(each, bucket)) for each in results)
+            require(outlives, f"outside the reported late rows ({start} to {end}), {problem}")
+
+    if reported:
+        _recompute(pipeline, rollup, start, end)
+    for bucket in wrong:
+        if _has_lost_rows(pipeline, rollup, bucket):
+            pipeline.record.log(f"retention prevents the repair of {rollup.name} at {bucket}")
+            oracle.fix_bucket(rollup, bucket, _in_bucket(found, bucket))
+        elif bucket not in reported:
+            _recompute(pipeline, rollup, bucket, bucket + timedelta(seconds=1))
+
+
+def _in_bucket(rows, bucket):
+    return [row for row in rows if row["start"] == bucket]
+
+
+def _has_lost_rows(pipeline, rollup, bucket):
+    return rollup.sources[0].kind != "buckets" and any(table.is_due(bucket, pipeline.now) for table in rollup.tables)
+
+
+def _compare(pipeline, rollup):
+    """Returns the rollup's rows, and the buckets in which they are wrong."""
+    found = pipeline.sql.query(f"select * from {rollup.name}")
+    expected = pipeline.oracle.rows(rollup)
+    return found, sorted({row["start"] for row in subtract(found, expected) + subtract(expected, found)})
+
+
+def _recompute(pipeline, rollup, start, end):
+    statement = f"refresh materialized view {rollup.name} from '{start}' to '{end}'"
+    pipeline.record.log(statement)
+    pipeline.disrupt(rollup, "recomputation")
+    if error := pipeline.sql.error(statement):
+        pipeline.record.log(error)
+        require("FORCE" in str(error), f"a range of {rollup.name} cannot be recomputed: {error}")
+        pipeline.sql.run(f"{statement} force")

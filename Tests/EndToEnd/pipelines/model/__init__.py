@@ -1,0 +1,1 @@
+"""What a seed draws, and what the outputs must be. Nothing here calls MarbleDB."""

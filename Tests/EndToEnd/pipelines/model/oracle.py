@@ -1,0 +1,84 @@
+"""Computes each relation with plain DuckDB, from the acknowledged writes."""
+
+import contextlib
+import itertools
+from collections import defaultdict
+
+import duckdb
+import pyarrow as pa
+
+from .rows import in_utc
+from .times import HOUR
+
+
+class Oracle:
+    def __init__(self, now):
+        self.now = now
+        self._database = duckdb.connect(config={"threads": 1})
+        self._fixed_buckets = defaultdict(dict)
+
+    def rows(self, relation):
+        """The rows once all that is due has expired."""
+        return [in_utc(each) for each in self._evaluate(relation, expires=True).to_pylist()]
+
+    def history(self, relation):
+        """The rows if nothing had expired."""
+        return [in_utc(each) for each in self._evaluate(relation, expires=False).to_pylist()]
+
+    def fails(self, view, expires):
+        """Whether a bad row makes the query of the view or of an upstream view fail."""
+        try:
+            self._evaluate(view, expires)
+        except duckdb.ConversionException:
+            return True
+        return False
+
+    def late_changes(self, rollup):
+        """By bucket, the changes since the last check that were late for this rollup, or for one that it reads."""
+        changes = [each for table in rollup.tables for each in table.changes]
+        starts = [each.row["taken"] for each in changes]
+        places = set()
+        for view in rollup.upstream_views:
+            if view.is_rollup:
+                limits = self.buckets(view, [each.arrival - view.shape.freeze_hours * HOUR for each in changes])
+                starts = self.buckets(view, starts)
+                places |= {place for place, limit in enumerate(limits) if starts[place] < limit}
+        late = {}
+        for place in sorted(places):
+            late.setdefault(starts[place], []).append(changes[place])
+        return late
+
+    def outliving(self, rollup, removals):
+        """Yields the rollup's rows for each subset of the removals that it could have ignored."""
+        for count in range(len(removals), 0, -1):
+            for ignored in itertools.combinations(removals, count):
+                with contextlib.suppress(duckdb.ConversionException):
+                    yield [in_utc(each) for each in self._evaluate(rollup, False, ignored).to_pylist()]
+
+    def fix_bucket(self, rollup, start, rows):
+        """Accepts a bucket that has ignored late changes, and cannot be recomputed. It must not change again."""
+        self._fixed_buckets[rollup][start] = rows
+
+    def buckets(self, view, times):
+        """The start of each time's bucket."""
+        source = pa.table({"taken": pa.array(times, pa.timestamp("us", "UTC"))})
+        result = self._query(f"select {view.bucket.format('taken')} as start from times", view.zone, {"times": source})
+        return [in_utc(each)["start"] for each in result.to_pylist()]
+
+    def _evaluate(self, relation, expires, ignored_removals=()):
+        if relation.kind == "table":
+            kept = [each.row for each in ignored_removals if each in relation.changes]
+            return relation.arrow(relation.live_rows(self.now) if expires else relation.rows + kept)
+        expires = expires and not relation.is_rollup
+        sources = {each.name: self._evaluate(each, expires, ignored_removals) for each in relation.sources}
+        result = self._query(relation.query(), relation.zone, sources)
+        if fixed := self._fixed_buckets[relation]:
+            others = [row for row in map(in_utc, result.to_pylist()) if row["start"] not in fixed]
+            return pa.Table.from_pylist(sum(fixed.values(), others), result.schema)
+        return result
+
+    def _query(self, query, zone, sources):
+        for name, rows in sources.items():
+            self._database.register(name, rows)
+        self._database.execute(f"set TimeZone = '{zone}'")
+        return pa.table(self._database.sql(query.replace("now()", f"timestamptz '{self.now}'")))

@@ -1,0 +1,1 @@
+"""The real processes and clients of a pipeline."""

@@ -1,0 +1,84 @@
+"""The cluster of a run and its clock, through kills and restores."""
+
+import itertools
+
+from rig import placement
+from rig.client import act
+from rig.clocks import SharedClock
+from rig.cluster import Cluster
+from rig.commands import marble
+from rig.processes import wait_until
+
+from ..record import PATIENCE_SECONDS
+from .session import attempts
+
+_VOTER_COUNT_MAX = 3
+
+
+class Deployment:
+    """`Ingest` and `Sink` accept it in place of a cluster."""
+
+    def __init__(self, directory, size, now):
+        self.directory = directory
+        self.size = size
+        self.clock = SharedClock(directory)
+        self.clock.set(now)
+        self.environment = {"LD_PRELOAD": str(self.clock.library)}
+        self._numbers = itertools.count(1)
+        self._turns = itertools.count()
+        self.cluster = self._new_cluster(min(size, _VOTER_COUNT_MAX))
+
+    @property
+    def nodes(self):
+        return self.cluster.nodes
+
+    @property
+    def endpoints(self):
+        return ",".join(each.endpoint for each in self.nodes)
+
+    def next_node(self):
+        """Clients use the running nodes in turn."""
+        nodes = placement.running(self.cluster) or self.nodes
+        return nodes[next(self._turns) % len(nodes)]
+
+    def act(self, action, body=None):
+        """Calls an idempotent action until it succeeds."""
+        for may_retry in attempts():
+            try:
+                return act(self.next_node(), action, body)
+            except placement.CALL_ERRORS:
+                if not may_retry:
+                    raise
+
+    def start(self):
+        self.cluster.start()
+        if self.size > 1:
+            placement.distribute(self.cluster, self.size)
+
+    def stop(self):
+        self.cluster.stop()
+
+    def restart_killed(self):
+        for node in self.nodes:
+            if not node.running:
+                assert node.process.wait() == -9, f"node {node.number} has crashed:\n{node.process.output()[-4000:]}"
+                node.start()
+                wait_until(node.is_serving, PATIENCE_SECONDS, f"node {node.number} serves clients")
+
+    def back_up(self):
+        location = self.directory / f"backup{next(self._numbers)}"
+        marble("backup", location, "--endpoint", self.endpoints)
+        return location
+
+    def restore(self, location):
+        """Replaces the cluster as docs/operations/restore.md describes."""
+        self.stop()
+        self.cluster = self._new_cluster(1)
+        marble("restore", location, "--data-dir", self.nodes[0].data_directory, "--cluster-id", self.cluster.cluster_id)
+        self.start()
+        for node in self.nodes[1:_VOTER_COUNT_MAX]:
+            self.act("promote_member", {"node_id": node.number})
+
+    def _new_cluster(self, size):
+        name = f"cluster{next(self._numbers)}"
+        return Cluster(self.directory / name, size, cluster_id=name, launcher=["env", f"LD_PRELOAD={self.clock.library}"])

@@ -1,0 +1,164 @@
+"""The `marble sink` commands of a pipeline, and their destinations."""
+
+import psycopg
+from psycopg.rows import dict_row
+from rig.sink import Sink
+
+from ..model.rows import difference, from_json, in_utc, subtract
+from ..record import PATIENCE_SECONDS, eventually, require
+from .consumer import Consumer
+
+
+class CommandSink(Consumer):
+    #: The disruptions after which the manual permits this kind of sink to stop.
+    stops_after = {"restore"}
+    command = None
+
+    def arguments(self):
+        raise NotImplementedError
+
+    def kill(self):
+        if self.command:
+            self.command.kill()
+        self.command = None
+
+    def reports_failure(self):
+        (report,) = (each for each in self.pipeline.deployment.act("sinks")["sinks"] if each["sink"] == self.name)
+        return any(each["kind"] == "failed_view" for each in report["problems"])
+
+    def _launch(self, *options):
+        self.command = self.pipeline.launch(Sink, self.name, *self.arguments(), "--table", self.relation.name, *options)
+
+    def _recover(self):
+        output = self.command.output().strip()
+        require(self.disruptions & self.stops_after, f"{self.label} has stopped without a cause: {output}")
+        require("--recopy" in output, f"{self.label} has stopped without a remedy: {output}")
+        self.pipeline.record.log(f"{self.name} is run with --recopy after: {output}")
+        self._recopy()
+
+    def _recopy(self):
+        self._launch("--recopy", "--once")
+        self.command.wait_exit(0, PATIENCE_SECONDS)
+
+
+class PostgresSink(CommandSink):
+    """Runs continuously."""
+
+    @property
+    def database(self):
+        return self.pipeline.services.downstream
+
+    @property
+    def target(self):
+        return self.name
+
+    def arguments(self):
+        return ["postgres", self.database.url, "--target", self.target]
+
+    def start(self):
+        if not self.command:
+            self._launch()
+
+    def verify(self):
+        expected = self.pipeline.oracle.rows(self.relation)
+
+        def problem():
+            if not self.command.process.alive:
+                self._recover()
+                self._launch()
+            # After a restore, the target can have the right rows although the command is about to stop.
+            if "restore" in self.disruptions and not self._is_following():
+                return f"is not following: {self.command.output()}"
+            try:
+                with self.database.connect() as connection:
+                    found = connection.cursor(row_factory=dict_row).execute(f"select * from {self.target}").fetchall()
+            except psycopg.errors.UndefinedTable:
+                return "has no target"
+            return difference([in_utc(each) for each in found], expected)
+
+        eventually(problem, self.label)
+
+    def _is_following(self):
+        return "following" in self.command.output()
+
+
+class UpstreamSink(PostgresSink):
+    """Delivers to the database that the PostgreSQL source follows, if possible under the relation's own name."""
+
+    @property
+    def database(self):
+        return self.pipeline.services.upstream
+
+    @property
+    def target(self):
+        rivals = [each for each in self.pipeline.consumers if type(each) is type(self) and each.relation is self.relation]
+        return self.relation.name if rivals[0] is self else self.name
+
+
+class KafkaSink(CommandSink):
+    """Runs with `--once`, and is never killed, because the mock broker also returns the messages of aborted transactions."""
+
+    def __init__(self, pipeline, output):
+        super().__init__(pipeline, output)
+        self.kafka = pipeline.services.kafka
+        self._create_topic()
+
+    def arguments(self):
+        return ["kafka", self.kafka.brokers, "--topic", self.topic]
+
+    def start(self):
+        self._launch("--once")
+
+    def finish(self):
+        if self.command.process.wait(PATIENCE_SECONDS) != 0:
+            self._recover()
+        while self.kafka.mock and "retrying" in (output := self.command.output()):
+            self.pipeline.record.log(f"{self.name} starts over, because it may have aborted a transaction: {output}")
+            self._recopy()
+
+    def _create_topic(self):
+        self.topic = self.kafka.create_topic(partitions=2)
+        if self.kafka.mock:
+            self.kafka.create_topic(f"marble-sink.{self.topic}.{self.name}")
+
+
+class KeyedKafkaSink(KafkaSink):
+    def verify(self):
+        compacted = {each.key(): each.value() for each in self.kafka.consume(self.topic)}
+        found = [from_json(each) for each in compacted.values() if each]
+        problem = difference(found, self.pipeline.oracle.rows(self.relation))
+        require(not problem, f"{self.label} {problem}")
+
+
+class AppendingKafkaSink(KafkaSink):
+    """The topic must have each row of the relation's history once."""
+
+    stops_after = {"restore", "migration", "recomputation"}
+
+    def __init__(self, pipeline, output):
+        super().__init__(pipeline, output)
+        #: The rows that may have expired before the copy into the current topic.
+        self._before_copy = []
+
+    def arguments(self):
+        return [*super().arguments(), "--envelope", "append", *["--ignore-deletes"] * (self.relation.kind != "final")]
+
+    def verify(self):
+        found = self._comparable(from_json(each.value()) for each in self.kafka.consume(self.topic))
+        expected = subtract(self._comparable(self.pipeline.oracle.history(self.relation)), self._before_copy)
+        problem = difference(found, expected, optional=self._before_copy)
+        require(not problem, f"{self.label} {problem}")
+
+    def _recopy(self):
+        oracle = self.pipeline.oracle
+        self._before_copy = self._comparable(subtract(oracle.history(self.relation), oracle.rows(self.relation)))
+        self._create_topic()
+        super()._recopy()
+
+    def _comparable(self, rows):
+        """Omits the bad rows that were deleted, and the columns that migrations change, because messages keep both."""
+        deleted = set().union(*(table.deleted for table in self.relation.tables))
+        kept = [row for row in rows if row.get("id") not in deleted]
+        if self.relation.kind != "table":
+            return kept
+        return [{name: row[name] for name in ("id", "taken", "site", "amount")} for row in kept]

@@ -1,0 +1,40 @@
+"""Pinned seeds, and the fresh seeds of `make pipelines`."""
+
+import os
+
+import pytest
+from rig.postgres import Postgres
+
+from .run import run_seed
+
+#: By seed and number of nodes, the situations for which the seed was chosen.
+PINNED = {
+    (1, 5): {"sql", "http", "killed node", "killed sink", "failed view", "blocked migration", "keyed Kafka sink"},
+    (2, 1): {"postgres", "kafka", "swap in one step", "sink to the upstream database", "repair by update"},
+    (4, 1): {"do_put", "clock change in a rollup", "rollup that fails for hours", "late rows", "transaction during expiry"},
+    (10, 1): {"rows are due before a delivered view has them", "recopy after expiry", "repair by replacement"},
+    (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber"},
+}
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with Postgres(tmp_path_factory.mktemp("postgres"), fsync="off", autovacuum="off") as running:
+        yield running
+
+
+@pytest.mark.parametrize(("seed", "size"), PINNED)
+def test_a_pinned_seed_passes_and_reaches_its_situations(seed, size, tmp_path, server):
+    assert PINNED[seed, size] - run_seed(seed, size, tmp_path, server) == set()
+
+
+def further_seeds():
+    first = int(os.environ.get("SEED", "5"))
+    sizes = os.environ.get("NODES", "1,5").split(",")
+    return [(seed, int(size)) for size in sizes for seed in range(first, first + int(os.environ.get("COUNT", "4")))]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "size"), further_seeds())
+def test_every_output_is_right_or_reported(seed, size, tmp_path, server):
+    run_seed(seed, size, tmp_path, server)
