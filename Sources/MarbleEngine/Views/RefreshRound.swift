@@ -269,7 +269,7 @@ struct RefreshRound {
                 try await evaluator.blocking {
                     let result = try await refresher.evaluate(
                         by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
-                        at: time)
+                        at: time, isRequested: plan.isRequested)
                     signal.yield(.evaluated(number, result))
                 }
             } catch  where plan.isProbe {

@@ -118,7 +118,7 @@ final class ViewRefresher: Sendable {
     /// - Parameter outputs: by name, those of the sources that the round has refreshed.
     func evaluate(
         by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
-        budget: SharedCommitBudget, at time: CommitTime?
+        budget: SharedCommitBudget, at time: CommitTime?, isRequested: Bool
     ) async throws -> Evaluation {
         defer {
             releaseInputs()
@@ -159,7 +159,8 @@ final class ViewRefresher: Sendable {
                 continue
             } catch {
                 throw await evaluator.explaining(
-                    error, of: refresh, after: node.runtime.now - start
+                    error, of: refresh, after: node.runtime.now - start,
+                    isRetry: !isRequested && progress.report?.error != nil
                 ) { [self, state = snapshot.state] source in
                     let changes = try await read(
                         source, after: progress.position, through: state,

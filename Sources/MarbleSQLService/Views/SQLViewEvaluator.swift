@@ -12,7 +12,13 @@ package final class SQLViewEvaluator: ViewEvaluator {
     private let knownVersion: Mutex<String?> = Mutex(nil)
     /// By the ID of a view: how many further refreshes count as large, because a recent one has examined many rows or lacked memory.
     private let largeCounts: BoundedCache<String, Int> = BoundedCache(costMax: 10_000)
+    /// By the ID of a view's program: its last error, which retries repeat for a while instead of searching again.
+    private let diagnoses:
+        BoundedCache<String, (message: String, expiry: ContinuousClock.Instant)> = BoundedCache(
+            costMax: 1000)
 
+    /// The searches of retries take at most a twentieth of the time.
+    private static let diagnosisLifetimeFactor: Int = 20
     /// So many rows gain from several threads.
     private static let largeRowCountMin: Int = 500_000
     private static let largeCount: Int = 16
@@ -50,15 +56,21 @@ package final class SQLViewEvaluator: ViewEvaluator {
     }
 
     package func explaining(
-        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error {
-        guard var failure = error as? FlightError, failure.isCausedByValues,
-            let message = try? await RefreshDiagnosis(
-                refresh: refresh, sql: sql, duration: duration
-            )
-            .explaining(failure, readChanges: readChanges)
+        guard var failure = error as? FlightError, failure.isCausedByValues else { return error }
+        let start = ContinuousClock.now
+        if isRetry, let known = diagnoses[refresh.view.programID], start < known.expiry {
+            failure.message = known.message
+            return failure
+        }
+        let diagnosis = RefreshDiagnosis(refresh: refresh, sql: sql, duration: duration)
+        guard let message = try? await diagnosis.explaining(failure, readChanges: readChanges),
+            !Task.isCancelled
         else { return error }
+        let expiry = start + start.duration(to: .now) * Self.diagnosisLifetimeFactor
+        diagnoses.insert((message, expiry), for: refresh.view.programID)
         failure.message = message
         return failure
     }

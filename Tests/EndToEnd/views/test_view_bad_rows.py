@@ -117,6 +117,13 @@ def test_a_chain_names_the_key_of_the_upstream_view(db):
     assert named(error_of(db), "sums") == ['"k" = 2']
 
 
+def test_the_condition_for_a_wide_row_without_a_key_matches_no_good_row(db):
+    db.run(f"create table t ({', '.join(f'c{each} int' for each in range(9))}, note varchar)")
+    db.run("insert into t (note) values ('1'), ('bad')")
+    (condition,) = named(error_of(db, "create materialized view v as select note::int from t"))
+    assert db.sql(f"select note from t where {condition}") == [("bad",)]
+
+
 def test_an_error_of_many_rows_blames_none(db):
     db.fill(10)
     db.create("v", "select count(*)::tinyint as x from t", RARELY)

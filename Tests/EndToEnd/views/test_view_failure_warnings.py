@@ -130,6 +130,14 @@ def test_each_read_warns_until_the_repair(db, reads):
     check(db, reads, current=["chained"])
 
 
+def test_the_default_filter_of_python_shows_a_repeated_warning(db):
+    fail(db)
+    with marbledb.connect(db.node.endpoint) as client, warnings.catch_warnings(record=True, action="default") as found:
+        for _ in range(2):
+            client.read(db.stored("v"))
+    assert sum(each.category is marbledb.Warning for each in found) == 2
+
+
 def test_commands_warn_beside_their_output(db, tmp_path, start):
     fail(db)
     name = db.stored("chained")

@@ -14,8 +14,10 @@ package protocol ViewEvaluator: Sendable {
     func evaluate(_ refresh: ViewRefresh) async throws
 
     /// An error that `evaluate` has thrown after some time, with the source rows that cause it, if they can be found.
+    ///
+    /// - Parameter isRetry: whether the view had already failed, and no client waits for the refresh.
     func explaining(
-        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error
 
@@ -29,7 +31,7 @@ package protocol ViewEvaluator: Sendable {
 
 extension ViewEvaluator {
     package func explaining(
-        _ error: any Error, of refresh: ViewRefresh, after duration: Duration,
+        _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error { error }
 }

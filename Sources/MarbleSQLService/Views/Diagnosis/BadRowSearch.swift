@@ -45,9 +45,10 @@ struct BadRowSearch {
         let excerpts: [PlanExcerpt?] = program.plan.map(PlanExcerpt.all) ?? [nil]
         for isAmongChanges in [true, false] {
             for excerpt in excerpts {
-                // A part of a group, or a row that earlier refreshes have passed, can cause an error that the refresh never meets.
+                // A part of a group, or a late or unchanged row, can cause an error that the refresh never meets.
                 isCertain =
-                    excerpt?.groupsRows == false && (isAmongChanges || changes.count < tables.count)
+                    excerpt?.groupsRows == false && refresh.view.freeze == nil
+                    && (isAmongChanges || changes.count < tables.count)
                 let trial = RefreshTrial(
                     refresh: refresh, program: program, excerpt: excerpt, sql: sql,
                     expectedError: isCertain ? nil : error)

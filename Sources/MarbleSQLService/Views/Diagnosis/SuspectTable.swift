@@ -9,25 +9,29 @@ struct SuspectTable: Sendable {
     let title: String
     /// The identifying columns, and those that the view uses.
     let schema: ArrowSchema
-    /// The key, or else the first columns.
+    /// The key. Without one, they include all used columns, so that every row with the same values is bad too.
     private let identifying: [ArrowField]
 
-    private static let keylessColumnCountMax: Int = 8
+    /// Unused columns are added up to this number, because they may help to recognize a row.
+    private static let keylessColumnCount: Int = 8
     private static let identityLengthMax: Int = 400
+    private static let valueLengthMin: Int = 40
 
     init(_ source: ViewSource, in state: DatabaseState, catalog: SharedCatalog) throws {
         let table = try state.outline(of: source.table)
         let view = catalog.views.owner(of: source.table)
         let key = view.flatMap { ViewKeys.key(of: $0, in: catalog) } ?? table.primaryKey
+        let used = source.columns.compactMap(table.schema.index(of:))
+        let unused = table.schema.fields.indices.filter { !used.contains($0) }
         let shown =
             key.isEmpty
-            ? Array(table.schema.fields.indices.prefix(Self.keylessColumnCountMax))
+            ? (used + unused.prefix(max(Self.keylessColumnCount - used.count, 0))).sorted()
             : key.compactMap(table.schema.index(of:))
         name = source.table
         title = "\(view == nil ? "table" : "materialized view") \"\(source.table)\""
         identifying = table.schema.select(shown).fields
         schema = table.schema.select(
-            Set(shown + source.columns.compactMap(table.schema.index(of:))).sorted())
+            Set(shown + used).sorted())
     }
 
     var columns: [String] { schema.fields.map(\.name) }
@@ -51,7 +55,10 @@ struct SuspectTable: Sendable {
         let literal =
             switch field.type {
             case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64: value
-            default: value.abridged(to: Self.identityLengthMax / identifying.count).sqlText
+            default:
+                value.abridged(
+                    to: max(Self.identityLengthMax / identifying.count, Self.valueLengthMin)
+                ).sqlText
             }
         return "\(field.name.sqlName) = \(literal)"
     }

@@ -11,7 +11,8 @@ from . import errors
 
 def warn(notices: Iterable[str]) -> None:
     for notice in notices:
-        warnings.warn(notice, errors.Warning, stacklevel=1)
+        # `warnings.warn` shows a text once per process, which would hide a view's second failure.
+        warnings.warn_explicit(notice, errors.Warning, "marbledb", 0, module=__name__)
 
 
 def warn_of_result(schema: pa.Schema) -> None:

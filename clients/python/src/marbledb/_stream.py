@@ -35,10 +35,13 @@ class Stream:
             self._reader = self._lease.keep(node.client.do_get(flight.Ticket(ticket), options))
             _open_streams[id(self)] = weakref.ref(self)
             self.schema: pa.Schema = self._reader.schema
+            warn_of_result(self.schema)
         except FAILURES as cause:
             self.cancel()
             raise self._call.error(cause) from None
-        warn_of_result(self.schema)
+        except Warning:
+            self.cancel()
+            raise
 
     def __iter__(self) -> Generator[tuple[pa.RecordBatch, pa.Buffer | None], None, None]:
         while (chunk := self._read()) is not None:
