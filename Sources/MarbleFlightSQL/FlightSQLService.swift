@@ -83,8 +83,10 @@ package struct FlightSQLService: SQLTransactionControl {
             var request = try SQLRequest(
                 sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
             request.session = call.session?.token
+            // ADBC gives its user this schema, instead of the stream's.
+            let schema = try await session.describe(statement).schema
             return FlightInfo(
-                try await session.describe(statement).schema,
+                ResultNotices.adding(session.viewWarnings(of: statement), to: schema),
                 descriptor, FlightSQLCommand.ticket(handle: try ByteBuffer(json: request)))
         }
     }

@@ -45,7 +45,8 @@ struct QueryEndpoints: Sendable {
         guard let endpoints = try await call.resources.planner.shardEndpoints(scan, call.context),
             let first = endpoints.first
         else { return nil }
-        let schema = try await division.schema(on: first.request)
+        let schema = try await ResultNotices.adding(
+            session.viewWarnings(of: statement), to: division.schema(on: first.request))
         return FlightInfo(
             schema: ByteBuffer(encapsulating: schema), descriptor: descriptor,
             endpoints: try endpoints.map { endpoint in

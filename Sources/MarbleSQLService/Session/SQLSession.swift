@@ -67,15 +67,18 @@ package struct SQLSession: Sendable {
                 let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
                 return SQLOutcome(
                     rowCount: result.rowCount ?? 0, rows: result.rows,
-                    notices: sql.notices?.all ?? [], viewWarnings: viewWarnings(ofChange: statement)
+                    notices: sql.notices?.all ?? [], viewWarnings: viewWarnings(of: statement)
                 )
             }
         }
     }
 
-    private func viewWarnings(ofChange statement: PreparedStatement) -> [String] {
+    /// The warnings about the failed views that a statement reads, as far as this node knows them now.
+    package func viewWarnings(of statement: PreparedStatement) -> [String] {
         let ticket = statement.ticket
-        guard let warnings = FailedViewWarnings(sql, transaction: ticket.transaction) else {
+        guard statement.parsed.readsRows,
+            let warnings = FailedViewWarnings(sql, transaction: ticket.transaction)
+        else {
             return []
         }
         let current = try? sql.parser(in: ticket.transaction).current(

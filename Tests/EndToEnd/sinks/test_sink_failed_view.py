@@ -56,14 +56,16 @@ def test_a_running_sink_is_degraded_until_the_repair(cluster, table, destination
         sink.wait_state("following")
         assert health(node, sink.name) == ("degraded", ["failed_view"])
         sink.wait_until(lambda: OUTDATED in sink.output(), "the sink logs a warning")
-        assert f'sink "{sink.name}" has outdated rows' in marble("doctor", *at(node), code=1).stdout
+        assert f'sink "{sink.name}" has outdated rows' in marble("doctor", *at(node), code=2).stdout
         repair(node, table)
         assert health(node, sink.name) == ("following", [])
         sink.wait_until(lambda: len(destination.rows()) == 2, "the sink catches up")
 
 
 @pytest.mark.parametrize(
-    "destination", ["postgres", "changes", *(pytest.param(each, marks=SLOW) for each in ("kafka", "upsert"))], indirect=True
+    "destination",
+    ["postgres", *(pytest.param(each, marks=SLOW) for each in ("kafka", "changes", "upsert"))],
+    indirect=True,
 )
 def test_a_single_run_delivers_the_old_rows_and_fails(cluster, table, destination):
     for step, code, count in ((fail, 1, 1), (repair, 0, 2)):

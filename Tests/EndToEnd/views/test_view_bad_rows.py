@@ -19,7 +19,7 @@ EXPRESSIONS = [
     "note::int",
     "(note::json->>'$')::bigint",
     "year(strptime('2' || lpad(note, 3, '0'), '%Y'))",
-    "sqrt(if(note like 'bad%', -1, 4))",
+    "if(note like 'bad%', 1000, 4)::decimal(2)",
     "2147483647 + (note like 'bad%')::int",
 ]
 QUERIES = {
@@ -51,7 +51,7 @@ def db(cluster, table):
 def error_of(db, statement="refresh materialized view v"):
     with pytest.raises(REFUSED) as refusal:
         db.sql(statement)
-    return str(refusal.value).split(". Detail:")[0]
+    return str(refusal.value).split(". gRPC client")[0]
 
 
 def named(message, table="t"):
