@@ -32,10 +32,12 @@ package struct TableDefinition: Decodable, Sendable {
     package let key: [String]
     package let options: [String: String]?
     let usage: TargetUsage?
+    let partitionKey: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case name, options, usage
         case key = "primary_key"
+        case partitionKey = "partition_by"
     }
 }
 

@@ -18,6 +18,15 @@ package struct TargetUsage: Decodable, Sendable {
 }
 
 extension [TableDefinition] {
+    /// Whether a table has options, indexes or partitions, which a source never gives to a table that it creates.
+    package func isCustomized(_ table: String) -> Bool {
+        guard let found = first(where: { $0.name.utf8.elementsEqual(table.utf8) }) else {
+            return false
+        }
+        return found.partitionKey != nil
+            || found.options?.keys.contains { $0 != "sql_types" } == true
+    }
+
     /// Empty if the table doesn't exist, or if the node runs a release before 0.6.0.
     package func usage(of table: String) -> TargetUsage {
         first { $0.name.utf8.elementsEqual(table.utf8) }?.usage ?? TargetUsage()

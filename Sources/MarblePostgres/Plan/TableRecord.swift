@@ -10,7 +10,7 @@ struct TableRecord: Codable, Equatable, Sendable {
         var type: String?
     }
 
-    /// A name that the target had while views or sinks read it.
+    /// A name that the target had while it had views, sinks or options.
     struct FormerName: Codable, Equatable, Sendable {
         var name: TableName
         /// `TargetUsage.readerNames` at the time of the rename.
@@ -69,7 +69,7 @@ struct TableRecord: Codable, Equatable, Sendable {
     }
 
     /// The record after its target was renamed.
-    func renamed(to new: TableName, readerNames: Set<String>) -> TableRecord {
+    func renamed(to new: TableName, readerNames: Set<String>, isCustomized: Bool) -> TableRecord {
         var names = formerNames ?? []
         if let place = names.firstIndex(where: { $0.name == new }) {
             names.removeSubrange(place...)
@@ -79,7 +79,9 @@ struct TableRecord: Codable, Equatable, Sendable {
         var record = self
         record.name = new
         record.nextName = nil
-        record.formerNames = names.filter { !readerNames.isDisjoint(with: $0.readerNames) }
+        record.formerNames = names.filter {
+            isCustomized || !readerNames.isDisjoint(with: $0.readerNames)
+        }
         return record
     }
 

@@ -1,6 +1,6 @@
 internal import MarbleIngest
 
-/// A target has taken its views and sinks along to a new name, and another upstream table now has the former name.
+/// A target has taken its views, sinks or options along to a new name, and another upstream table now has the former name.
 struct TableSwap {
     let record: TableRecord
     let formerName: TableName
@@ -8,7 +8,7 @@ struct TableSwap {
     let isCertain: Bool
     private let isPublished: Bool
 
-    /// Nil if no view or sink remains from the time of the former name.
+    /// Nil if no view or sink remains from the time of the former name, unless the options can pass to the replacement.
     init?(
         _ record: TableRecord, former: TableRecord.FormerName, in plan: TablePlan,
         definitions: [TableDefinition]
@@ -16,12 +16,12 @@ struct TableSwap {
         let names = Set(definitions.map(\.name))
         // After a crash, the target can have its former name again, although its record doesn't.
         let isInterrupted = record.nextName == former.name && !names.contains(record.name.stored)
-        let readers = definitions.usage(of: (isInterrupted ? former.name : record.name).stored)
-            .readerNames
-        let successor = plan.entries.first { $0.name == former.name && !$0.isNameTaken }?.table
-        guard !readers.isDisjoint(with: former.readerNames), successor?.oid != record.oid else {
-            return nil
-        }
+        let current = (isInterrupted ? former.name : record.name).stored
+        let readers = definitions.usage(of: current).readerNames
+        let entry = plan.entries.first { $0.name == former.name && !$0.isNameTaken }
+        let successor = entry?.table
+        guard successor?.oid != record.oid else { return nil }
+        let hasReaders = !readers.isDisjoint(with: former.readerNames)
         let columns = Set(successor?.columns.map(\.name) ?? [])
         self.record = record
         formerName = former.name
@@ -34,6 +34,13 @@ struct TableSwap {
             && columns.isSuperset(of: record.bindings?.map(\.name) ?? [])
             && (isInterrupted || !names.contains(former.name.stored))
             && !plan.records.contains { $0.name == former.name }
+        guard !hasReaders else { return }
+        // A target that a user has prepared for the replacement takes precedence over the options of the original.
+        let isPrepared = entry?.record.map {
+            definitions.isCustomized($0.name.stored)
+                || !definitions.usage(of: $0.name.stored).readerNames.isEmpty
+        }
+        guard isCertain, definitions.isCustomized(current), isPrepared != true else { return nil }
     }
 
     var problem: SourceStatus.Problem {

@@ -113,7 +113,9 @@ final class TargetEditor {
             definitions = try await cluster.definitions()
         }
         guard next.nextName == name, exists(name) else { return nil }
-        next = next.renamed(to: name, readerNames: definitions.usage(of: name.stored).readerNames)
+        next = next.renamed(
+            to: name, readerNames: definitions.usage(of: name.stored).readerNames,
+            isCustomized: definitions.isCustomized(name.stored))
         try await ledger.store(next, altered: record.name)
         return next
     }

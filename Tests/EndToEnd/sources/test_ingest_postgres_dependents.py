@@ -75,6 +75,16 @@ def test_a_replacement_outside_the_publication_is_reported_until_it_is_published
     pipeline.wait_healthy()
 
 
+@slow
+def test_the_table_that_takes_the_name_inherits_the_options(pipeline):
+    pipeline.follow(TABLE, REPLACEMENT)
+    pipeline.sql(f"alter table {pipeline.target('t')} set (keep_changes = '1 day')")
+    migrate(pipeline, "alter table t rename to old", "alter table new rename to t")
+    pipeline.check("t", "old")
+    options = {each["name"]: each.get("options") for each in act(pipeline.node, "tables")["tables"]}
+    assert options[f"{pipeline.schema}.t"] == {"keep_changes": "1 day"}
+
+
 REFUSED_ACTIONS = [
     "drop id",
     "alter id type text",
