@@ -238,12 +238,12 @@ public final class Database: RaftStateMachine {
         sequencer.lastWrite(ofSession: name)
     }
 
-    /// Throws `failedPrecondition` if that write went to another table, so that resuming the session would skip unwritten rows.
+    /// Throws `failedPrecondition` if a session has written to another table, so that resuming it would skip unwritten rows.
     package func checkResumable(session name: String, table: String) throws(DatabaseError) {
-        guard sequencer.lastWrite(ofSession: name, isOutside: table) else { return }
+        guard sequencer.hasWritten(session: name, outside: table) else { return }
         throw DatabaseError(
             .failedPrecondition,
-            "the session can't be resumed for table \"\(table)\", because it has written to another table, or to one that has since been dropped; use a new session name"
+            "the session can't be resumed for table \"\(table)\", because it has written to another table, or to one that has since been dropped or emptied; use a new session name"
         )
     }
 

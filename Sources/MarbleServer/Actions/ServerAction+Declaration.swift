@@ -226,7 +226,7 @@ extension ServerAction {
                 purpose: "Returns the last sequence number that a write session committed.",
                 body: #"{"session", "table"}"#,
                 details:
-                    "With `table`, it fails if that write went to another table. See [sessions](../usage/writing.md#sessions)",
+                    "With `table`, it fails if the session has written to another table. See [sessions](../usage/writing.md#sessions)",
                 result:
                     #"`{"session", "last_sequence", "index"}`: `index` is the log index of the session's last write. The values are null if the session has not written. For a session of `marble import`, `retained` states whether they survive its eviction"#
             )

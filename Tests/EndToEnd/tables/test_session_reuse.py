@@ -76,6 +76,15 @@ def test_the_refusal_ends_its_stream(cluster, table, definition):
     assert numbers(node, f"{table}_other") == []
 
 
+@pytest.mark.parametrize("statement", ["truncate {}", "delete from {}", "create or replace table {} (n bigint)"])
+def test_reloading_an_emptied_table_needs_new_numbers(cluster, table, statement):
+    node = cluster.nodes[0]
+    assert put(node, table, table, 0)
+    sql(node, statement.format(table))
+    assert [put(node, table, table, number) for number in (0, 1, 1, 0)] == [False, True, True, False]
+    assert numbers(node, table) == [1]
+
+
 def test_python_does_not_resume_the_session_of_another_table(cluster, table):
     with marbledb.connect(cluster.endpoints) as db:
         db.write(table, {"n": [1]}, session=table)

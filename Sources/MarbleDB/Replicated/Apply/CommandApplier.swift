@@ -64,6 +64,7 @@ final class CommandApplier: Sendable {
             footprint == .definition || footprint == .expiry
             ? tableID.flatMap { id in catalog.withLock { $0.byID[id] } } : nil
         defer { if let table { storage.unknownOutcomes.note(command, of: table, at: entry.index) } }
+        let truncated = truncatedTables(of: command)
         storage.unknownOutcomes.checkNames(changedBy: command, at: entry.index)
         while true {
             if footprint == .definition, let tableID {
@@ -82,12 +83,27 @@ final class CommandApplier: Sendable {
             {
                 state.sequencer.followRename(ofTable: table.name, to: name)
             }
+            for name in truncated { state.sequencer.forgetEmptiedTable(named: name) }
+            // A replacement that has rows may be the copy that `ALTER TABLE` has made.
+            if case .publishTable(let publication) = command, outcome.rowCount == 0 {
+                state.sequencer.forgetEmptiedTable(named: publication.name)
+            }
             if operation == .dropTable || operation == .dropObject {
                 state.sequencer.forgetDroppedTables()
             }
             if let tableID { try storage.failedTables.checkOutcome(ofTable: tableID) }
             return outcome
         }
+    }
+
+    private func truncatedTables(of command: Command) -> [String] {
+        let ids: [UInt64] =
+            switch command {
+            case .truncateTable(let id): [id]
+            case .transaction(let transaction): transaction.truncations.map(\.tableID)
+            default: []
+            }
+        return ids.compactMap { id in catalog.withLock { $0.byID[id]?.name } }
     }
 
     private func apply(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)

@@ -81,6 +81,13 @@ struct SessionTable: Sendable, Equatable {
         return outcomes[position].target
     }
 
+    /// Whether a remembered write of a session is known to have taken effect in another table.
+    func hasWritten(session name: String, outside table: String) -> Bool {
+        let own = targets[table]
+        let outcomes = sessions[name.exact]?.outcomes ?? []
+        return outcomes.contains { $0.target != SessionTargets.unknown && $0.target != own }
+    }
+
     /// The highest sequence that took effect in a session, and the index of the session's last write; nil for a session
     /// that isn't remembered.
     func last(of name: String) -> (sequence: UInt64, index: UInt64)? {

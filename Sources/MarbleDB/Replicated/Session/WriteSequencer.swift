@@ -85,24 +85,22 @@ final class WriteSequencer: Sendable {
             return first.map { (catalog.byName[$0] ?? table) !== table } ?? true
         }
         guard isOther else { return nil }
-        let other = first == nil ? "a table that has since been dropped" : "another table"
+        let other =
+            first == nil ? "a table that has since been dropped or emptied" : "another table"
         return DatabaseError(
             .failedPrecondition,
             "the batch was not written to table \"\(name)\", because sequence \(sequence) of its session was used for \(other); use a new session name or sequence number"
         )
     }
 
-    /// Whether a session's highest sequence number is known to have taken effect in a table without this name.
-    func lastWrite(ofSession name: String, isOutside table: String) -> Bool {
-        sessions.withLock { sessions in
-            guard let last = sessions.last(of: name),
-                let number = sessions.target(session: name, sequence: last.sequence)
-            else { return false }
-            return sessions.targets[table] != number
-        }
+    func hasWritten(session name: String, outside table: String) -> Bool {
+        sessions.withLock { $0.hasWritten(session: name, outside: table) }
     }
 
     private func tableName(_ id: UInt64) -> String? { catalog.withLock { $0.byID[id]?.name } }
+
+    /// Keeps the batches that reload an emptied table from being taken for retries.
+    func forgetEmptiedTable(named name: String) { sessions.withLock { $0.targets.remove(name) } }
 
     /// Keeps a new table from being taken for a dropped one with its name.
     func forgetDroppedTables() {
