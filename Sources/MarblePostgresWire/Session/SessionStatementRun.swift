@@ -68,6 +68,7 @@ struct SessionStatementRun {
             of: texts.map { SQLTicket(sql: client.rewritten($0)) })
         for (count, position) in order.enumerated() {
             do { try await perform(part: texts[position]) } catch  where count > 0 {
+                block.noteEffectInRequest()
                 let done = order.prefix(count).map { texts[$0] }.joined(separator: "; ")
                 let cause = WireError(error)
                 throw WireError(

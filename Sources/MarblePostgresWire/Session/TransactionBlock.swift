@@ -21,7 +21,7 @@ final class TransactionBlock {
     private var formerSettings: SessionSettings?
     /// The portals up to this number precede the transaction.
     private var lastPortalNumber: Int = 0
-    /// Whether a transaction with an effect has ended during the current request.
+    /// Whether the current request has had an effect outside the open transaction.
     private var hasEffectInRequest: Bool = false
 
     init(_ client: ClientState) { self.client = client }
@@ -121,6 +121,8 @@ final class TransactionBlock {
         if state.status == .idle { try await end(commits: true) }
     }
 
+    func noteEffectInRequest() { hasEffectInRequest = true }
+
     /// Notes that the client has been sent `ReadyForQuery`, so a retry won't repeat what precedes it.
     func noteReady() { hasEffectInRequest = false }
 
@@ -140,7 +142,7 @@ final class TransactionBlock {
     private func withoutRetry(_ error: WireError) -> WireError {
         guard
             let effect = hasEffectInRequest
-                ? "an earlier transaction of the same request has taken effect"
+                ? "an earlier part of the same request has taken effect"
                 : transaction?.lastingEffect
         else { return error }
         let message =

@@ -107,6 +107,7 @@ struct ForeignKeyRun {
             for key in keys { try await add(key) }
         } catch var error as FlightError {
             let effect: String = "the table was defined, and may lack foreign keys"
+            objects.transaction?.noteLastingEffect(LastingEffects.definition)
             guard error.code != .unavailable, !error.invitesRetry else {
                 throw error.afterEffect(effect)
             }

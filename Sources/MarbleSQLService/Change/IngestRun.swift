@@ -95,9 +95,11 @@ package struct IngestRun: Sendable {
             guard let joined else {
                 // The driver's transaction is to see these rows, like those that the table was created with.
                 if isTemporary { break }
-                let rowCount = try await load(forward)
-                transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
-                return rowCount
+                // Even a stream that fails may have committed its first batches.
+                defer {
+                    transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
+                }
+                return try await load(forward)
             }
             return try await append(
                 messages, in: joined, mayCommitAlone: !isNamed && !joined.depends(on: ingest.table))

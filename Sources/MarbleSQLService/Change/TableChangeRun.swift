@@ -116,6 +116,7 @@ struct TableChangeRun: Sendable {
                 do {
                     try await host.apply(.rename(table: publication.name, to: creation.table))
                 } catch let error as FlightError {
+                    transaction?.noteLastingEffect(LastingEffects.definition)
                     throw error.afterEffect("table \"\(publication.name)\" was replaced")
                 }
             }

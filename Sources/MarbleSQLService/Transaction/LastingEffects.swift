@@ -3,7 +3,7 @@ struct LastingEffects: Sendable {
     static let definition: String = "CREATE, ALTER or DROP had already taken effect"
 
     static func ingestion(into table: String) -> String {
-        "an ingestion into table \"\(table)\" was already committed"
+        "an ingestion into table \"\(table)\" ran outside the transaction"
     }
 
     /// The effects of the latest transactions that the node has rolled back on its own. Their clients may not know that yet.

@@ -145,3 +145,18 @@ def test_a_cursor_reports_ddl_that_preceded_its_first_change(node, table):
             with pytest.raises(marbledb.Error) as raised:
                 db.commit()
             assert raised.value.reason == reason
+
+
+def test_transact_repeats_work_on_a_temporary_table(node, table):
+    attempts = []
+
+    def work(transaction):
+        attempts.append(transaction)
+        for statement in "create temp table scratch (id int)", UPDATE, "drop table scratch":
+            transaction.sql(statement.format(t=table))
+        if len(attempts) == 1:
+            disturb(node, table, "write")
+
+    with marbledb.connect(node.endpoint) as db:
+        db.transact(work)
+    assert sql(node, f"select n from {table}") == [(2,)]

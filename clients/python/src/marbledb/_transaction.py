@@ -3,7 +3,6 @@
 import os
 import warnings
 from collections.abc import Callable, Iterable, Sequence
-from itertools import islice
 from typing import Any, Literal, TypeVar
 
 import pyarrow as pa
@@ -47,9 +46,14 @@ def has_lasting_effect(statement: Statement) -> bool:
     """Whether it is DDL that a retry must not run again, judged by its text."""
     if statement.kind is not Kind.DEFINITION:
         return False
-    words = [each[0].lower() for each in islice(tokens(statement.text), 7)]
-    kind = words[3:4] if words[1:3] == ["or", "replace"] else words[1:2]
-    return words[0] != "create" or not (kind in (["temp"], ["temporary"]) or " if not exists" in " ".join(words))
+    words = [each[0].lower() for each in tokens(statement.text)]
+    if words[1:3] == ["or", "replace"] and words[3:4] in (["temp"], ["temporary"]):
+        # It lasts if the query reads the table that it replaces.
+        names = [each.strip('"') for each in words[5:]]
+        return bool(names) and names[0] in names[1:]
+    if words[0] == "drop":
+        return " if exists" not in " ".join(words[:5])
+    return words[1:2] not in (["temp"], ["temporary"]) and " if not exists" not in " ".join(words[:12])
 
 
 def after_definition(error: Error) -> Error:
@@ -84,6 +88,8 @@ class Transaction:
         #: Whether a definition has followed a change, and so may have committed it.
         self._may_have_committed: bool = False
         self._has_lasting_definition: bool = False
+        #: The last error that the node has returned for this transaction.
+        self._refusal: Error | None = None
 
     def sql(self, statement: str, params: Sequence[Any] | None = None) -> pa.Table:
         """Runs a statement in the transaction. A change returns its count in the column `rows`."""
@@ -102,8 +108,10 @@ class Transaction:
         return result
 
     def _forbids_retry(self, error: Error) -> bool:
-        """A node that has lost the transaction, or runs release 0.5.0 or earlier, doesn't report that itself."""
-        return self._has_lasting_definition or self._may_have_committed and isinstance(error, TransactionLostError)
+        """The node judges its own conflicts exactly. It can't judge a transaction that it has lost."""
+        if isinstance(error, TransactionLostError):
+            return self._has_lasting_definition or self._may_have_committed
+        return self._has_lasting_definition and error is not self._refusal
 
     def _request(self, kind: Kind, send: Callable[[Node, str], Result]) -> Result:
         """Calls `send` with the transaction's node and name, and records whether the transaction can still commit."""
@@ -112,6 +120,7 @@ class Transaction:
         try:
             result = send(self._node, self._name)
         except Error as error:
+            self._refusal = error
             if is_transient(error):
                 self._cluster.leave(self._node)
             if isinstance(error, OutcomeUnknownError | TransactionLostError):
@@ -158,6 +167,7 @@ class Transaction:
             self._node.probe()
             Statement("COMMIT", []).send(self._node, self._name, commits=True)
         except Error as error:
+            self._refusal = error
             if not is_transient(error):
                 raise
             self._cluster.leave(self._node)
