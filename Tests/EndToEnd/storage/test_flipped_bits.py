@@ -7,10 +7,10 @@ import struct
 
 import pyarrow as pa
 import pytest
-from rig.client import act, read_system
+from rig.client import read_system
 from rig.repair import eventually
 from rig.sql import REFUSED, begin, changes, sql
-from rig.table_files import wait_written
+from rig.table_files import compact
 
 pytestmark = pytest.mark.cluster(size=1)
 
@@ -24,6 +24,7 @@ READERS = {
     "upsert": "insert into {t} (id) values ({id}) on conflict do update set n = 1 returning payee",
     "delete": "delete from {t} where id = {id} returning payee",
 }
+QUICK = [("update", "auto"), ("copy by index", "none")]
 
 
 def payee(key):
@@ -37,8 +38,7 @@ def store(cluster, table, options="compression = 'none'"):
     sql(node, f"create table {table}_copy (payee varchar)")
     sql(node, f"create index {table}_code on {table} (code)")
     sql(node, f"insert into {table} select i, md5(i::varchar), i, 0 from range(0, {3 * ROW_COUNT}, 3) r(i)")
-    act(node, "compact", {"table": table})
-    wait_written(cluster)
+    compact(cluster, table, ROW_COUNT)
     (name,) = (each["file"] for each in read_system(node, "sstables").to_pylist() if each["table"] == table)
     return node.data_directory / "tables" / name
 
@@ -55,12 +55,18 @@ def damage(path, content, mask=1):
         flip(file, content, mask)
 
 
-@pytest.mark.parametrize("options", ["compression = 'none'", "add_columns = false"], ids=["plain", "encoded"])
-@pytest.mark.parametrize("reader", READERS)
-def test_a_statement_does_not_copy_a_damaged_value(cluster, table, reader, options):
+@pytest.mark.parametrize(
+    ("reader", "compression"),
+    [
+        pytest.param(reader, compression, marks=() if (reader, compression) in QUICK else pytest.mark.slow)
+        for reader in READERS
+        for compression in ("none", "auto")
+    ],
+)
+def test_a_statement_does_not_copy_a_damaged_value(cluster, table, reader, compression):
     node = cluster.nodes[0]
-    path = store(cluster, table, options)
-    keys = [3 * row for row in random.Random(reader + options).sample(range(ROW_COUNT), 100)]
+    path = store(cluster, table, f"compression = '{compression}'")
+    keys = [3 * row for row in random.Random(reader + compression).sample(range(ROW_COUNT), 100)]
     statement = READERS[reader].format(t=table, id=keys[0], ids=", ".join(map(str, keys)))
     transaction = begin(node)
     assert (payee(keys[0]),) in sql(node, statement, transaction=transaction)

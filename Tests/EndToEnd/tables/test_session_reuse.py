@@ -32,7 +32,7 @@ def put(node, table, session, *sequences):
 
 
 def numbers(node, table):
-    return [n for (n,) in sql(node, f"select n from {table} order by n")]
+    return sorted(n for (n,) in sql(node, f"select n from {table}"))
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 8))])
