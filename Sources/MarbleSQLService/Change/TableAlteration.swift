@@ -82,8 +82,9 @@ struct TableAlteration {
             )
         }
         field.sqlDefault = nil
-        if let expression {
-            let step = "ALTER TABLE \(StatementTree.target) ALTER \(field.name.sqlName)"
+        if let expression, let position = table.schema.index(of: field.name) {
+            let name = HiddenNames.columnNames(of: table.schema)[position]
+            let step = "ALTER TABLE \(StatementTree.target) ALTER \(name.sqlName)"
             field.sqlDefault = try await storedDefault(after: ["\(step) SET DEFAULT \(expression)"])
             try sql.host.access.requireSequences(of: [field], after: table.schema)
         }

@@ -24,6 +24,8 @@ package struct HiddenNames {
         "struct_extract", "array_extract", "union_extract",
     ]
 
+    private static let fieldRemedy: String = "read such a field as to_json(column)->>'name'"
+
     /// Nil if the table has no such names.
     package init?(in schema: ArrowSchema, table: String) {
         self.table = table
@@ -90,10 +92,30 @@ package struct HiddenNames {
                         || mayBeField(at: position, of: tokens, hidden, among: names)
                 else { continue }
                 return
-                    "SQL can't distinguish the struct fields \"\(hidden.found)\" and \"\(name)\" in table \"\(table)\", and would resolve \(name) to \"\(hidden.found)\"; select the field by its position, with struct_extract_at"
+                    "SQL can't distinguish the struct fields \"\(hidden.found)\" and \"\(name)\" in table \"\(table)\", and would resolve \(name) to \"\(hidden.found)\"; \(Self.fieldRemedy)"
             }
         }
-        return nil
+        let expanded = fields.values.joined().filter { mayExpand($0, tokens, among: names) }
+        return expanded.map(\.found).min().map {
+            "SQL can't expand a struct in table \"\(table)\", because another field differs from \"\($0)\" only in case, and would get its value; \(Self.fieldRemedy)"
+        }
+    }
+
+    /// Whether a text selects a struct's fields by a star or by their positions, which DuckDB turns into their names.
+    private func mayExpand(_ hidden: Hidden, _ tokens: SQLTokens, among names: Set<[UInt8]>) -> Bool
+    {
+        guard names.contains(hidden.path[0]) else { return false }
+        if names.contains("struct_extract_at".sqlKey) { return true }
+        let positions = tokens.tokens.indices
+        let unnests = positions.filter { tokens.isWord($0, "UNNEST") }
+        let stars = positions.filter { tokens.isSymbol($0, ".") && tokens.isSymbol($0 + 1, "*") }
+        let operands =
+            unnests.map { tokens.dottedName(at: $0 + 2)?.0.last }
+            + stars.map { tokens.name($0 - 1) }
+        if operands.contains(where: { $0?.sqlKey == hidden.path.last }) { return true }
+        // A nested struct takes two steps, or a recursive one.
+        let isRecursive = names.contains("recursive".sqlKey) || names.contains("max_depth".sqlKey)
+        return hidden.path.count > 1 && !unnests.isEmpty && (operands.count > 1 || isRecursive)
     }
 
     /// False for an identifier that is an alias, or one of the table's columns.

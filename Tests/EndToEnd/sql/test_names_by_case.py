@@ -27,6 +27,9 @@ alter table {t} alter "second" type bigint using "second" * 2
 alter table {t} alter n type bigint using "second"
 create index {t}_i on {t} ("first", "second")
 select k."right" from {t}
+select k.* from {t}
+select unnest(k) from {t}
+select struct_extract_at(k, 2) from {t}
 select k['right'] from {t}
 select struct_extract(k, 'right') from {t}
 select "right" from (select unnest(k) from {t})
@@ -68,7 +71,7 @@ create index {t}_i on {t} ("second")
 create materialized view {t}_v as select id, "first" as x from {t}; from {t}_v
 select k."left" from {t}
 select k from {t}
-select struct_extract_at(k, 2) as "right" from {t}
+select to_json(k)->>'right' as "right" from {t}
 """.strip().splitlines()
 OTHERS = """
 select "second" from {t}
@@ -164,6 +167,7 @@ def test_no_statement_acts_on_the_other_name(cluster, table):
     assert failures(cluster.nodes[0], table, ["id"], CONFUSABLE) == ""
 
 
+@pytest.mark.slow
 def test_statements_that_can_distinguish_the_names_succeed(cluster, table):
     assert failures(cluster.nodes[0], table, ["id"], SUPPORTED, may_refuse=False) == ""
 
