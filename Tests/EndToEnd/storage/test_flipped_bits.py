@@ -118,7 +118,8 @@ def test_replicas_journals_and_views_keep_the_written_value(make_cluster, change
     eventually(lambda: sql(node, change.format(t="t")), "the change succeeds")
     eventually(lambda: sql(node, "refresh materialized view v"), "the view is refreshed")
     for each in cluster.nodes:
-        rows = eventually(lambda each=each: sql(each, "select payee from t"), "the table is read")
+        eventually(lambda each=each: sql(each, "select payee from t"), "the table is read")
+        rows = sql(each, "select payee from t")
         assert {value for (value,) in rows} <= written
         assert sql(each, "select payee from v") == rows
         assert set(changes(each, "t")["payee"].drop_null().to_pylist()) <= written
