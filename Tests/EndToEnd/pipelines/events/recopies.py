@@ -12,8 +12,13 @@ def recopy_source(pipeline, _):
     if tables := _followed_tables(pipeline):
         has_expired = any(each.rows != each.live_rows(pipeline.now) for each in tables)
         pipeline.record.reach("recopy after expiry" if has_expired else "recopy")
-        pipeline.postgres_source.start("--recopy")
-        pipeline.postgres_source.catch_up()
+        source = pipeline.postgres_source
+        has_backlog = not source.command
+        source.start("--recopy")
+        source.catch_up()
+        if has_backlog and "the sinks lack" in source.command.output():
+            for table in tables:
+                table.omitted |= {each.row["id"] for each in table.changes if table.is_due(each.row["taken"], pipeline.now)}
 
 
 def swap_table(pipeline, random):
@@ -27,6 +32,8 @@ def swap_table(pipeline, random):
     renames = [f"alter table {name} rename to {name}_old{random.randrange(10**6)}", f"alter table {name}_new rename to {name}"]
     is_atomic = random.random() < 0.4
     pipeline.record.reach("swap in one step" if is_atomic else "swap in two steps")
+    if not is_atomic:
+        pipeline.disrupt(table, "rename")
     for statement in ["; ".join(renames)] if is_atomic else renames:
         source.catch_up()
         source.run_upstream(statement)

@@ -145,8 +145,10 @@ class AppendingKafkaSink(KafkaSink):
 
     def verify(self):
         found = self._comparable(from_json(each.value()) for each in self.kafka.consume(self.topic))
-        expected = subtract(self._comparable(self.pipeline.oracle.history(self.relation)), self._before_copy)
-        problem = difference(found, expected, optional=self._before_copy)
+        history = self._comparable(self.pipeline.oracle.history(self.relation))
+        omitted = set().union(*(table.omitted for table in self.relation.tables))
+        required = [row for row in subtract(history, self._before_copy) if row.get("id") not in omitted]
+        problem = difference(found, required, optional=subtract(history, required))
         require(not problem, f"{self.label} {problem}")
 
     def _recopy(self):

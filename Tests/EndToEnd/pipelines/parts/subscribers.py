@@ -27,7 +27,8 @@ class Subscriber(Consumer):
         try:
             self._poll()
         except psycopg.Error as error:
-            may_reload = "migration" in self.disruptions or not self.relation.keeps_changes
+            is_renamed = "rename" in self.disruptions and self.relation.kind == "table"
+            may_reload = is_renamed or "migration" in self.disruptions or not self.relation.keeps_changes
             require(may_reload and error.sqlstate in _MUST_RELOAD, f"{self.label} cannot resume: {error}")
             self.pipeline.record.log(f"{self.name} reloads after: {error}")
             self._index = None
