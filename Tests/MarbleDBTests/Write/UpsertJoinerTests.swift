@@ -109,8 +109,8 @@ import Testing
             #expect(joined.tables.map(\.changedIndex) == single.tables.map(\.changedIndex))
         }
         #expect(joined.stateHash() == single.stateHash())
-        #expect(joined.lastWrite(ofSession: "s")! == single.lastWrite(ofSession: "s")!)
         for name in ["t", "u"] {
+            #expect(joined.lastWrite(ofSession: name)! == single.lastWrite(ofSession: name)!)
             for index: RaftIndex in [2, 77, 78, 301] {
                 #expect(
                     try Self.changes(joined, name, after: index)
