@@ -138,6 +138,7 @@ def test_a_table_of_three_million_rows_is_written_as_one_batch(make_cluster, tab
         assert read(node, table).combine_chunks().equals(data.combine_chunks())
 
 
+@pytest.mark.quick_cases("*keyed*")
 @pytest.mark.parametrize("key", [[], ["id"]], ids=["append-only", "keyed"])
 def test_a_large_batch_is_seen_whole_or_not_at_all(in_parts, table, key):
     cluster, size = in_parts

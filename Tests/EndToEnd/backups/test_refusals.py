@@ -49,6 +49,7 @@ def expect_refusal(process, message):
     assert "retrying" not in process.output()
 
 
+@pytest.mark.quick_cases("*-1", "no TLS-2")
 @pytest.mark.parametrize("endpoint_count", [1, 2])
 @pytest.mark.parametrize("fault", ["missing CA", "wrong CA", "wrong key", "no TLS", "needless TLS", "wrong token"])
 def test_settings_that_cannot_work_stop_a_command_at_its_start(

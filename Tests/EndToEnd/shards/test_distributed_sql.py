@@ -542,6 +542,7 @@ def test_a_table_is_partitioned_while_a_stream_writes_to_it(cluster, node, table
     assert len(flight_of(node, f"select * from {table}", endpoints=64).endpoints) > 1
 
 
+@pytest.mark.quick_cases("*primary key*")
 @pytest.mark.parametrize(("columns", "key"), [(COLUMNS, "id"), (COLUMNS.replace(" primary key", ""), "*")])
 def test_the_action_partitions_a_table_once(cluster, node, table, columns, key):
     sql(node, f"create table {table} {columns}")

@@ -243,6 +243,7 @@ def test_a_part_of_the_key_keeps_its_rows_in_one_shard_and_a_lookup_scans_only_t
     assert read(node, table, where="at = 3")["sensor"].to_pylist() == sensors
 
 
+@pytest.mark.quick_cases("string", "float32", "uint64")
 @pytest.mark.parametrize(
     ("kind", "values"),
     [

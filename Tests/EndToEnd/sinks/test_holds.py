@@ -161,6 +161,7 @@ def test_every_node_has_the_old_rows_of_a_distributed_table(distributed_cluster)
         copies[0].changes(nodes[1])
 
 
+@pytest.mark.quick_cases("partitioned*", "with*")
 @pytest.mark.parametrize("clauses", ["", "with (refresh = 'full')", "partitioned by (*)"])
 def test_a_hold_follows_rebuilds_and_replacements_of_a_view(cluster, table, clauses):
     (node,), view = cluster.nodes, f"{table}_view"

@@ -177,7 +177,7 @@ CHANGES = {
 }  # fmt: skip
 
 
-@pytest.mark.quick_cases("postgres-*", "kafka-added_column", "iceberg-changes-replacement")
+@pytest.mark.quick_cases("postgres-*", "kafka-added_column")
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_running_sink_follows_a_change_of_the_definition(pipe, change):
     definition, steps = CHANGES[change]
@@ -202,7 +202,7 @@ def test_a_stopped_sink_catches_up_with_it_after_a_restart(pipe, make_cluster, c
     pipe.once()
 
 
-@pytest.mark.quick_cases("postgres", "iceberg-changes")
+@pytest.mark.quick_cases("postgres")
 def test_only_a_log_ignores_expiry(pipe):
     pipe.sql("create table $t (id int primary key, day date)", "insert into $t values (1, '2001-01-01'), (2, null)")
     sink = pipe.start()
@@ -224,7 +224,7 @@ def test_a_duplicate_key_stops_the_sink(pipe):
     assert pipe.destination.rows() == [{"id": 1, "n": 1}]
 
 
-@pytest.mark.quick_cases("postgres", "iceberg-changes")
+@pytest.mark.quick_cases("postgres")
 def test_a_sink_stops_beyond_the_limit(pipe):
     pipe.sql(*ACCOUNTS, "alter table $t set (keep_changes = '1 day', keep_changes_bytes = '1 kB')")
     pipe.once()

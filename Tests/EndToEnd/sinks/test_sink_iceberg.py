@@ -107,6 +107,7 @@ def test_an_archive_keeps_expired_rows_and_a_new_copy_repeats_none(deliver, db, 
     assert sorted(lake.load(table).scan().to_arrow()["id"].to_pylist()) == [1, 2, 3, 3, 4]
 
 
+@pytest.mark.quick_cases("files-primary key")
 @pytest.mark.parametrize("key", ["primary key", ""])
 def test_an_archive_continues_after_a_column_is_added_with_a_default(deliver, lake, table, key):
     deliver(f"create table $t (id int {key})", "insert into $t values (1)")
@@ -253,6 +254,7 @@ def test_a_new_copy_replaces_only_an_unusable_hold(deliver, lake, table):
     assert values(lake, table) == [(1,), (2,), (3,)]
 
 
+@pytest.mark.quick_cases("files-append")
 @pytest.mark.parametrize("mode", ["append", "upsert"])
 def test_an_existing_target_keeps_its_partitioning_and_columns(deliver, lake, table, mode):
     with create(lake, table, note=pa.string(), taken=pa.timestamp("us"), id=pa.int64()).update_spec() as update:
@@ -362,6 +364,7 @@ def test_an_unsuitable_target_is_refused(deliver, lake, table):
         deliver(mode="upsert")
 
 
+@pytest.mark.quick_cases("files-append")
 @pytest.mark.parametrize("mode", ["append", "changes"])
 def test_a_new_sink_repeats_a_removed_sinks_rows_only_on_request(deliver, db, lake, table, mode):
     deliver("create table $t as select 1 as id", mode=mode)

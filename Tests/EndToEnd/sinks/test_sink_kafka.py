@@ -45,6 +45,7 @@ VALUES = {
 }
 
 
+@pytest.mark.quick_cases("upsert-json", "debezium-avro")
 @FORMS
 @pytest.mark.parametrize("envelope", ["upsert", "debezium"])
 def test_every_type_is_read_back(out, form, envelope):
@@ -103,6 +104,7 @@ def test_keys_go_to_the_partitions_that_java_chooses(out):
     assert [murmur2(each.key()) % 2**31 % 3 - each.partition() for each in out.kafka.consume(out.topic)] == [0] * 100
 
 
+@pytest.mark.quick_cases("json")
 @FORMS
 def test_debezium_events_have_both_rows(out, form):
     out.sql(*KEYED)

@@ -225,6 +225,7 @@ def test_names_stay_text(mirror):
     assert "63 bytes" in mirror.once("--target", "x" * 64, code=1)
 
 
+@pytest.mark.quick_cases("drop table*", "delete*", "*drop v")
 @pytest.mark.parametrize(
     "damage",
     [

@@ -231,6 +231,7 @@ def test_every_node_serves_the_stream_of_a_distributed_table(distributed_cluster
     check_random_changes(distributed_cluster.nodes, table, len(key) + has_views, key, layout, has_views)
 
 
+@pytest.mark.quick_cases("given key")
 @pytest.mark.parametrize("ticket", [{}, {"key": ["id"]}], ids=["no key", "given key"])
 def test_a_large_commit_is_netted_and_divided(node, table, ticket):
     rows = "select range as id, repeat('x', 2000) || ({}) as text from range({}, {})"
@@ -258,6 +259,7 @@ def test_a_view_with_one_row_has_the_empty_key(node, table):
     assert (copy.follow(), copy.key) == ({"update": 1}, [])
 
 
+@pytest.mark.quick_cases("null")
 @pytest.mark.parametrize("value", ["7", "null"])
 def test_a_duplicate_key_ends_the_stream(node, table, value):
     def refused():

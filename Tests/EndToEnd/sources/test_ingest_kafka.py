@@ -55,6 +55,7 @@ def test_rows_that_the_table_refuses_do_not_block_the_source(pipe):
     pipe.assert_rejected(*bad[:2], (b"?", "JSON"), bad[2])
 
 
+@pytest.mark.quick_cases("partitioned*")
 @pytest.mark.parametrize("suffix", ["", "partitioned by (id)"])
 def test_upserts_and_tombstones_keep_the_order_of_each_key(pipe, suffix):
     pipe.sql(f"create table $t (id int primary key, v int, d int default 5) {suffix}")

@@ -331,6 +331,7 @@ CHOSEN_TIMES = [
 ]
 
 
+@pytest.mark.quick_cases("times0-False", "times1-True")
 @pytest.mark.parametrize("is_avro", [False, True])
 @pytest.mark.parametrize("times", [TIMES, CHOSEN_TIMES])
 def test_all_of_debeziums_time_types_arrive(pipe, registry, times, is_avro):

@@ -29,6 +29,7 @@ def columns(pipeline, table):
     return [name for (name,) in pipeline.upstream(query.format(table))]
 
 
+@pytest.mark.quick_cases("down")
 @pytest.mark.parametrize("timing", ["down", "one transaction", pytest.param("running", marks=pytest.mark.slow)])
 def test_columns_and_keys_are_followed_with_writes_between_the_migrations(pipeline, timing):
     definition = "create table {0} (id int primary key, v varchar(9), n numeric(9, 2), w text); insert into {0} select i, 'v' || i, i, 'w' || i from generate_series(1, 9) i"

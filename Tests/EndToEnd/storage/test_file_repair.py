@@ -92,6 +92,7 @@ DAMAGE = {
 }
 
 
+@pytest.mark.quick_cases("replay")
 @pytest.mark.parametrize("finder", [pytest.param("start", marks=pytest.mark.slow), "replay", "compaction"])
 def test_a_newer_snapshot_replaces_files_that_no_peer_has(make_cluster, finder):
     cluster = make_cluster(flags=FLAGS)

@@ -44,14 +44,14 @@ def check_held_changes(node, expected):
         assert found == expected["state"][f"changes of {sink}"], sink
 
 
-def check_views(node, recorded):
+def check_views(node, recorded, views=stored.VIEWS):
     """Each view equals its recorded rows, or otherwise its query."""
     with wire_session(node) as session:
-        for view, definition in stored.VIEWS.items():
+        for view in views:
             if view not in stored.PLAIN_VIEWS:
                 records(node, f"refresh materialized view {view}")
             found = rows(node, f"from {view}")
-            assert found == (recorded[view] if view in recorded else rows(node, definition)), view
+            assert found == (recorded[view] if view in recorded else rows(node, stored.VIEWS[view])), view
             if view in stored.WIRE_VIEWS:
                 assert lines(session.execute(as_text(f"select * from {view}"))) == found, view
 
@@ -124,11 +124,14 @@ def start_nodes(make_cluster, released):
     return cluster.start()
 
 
-def test_the_nodes_open_whole(make_cluster, released, expected):
+@pytest.mark.parametrize(
+    "views", [["running", "tailed", "followed"], pytest.param(stored.VIEWS, marks=pytest.mark.slow)], ids=["some", "all"]
+)
+def test_the_nodes_open_whole(make_cluster, released, expected, views):
     first, *_, last = start_nodes(make_cluster, released).nodes
     check_state(first, expected)
     check_held_changes(first, expected)
-    check_views(last, expected["views"])
+    check_views(last, expected["views"], views)
 
 
 @pytest.mark.parametrize("origin", ["backup", *(pytest.param(x, marks=pytest.mark.slow) for x in ("nodes", "new backup"))])

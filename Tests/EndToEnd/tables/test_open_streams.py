@@ -60,6 +60,7 @@ def quick_on(*quick):
     return pytest.mark.parametrize("target", targets, indirect=True)
 
 
+@pytest.mark.quick_cases("leader-upsert", "forwarded-merge", "partitioned-upsert")
 @pytest.mark.parametrize("operation", ["upsert", "merge"])
 @quick_on(*TARGETS)
 def test_omitted_columns_get_their_current_defaults(target, operation):

@@ -70,6 +70,7 @@ def replace(node, table, rows):
     return sql(node, f"insert or replace into {table} values {str(rows)[1:-1].replace('None', 'null')}")[0][0]
 
 
+@pytest.mark.quick_cases("single-ordinary-*", "single-partitioned-put")
 @pytest.mark.parametrize("send", [put, merge, write_tables, write_in_transaction, ingest, replace])
 def test_the_last_row_with_the_highest_version_wins(node, t, send):
     chance, model = random.Random(1), {}

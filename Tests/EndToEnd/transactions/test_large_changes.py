@@ -453,6 +453,7 @@ def replayed(feed, is_keyed):
     return sorted((row for rows in copy.values() for row in rows), key=repr)
 
 
+@pytest.mark.quick_cases("in memory-keyed-*", "kept-unkeyed-*")
 @on(ONE_KEYED, ONE_UNKEYED, others=KEYED + UNKEYED)
 @pytest.mark.parametrize("options", ["", KEEP_CHANGES], ids=["in memory", "kept"])
 def test_a_feed_delivers_the_commit_under_one_index(make_twins, options):

@@ -101,6 +101,7 @@ def restart(node, *connections):
         wait_for_node(each)
 
 
+@pytest.mark.quick_cases("open-*", "token-use*")
 @pytest.mark.parametrize(
     "setup",
     ["create temp table {t} (id int)", "create temp view v as select 1", "set TimeZone = 'Japan'", "use {t}_schema"],
@@ -121,6 +122,7 @@ def test_statements_fail_after_a_session_was_lost_with_its_connection(site, tabl
     assert sql(node, f"from {table}") == [(1,)]
 
 
+@pytest.mark.quick_cases("open-*", "token-statements0")
 @pytest.mark.parametrize(
     "statements",
     [

@@ -57,6 +57,7 @@ def notices(db, statement):
 # Retention
 
 
+@pytest.mark.quick_cases("ordinary")
 @each_layout
 def test_expiry_reaches_readers_and_subscribers_but_not_frozen_readers(db, layout):
     db.create("v", DAILY, f"{layout} {FROZEN}")
@@ -147,6 +148,7 @@ def test_one_fast_clock_prunes_no_open_group(make_cluster):
 # Recomputation
 
 
+@pytest.mark.quick_cases("partitioned")
 @each_layout
 def test_a_range_is_recomputed_in_one_commit_with_only_its_changes(db, layout):
     db.create("v", DAILY, f"{layout} {FROZEN}")
@@ -165,6 +167,7 @@ def test_a_range_is_recomputed_in_one_commit_with_only_its_changes(db, layout):
     assert [each["builds"] for each in db.statuses()] == [1, 1]
 
 
+@pytest.mark.quick_cases("stages", "on a view")
 @pytest.mark.parametrize(
     "query",
     [
@@ -195,6 +198,7 @@ def test_a_recomputation_reads_only_its_range(db):
     assert db.status()["rows_examined"] < 300_000
 
 
+@pytest.mark.quick_cases("copied")
 @pytest.mark.parametrize("source", ["t", "copied"])
 def test_a_range_with_expired_rows_is_refused(db, source):
     db.create("copied", "from t")

@@ -60,13 +60,14 @@ def follow(db, *changes, examined_max=math.inf):
                 assert after["rows_examined"] <= examined_max, (change, query)
 
 
-def test_statistics_and_estimates_read_only_the_changes(db):
-    db.run(insert(0, 20_000))
+@pytest.mark.parametrize("count", [6000, pytest.param(20_000, marks=pytest.mark.slow)])
+def test_statistics_and_estimates_read_only_the_changes(db, count):
+    db.run(insert(0, count))
     create(db, [*STATISTICS, "fsum(x)", "stddev(id) filter (y > 3)", "sum(x::float)", "variance(distinct y)"])
     estimates = ["(x)", "(y)", "(id::varchar) filter (y = 1)", "(id) filter (y = 99)"]
     create(db, [f"approx_count_distinct{each}" for each in estimates], "estimates")
     assert "recomputes" not in str(db.sql("explain refresh materialized view v"))
-    changes = insert(20_000, 20_005), "update t set x = x + 1 where id < 5", "delete from t where id < 9"
+    changes = insert(count, count + 5), "update t set x = x + 1 where id < 5", "delete from t where id < 9"
     follow(db, *changes, examined_max=1000)
     follow(db, "delete from t where id % 3 > 0", "delete from t where id > 100", "delete from t where id >= 0")
 

@@ -69,6 +69,7 @@ def test_views_at_different_positions_read_appends_from_files_and_memory(db, cou
     check_incremental(db)
 
 
+@pytest.mark.quick_cases("delete*", "insert*", "*add column*", "*keep_changes*")
 @pytest.mark.parametrize(
     "change",
     [

@@ -57,7 +57,7 @@ def test_a_view_follows_swapped_names_with_changes_pending(db, clauses):
     db.check()
 
 
-@pytest.mark.quick_cases("int-bigint*", "decimal*")
+@pytest.mark.quick_cases("int-bigint*")
 @pytest.mark.parametrize(
     ("old", "new", "small", "large"),
     [
@@ -93,6 +93,7 @@ def test_keys_of_tables_and_joins_are_widened(db, layout):
     assert ["name"] in db.indexes("v") and db.indexes("c") == [["p"]]
 
 
+@pytest.mark.quick_cases("incremental")
 @each_refresh
 def test_a_struct_gains_a_field(db, clauses):
     db.run("create table t as select {a: 1} as s, timestamp '2020-01-01' as taken")
@@ -105,6 +106,7 @@ def test_a_struct_gains_a_field(db, clauses):
     assert db.sql("select s from daily") == [({"a": 1, "b": None},)]
 
 
+@pytest.mark.quick_cases("incremental")
 @each_refresh
 def test_unused_columns_change_freely(db, clauses):
     db.fill()
@@ -124,6 +126,7 @@ def test_unused_columns_change_freely(db, clauses):
         check_shown(db)
 
 
+@pytest.mark.quick_cases("from t", "select t from t", "*natural*", "*columns*")
 @pytest.mark.parametrize(
     "query",
     [
@@ -189,6 +192,7 @@ def next_changes(stream, count):
     return rows
 
 
+@pytest.mark.quick_cases("with*")
 @pytest.mark.parametrize("clauses", ["", "with (keep_changes = '1 hour')"])
 def test_subscriptions_indexes_and_readers_survive_a_compatible_replacement(db, clauses):
     db.fill(3)
@@ -220,6 +224,7 @@ def test_a_keyed_subscription_ends_if_its_view_loses_its_key(db):
     db.check()
 
 
+@pytest.mark.quick_cases("full")
 @each_refresh
 def test_an_ordinary_view_is_replaced_unless_it_reads_a_further_table(db, clauses):
     db.fill()
@@ -242,6 +247,7 @@ def test_a_script_creates_its_index_again_after_each_replacement(db):
     assert db.indexes("v") == [["k"]]
 
 
+@pytest.mark.quick_cases("incremental")
 @each_refresh
 def test_a_column_never_takes_the_values_of_another(db, clauses):
     db.run("create table t as select 1 as a, 2 as b, {x: 3} as s", "create view plain as select a, b from t")
@@ -304,6 +310,7 @@ def test_options_are_set_and_reset(db):
     db.run(f"{alter} reset (retention)")
 
 
+@pytest.mark.slow
 def test_other_nodes_finish_after_the_leader_dies(make_cluster):
     cluster = make_cluster(size=3)
     leader = cluster.leader()

@@ -22,7 +22,7 @@ def positions(db):
     return {each["position"] for each in db.statuses()}
 
 
-@pytest.mark.quick_cases("one-group", "slower-sources")
+@pytest.mark.quick_cases("slower-sources")
 @pytest.mark.parametrize(
     ("first", "second", "last"),
     [(OFTEN, OFTEN, OFTEN), (FULL, f"partitioned by (*) {RARELY}", OFTEN), (OFTEN, OFTEN, RARELY)],

@@ -463,6 +463,7 @@ def slow_except(names, common):
     return [pytest.param(name, marks=() if name in common else pytest.mark.slow) for name in names]
 
 
+@pytest.mark.quick_cases("level")
 @pytest.mark.parametrize("kind", slow_except(SQL_VALUES, ["level", "hugeint"]))
 def test_a_view_keeps_a_sql_type(db, kind):
     db.run("create type level as enum ('low', 'high')", f"create table t (id int primary key, x {kind})")
@@ -470,6 +471,7 @@ def test_a_view_keeps_a_sql_type(db, kind):
     check_column(db, lambda n: db.run(f"insert into t values ({n}, null), ({n + 1}, '{a}'), ({n + 3}, '{b}')"))
 
 
+@pytest.mark.quick_cases("dictionary")
 @pytest.mark.parametrize("kind", slow_except(ARROW_COLUMNS, COMMON_COLUMNS))
 def test_a_view_reads_an_arrow_type(db, kind):
     column = ARROW_COLUMNS[kind]
@@ -503,6 +505,7 @@ def expire(db):
     db.wait_count("t where id >= 20", 0)
 
 
+@pytest.mark.quick_cases("journal-keyed")
 @each_source("keyed")
 @pytest.mark.parametrize("options", ["", "with (keep_changes = '1 hour')"], ids=["memory", "journal"])
 def test_a_view_follows_expiry_and_subscribers_see_only_the_cutoff(db, key, clauses, options):

@@ -36,6 +36,7 @@ def begin(db):
     return db.sql("begin")[0][0]
 
 
+@pytest.mark.quick_cases("select count(*) from V", "*query_table*", "create view*", "update*")
 @pytest.mark.parametrize(
     "script",
     [
