@@ -85,7 +85,8 @@ import Testing
         // A leader that remembers the error marks the write as a retry of a refused one.
         let retry = try LoggedDatabase(damaged).payload(
             DatabaseFixtures.batch([Row(id: 5)]), appMetadata: options)
-        try log.commit(retry)
+        // The intact replica refuses it too, because the number was used for the dropped table.
+        try log.apply(retry)
         #expect(try catchUp() == [.tableDamaged])
         #expect(try LoggedDatabase.rows(damaged) == log.rows())
     }
