@@ -33,6 +33,15 @@ import Testing
         #expect(try table.rows.map(\.id) == [3])
     }
 
+    @Test func `a table that was filled under another name is examined at once`() throws {
+        let table = try TimedTable(options: ["retention": "1 day", "retention_column": "at"])
+        var planner = UpkeepPlanner(table.database)
+        #expect(try run(&planner, table, 90_000..<90_001) == [])
+        try table.write(TimedTable.ascending(0..<3))
+        try table.log.commit(table.database.commands.renameTableCommand(name: "t", to: "u"))
+        #expect(try run(&planner, table, 90_001..<90_002) == [90_001])
+    }
+
     @Test func `a shorter period takes effect at once, and its rows are counted beforehand`() throws
     {
         let table = try TimedTable(options: ["retention": "30 days", "retention_column": "at"])

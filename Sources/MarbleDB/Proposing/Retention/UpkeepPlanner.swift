@@ -6,6 +6,8 @@ package import NIOCore
 package struct UpkeepPlanner: Sendable {
     /// The last time that a table was examined for expired rows.
     private struct Check {
+        /// A staging table may have been empty then, so it is examined again under its published name.
+        var name: String
         var retention: TableOptions.Retention
         var uptime: Duration
     }
@@ -117,7 +119,7 @@ package struct UpkeepPlanner: Sendable {
                 let expiry = retention.expiry(at: time, in: table.schema)
             else { continue }
             if let check = earlier[table.writeID], check.retention == retention,
-                uptime - check.uptime < retention.expiryInterval
+                check.name == table.name, uptime - check.uptime < retention.expiryInterval
             {
                 checks[table.writeID] = check
                 continue
@@ -130,7 +132,7 @@ package struct UpkeepPlanner: Sendable {
                 case let due = retention.expiry(at: delayed, in: table.schema) ?? expiry,
                 let hasExpiredRows = try? rows.contains(due)
             else { continue }
-            checks[table.writeID] = Check(retention: retention, uptime: uptime)
+            checks[table.writeID] = Check(name: table.name, retention: retention, uptime: uptime)
             newEarlyExpiries += early.filter { !earlyExpiries.contains($0) }
             earlyExpiries.formUnion(early)
             if hasExpiredRows, !isArchived {
