@@ -281,11 +281,14 @@ extension ArrowGather {
             byteCount += rows.rowByteCount
             next.append(step)
         }
+        var read: [ChunkRows] = []
         let scattered = try ScatteredRows(found: next, columns: columns) { place in
             let rows: ChunkRows = chunk(place)
-            if rows.stored != nil { lookups?.note(values: columns, of: rows) }
+            if rows.stored != nil { read.append(rows) }
             return rows
         }
+        // A lookup that has failed has copied nothing, so its damage must not fail the whole database.
+        for rows in read { lookups?.note(values: columns, of: rows) }
         let numbers: [Int] = try scattered.sources.map { try addSource($0) }
         return scattered.steps.map { ScanStep(chunk: numbers[$0.chunk], rows: $0.rows) }[...]
     }

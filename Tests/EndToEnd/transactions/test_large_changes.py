@@ -517,7 +517,7 @@ def test_a_journal_whose_old_rows_are_lost_fails_instead_of_waiting(make_cluster
     with path.open("r+b") as file:
         file.seek(path.stat().st_size // 2)
         file.write(b"y")
-    # A lookup skips the checksums that the process has just compared.
+    # After a restart, a lookup verifies the whole column, and not only the blocks of its rows.
     restart(cluster)
     start = last_index(t.node)
     t.run("delete from $t where id < 100")
