@@ -350,6 +350,7 @@ def test_marble_bench_commits_seeded_incompressible_values(single, arguments, pa
     assert len(pa.compress(distinct, "zstd")) >= len(distinct)
 
 
+@pytest.mark.quick_cases("`send`", "Pipeline*")
 @needs_gcc
 @pytest.mark.parametrize("side", ["`send`", "Pipeline on the loop, TLS", runner.reference.TASKS, runner.reference.BARE])
 def test_the_nodes_of_the_reference_benchmark_exchange_messages(side):

@@ -130,7 +130,8 @@ def test_a_file_leaves_no_objects(run, make_engine):
 
 
 def test_all_files_share_their_nodes():
-    command = [sys.executable, "-m", "pytest", "--setup-plan", "-p", "no:cacheprovider", "views", "-m", "sql_file"]
+    files = ["views/names.test", "views/rollups.test"]
+    command = [sys.executable, "-m", "pytest", "--setup-plan", "-p", "no:cacheprovider", *files, "-m", "sql_file"]
     plan = subprocess.check_output(command, cwd=ROOT / "Tests/EndToEnd", text=True)
     assert plan.count("::test_file[single]") > 1
     assert plan.count("SETUP    S sql_file_nodes") == 1

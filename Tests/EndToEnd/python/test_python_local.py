@@ -148,6 +148,7 @@ def test_a_missing_server_is_named(monkeypatch):
         marbledb.local()
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("is_temporary", [False, True])
 def test_a_killed_node_is_reported_and_can_be_started_again(temporary, is_temporary):
     path = None if is_temporary else temporary

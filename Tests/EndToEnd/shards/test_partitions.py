@@ -877,6 +877,7 @@ def test_a_cluster_is_recovered_from_one_of_three_disks(make_cluster):
     assert_batches(cluster.nodes, fill(cluster.nodes[1], count, 5))
 
 
+@pytest.mark.slow
 def test_a_single_node_rewrites_shard_snapshots_that_are_corrupt_or_missing(make_cluster):
     cluster = start(make_cluster, size=1)
     node = cluster.nodes[0]

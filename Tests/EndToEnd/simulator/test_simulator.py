@@ -6,6 +6,7 @@ import pytest
 from rig.processes import binary
 
 
+@pytest.mark.quick_cases("*--workload")
 @pytest.mark.parametrize("mode", ["--workload", "--shards --distributed"])
 @pytest.mark.parametrize(("seeds", "steps"), [("2", "3000"), pytest.param("3", "8000", marks=pytest.mark.slow)])
 def test_seeds_replay_exactly_in_another_process(mode, seeds, steps):

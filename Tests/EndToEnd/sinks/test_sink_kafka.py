@@ -234,6 +234,7 @@ def test_a_new_copy_leaves_no_stale_keys(out):
     assert out.is_equal()
 
 
+@pytest.mark.quick_cases("options0")
 @pytest.mark.parametrize("options", [[], ["--envelope", "append", "--key", "id"]])
 def test_appends_pass_over_the_values_of_an_added_column(out, options):
     out.options = options

@@ -147,14 +147,15 @@ def test_an_existing_table_can_have_wider_types_partitions_and_columns_of_its_ow
     assert mirror.postgres("select note from @") == [("new",)]
 
 
+@pytest.mark.parametrize("round_count", [1, pytest.param(3, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     "query", ["select a, b, count(*) n from @s group by all", "select a, b from @s", "select count(*) n from @s"]
 )
-def test_random_commits_with_null_keys_no_key_or_an_empty_key(mirror, query):
+def test_random_commits_with_null_keys_no_key_or_an_empty_key(mirror, query, round_count):
     mirror.postgres("create publication everything for all tables")
     mirror.deliver("create table @s (a int, b int)", f"create materialized view @ as {query}")
     chance = random.Random(1)
-    for _ in range(3):
+    for _ in range(round_count):
         for _ in range(12):
             a, b = chance.choices(["null", "1"], k=2)
             change = [
@@ -165,6 +166,7 @@ def test_random_commits_with_null_keys_no_key_or_an_empty_key(mirror, query):
         mirror.deliver("select 1")
 
 
+@pytest.mark.quick_cases("options0")
 @pytest.mark.parametrize("options", [["--key", "a,b"], []])
 def test_changes_read_only_their_rows(mirror, options):
     def rows_read(statement):
@@ -225,7 +227,7 @@ def test_names_stay_text(mirror):
     assert "63 bytes" in mirror.once("--target", "x" * 64, code=1)
 
 
-@pytest.mark.quick_cases("drop table*", "delete*", "*drop v")
+@pytest.mark.quick_cases("drop table @", "delete*")
 @pytest.mark.parametrize(
     "damage",
     [

@@ -159,6 +159,7 @@ def test_streams_still_cannot_delete_without_a_key(node, table):
         write(node, table, pa.table({"a": [1]}), "delete")
 
 
+@pytest.mark.slow
 def test_rows_in_files_with_former_columns_stay_deleted_after_a_restart(make_cluster, table):
     (node,) = make_cluster(size=1).nodes
     sql(node, f"create table {table} as select range a, 'text ' || range % 9 b, range c from range(70000)")

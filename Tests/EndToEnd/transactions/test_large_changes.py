@@ -664,6 +664,7 @@ def test_the_health_report_has_the_remedy_for_a_journal_on_a_full_disk(journal_o
     wait_until(is_cancelled, 30, "the journal's jobs are cancelled")
 
 
+@pytest.mark.slow
 def test_a_delete_from_a_versioned_table_can_exceed_a_log_entry(make_cluster):
     (node,) = make_cluster(size=1).nodes
     sql(node, "create table t (id varchar primary key, v bigint not null) with (version_column = 'v')")

@@ -53,6 +53,7 @@ def test_appended_rows_are_stored_once_until_another_change_follows(make_cluster
         check_incremental(db)
 
 
+@pytest.mark.quick_cases("150000")
 @pytest.mark.parametrize("count", [FEW, MANY])
 def test_views_at_different_positions_read_appends_from_files_and_memory(db, count):
     create(db, "prompt", "late")

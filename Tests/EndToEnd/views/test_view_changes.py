@@ -35,6 +35,7 @@ def check_shown(db):
         assert db.refreshed(name) == db.sql(db.status(name)["query"]), name
 
 
+@pytest.mark.quick_cases("incremental")
 @each_refresh
 def test_a_view_follows_swapped_names_with_changes_pending(db, clauses):
     db.fill()

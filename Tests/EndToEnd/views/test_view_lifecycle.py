@@ -600,6 +600,7 @@ REPAIRS = ["update t set note = '5' where id = 1", "delete from t where id = 1",
 
 
 # A full refresh doesn't read the changes, so one repair is enough.
+@pytest.mark.quick_cases("incremental-*")
 @pytest.mark.parametrize(
     ("mode", "repair"),
     [("incremental", REPAIRS[0]), *(slow("incremental", each) for each in REPAIRS[1:]), ("full", REPAIRS[0])],

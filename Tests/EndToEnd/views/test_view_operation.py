@@ -270,6 +270,7 @@ def test_another_node_finishes_the_build_of_a_killed_node(make_cluster):
         assert db.sql("from v") == db.sql(ENDLESS)
 
 
+@pytest.mark.slow
 @each_layout
 def test_views_continue_from_a_backup_and_from_a_point_in_time(make_cluster, tmp_path, layout):
     with session(make_cluster(size=1).nodes[0]) as db:

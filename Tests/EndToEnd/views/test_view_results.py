@@ -90,6 +90,7 @@ def test_rollups_on_generated_views_keep_their_history_and_follow_random_writes(
     assert db.status("rollup")["ignored_changes"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "step_count"), [(0, 3), *(slow(seed, 9) for seed in range(1, 9))])
 def test_generated_chains_follow_renames_wider_types_and_replacements(db, seed, step_count):
     random = Random(SEED + seed)

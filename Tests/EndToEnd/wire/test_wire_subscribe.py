@@ -141,6 +141,7 @@ def test_an_idle_subscription_reports_its_index_until_it_is_cancelled(db, table,
     assert (operation, next_commit(poll(db, table, f"after = {index}"))) == ("progress", [(1, 11, "upsert")])
 
 
+@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_a_subscription_resumes_exactly_after_each_progress_row(db, table, is_stored):
     if is_stored:

@@ -148,6 +148,7 @@ def copy_into(connection, table, data, options=""):
         copy.write(data)
 
 
+@pytest.mark.quick_cases("*-", "bool-*", "int-*", "varchar-*", "timestamptz-*")
 @pytest.mark.parametrize("suffix", ["", "[]"])
 @pytest.mark.parametrize("name", TYPES)
 def test_values_have_the_same_bytes_as_in_postgresql(ours, theirs, table, name, suffix):
