@@ -737,8 +737,8 @@ def cover_by_snapshots(cluster):
     wait_until(is_covered, 120, "snapshots cover the entries")
 
 
-def discard_log(node, code=0):
-    return marble("store", "discard-log", *at(node), code=code)
+def discard_log(node):
+    marble("store", "discard-log", "--forget-imports", *at(node))
 
 
 @release_0_3
@@ -778,7 +778,7 @@ def test_a_distributed_cluster_gains_the_new_commands_with_its_last_node_and_can
     wait_settled(cluster)
     insert_and_read()
     cover_by_snapshots(cluster)
-    assert "runs a release before 0.4.0" in discard_log(first, code=1).stderr
+    assert "runs a release before 0.4.0" in marble("store", "discard-log", *at(first), code=1).stderr
     assert memtable_scales(upgraded) == [1] * 4
 
     restart_with(last, None)
