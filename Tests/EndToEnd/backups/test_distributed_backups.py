@@ -387,7 +387,6 @@ def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, 
     assert_rows(restored.nodes, model)
 
 
-@pytest.mark.slow
 def test_a_backup_continues_when_nodes_that_supply_it_fail(empty_cluster, make_cluster, tmp_path):
     cluster = empty_cluster
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}

@@ -323,7 +323,6 @@ def test_a_small_commit_without_a_shard_s_quorum_survives_the_loss_of_its_last_r
     wait_until(has_all_rows, 120, "the returned replicas have the commit")
 
 
-@pytest.mark.slow
 def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster):
     cluster = make_cluster(size=1, flags=placement.FLAGS)
     before = distribute(cluster, 4)

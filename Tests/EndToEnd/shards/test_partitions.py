@@ -858,7 +858,6 @@ def test_members_are_added_replaced_and_removed_under_writes(make_cluster, repli
         assert wait_balanced(cluster) == {5: SHARDS}
 
 
-@pytest.mark.slow
 def test_a_cluster_is_recovered_from_one_of_three_disks(make_cluster):
     cluster = start(make_cluster)
     count = fill(cluster.nodes[1], 0, 70)

@@ -122,7 +122,6 @@ def pipe(request, cluster, table, tmp_path):
             print(sink.log.read_text(errors="replace"))
 
 
-@pytest.mark.quick_cases("postgres-1", "kafka-1")
 @pytest.mark.parametrize("rounds", [1, pytest.param(4, marks=SLOW)])
 def test_killing_any_party_loses_and_repeats_nothing(pipe, make_cluster, rounds):
     pipe.cluster = make_cluster(size=1)

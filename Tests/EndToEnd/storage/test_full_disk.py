@@ -131,7 +131,6 @@ def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free
     assert (disk_of(node) / "data/reserve").stat().st_size > 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("size", "free"), [(2, delete_by_sql), *(slow(3, each) for each in (drop, truncate, delete, delete_by_sql))])
 def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, size, free):
     cluster = start_on_small_disks(make_cluster, size)
