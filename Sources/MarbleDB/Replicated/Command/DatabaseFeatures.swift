@@ -85,6 +85,9 @@ extension RaftFeatures {
     /// Snapshots that record which table each write of a session went to.
     package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
 
+    /// Positions of rollups with a census of the source.
+    package static let rollupCensus: RaftFeatures = RaftFeatures(rawValue: 1 << 39)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -92,6 +95,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
+        .rollupCensus,
     ]
 }
 
