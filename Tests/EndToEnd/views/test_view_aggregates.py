@@ -36,6 +36,17 @@ def create(db, calls, name="v", key="k"):
     db.create(name, f"select {key} as g, {items} from t group by all", RARELY)
 
 
+def assert_close(found, expected, context):
+    if found.equals(expected):
+        return
+    rows = expected.to_pylist()
+    for row in rows:
+        for column, value in row.items():
+            if isinstance(value, float):
+                row[column] = pytest.approx(value, rel=1e-8, abs=1e-9, nan_ok=True)
+    assert found.to_pylist() == rows, context
+
+
 def follow(db, *changes, examined_max=math.inf):
     """A status has the rows of only the last refresh, so a limit requires that each change takes exactly one."""
     if examined_max < math.inf:
@@ -43,27 +54,25 @@ def follow(db, *changes, examined_max=math.inf):
         db.run("create or replace table held as from t order by hash(id) desc limit 1")
         follow(db, "delete from t where id in (select id from held)", "insert into t from held")
     for change in changes:
-        statuses = {name: db.status(name) for name in db.queries}
+        statuses = {each["view"]: each for each in db.statuses()}
         db.run(change)
         for name, query in db.queries.items():
             db.run(f"refresh materialized view {name}")
-            before, after = statuses[name], db.status(name)
-            found, expected = (db.query(f"from ({each}) order by g").to_pylist() for each in (f"from {name}", query))
-            for row in expected:
-                for column, value in row.items():
-                    if isinstance(value, float):
-                        row[column] = pytest.approx(value, rel=1e-8, abs=1e-9, nan_ok=True)
-            assert found == expected, (change, query)
+            before, after = statuses[db.stored(name)], db.status(name)
+            found, expected = (db.query(f"from ({each}) order by g") for each in (f"from {name}", query))
+            assert_close(found, expected, (change, query))
             assert after["builds"] == before["builds"]
             if examined_max < math.inf:
                 assert after["refreshes"] == before["refreshes"] + 1, (change, query)
                 assert after["rows_examined"] <= examined_max, (change, query)
 
 
-@pytest.mark.parametrize("count", [6000, pytest.param(20_000, marks=pytest.mark.slow)])
-def test_statistics_and_estimates_read_only_the_changes(db, count):
+@pytest.mark.parametrize(
+    ("count", "calls"), [(6000, ["avg(x)", "corr(y, x)"]), pytest.param(20_000, STATISTICS, marks=pytest.mark.slow)]
+)
+def test_statistics_and_estimates_read_only_the_changes(db, count, calls):
     db.run(insert(0, count))
-    create(db, [*STATISTICS, "fsum(x)", "stddev(id) filter (y > 3)", "sum(x::float)", "variance(distinct y)"])
+    create(db, [*calls, "fsum(x)", "stddev(id) filter (y > 3)", "sum(x::float)", "variance(distinct y)"])
     estimates = ["(x)", "(y)", "(id::varchar) filter (y = 1)", "(id) filter (y = 99)"]
     create(db, [f"approx_count_distinct{each}" for each in estimates], "estimates")
     assert "recomputes" not in str(db.sql("explain refresh materialized view v"))
@@ -157,7 +166,8 @@ def test_calls_agree_on_one_of_tied_rows(db):
         assert db.sql("select count(*) from v join t on (c0, c1, 10) = (id, x, y)") == [(4,)]
 
 
-def test_steady_expiry_reads_only_the_oldest_rows(db):
+@pytest.mark.parametrize("step_count", [2, pytest.param(3, marks=pytest.mark.slow)])
+def test_steady_expiry_reads_only_the_oldest_rows(db, step_count):
     db.run("alter table t add column debt decimal(12, 2)")
     for first in range(0, 600_000, 50_000):
         db.run(f"""insert into t select range, range % 4, hash(range) % 1000003 / 7, range / 1e9,
@@ -168,7 +178,7 @@ def test_steady_expiry_reads_only_the_oldest_rows(db):
     create(db, ["min(y)"], "rising")
     create(db, ["max(debt)"], "falling", key="0")
     # Each range examines a whole batch.
-    follow(db, *(f"delete from t where id < {end}" for end in (2000, 4000, 6000)), examined_max=300_000)
+    follow(db, *(f"delete from t where id < {end}" for end in (2000, 4000, 6000)[:step_count]), examined_max=300_000)
 
 
 def test_ranges_of_floats_include_special_values(db):
@@ -185,14 +195,15 @@ def test_a_refilled_reserve_outlasts_large_removals(db):
     follow(db, *(f"delete from t where id < {end}" for end in (400, 600, 800)), examined_max=1000)
 
 
-@pytest.mark.slow
-def test_refills_of_many_extremes_fit_into_memory(make_cluster):
+@pytest.mark.quick_cases("mixed")
+@pytest.mark.parametrize("names", [["mixed"], ["wide", "small", "mixed"]], ids=["mixed", "all"])
+def test_refills_of_many_extremes_fit_into_memory(make_cluster, names):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
         db.run(TABLE, insert(0, 12_000))
         calls = [f"min(id / 7 + k + {number})" for number in range(70)]
-        create(db, calls, "wide")
-        create(db, calls[:20], "small", key="id % 2000")
-        create(db, calls[:20], "mixed", key="if(k = 0, 0, id % 2000)")
+        keys = {"wide": "k", "small": "id % 2000", "mixed": "if(k = 0, 0, id % 2000)"}
+        for name in names:
+            create(db, calls if name == "wide" else calls[:20], name, keys[name])
         follow(db, "delete from t where id < 8000")
 
 
@@ -228,7 +239,7 @@ def test_only_short_buckets_lack_reserves(db, key, has_reserve):
     follow(db, "delete from t where id < 100")
 
 
-@pytest.mark.parametrize(("seed", "step_count"), [(0, 4), *(pytest.param(seed, 40, marks=pytest.mark.slow) for seed in range(6))])
+@pytest.mark.parametrize(("seed", "step_count"), [(0, 2), *(pytest.param(seed, 40, marks=pytest.mark.slow) for seed in range(6))])
 def test_extremes_under_random_changes(db, seed, step_count):
     random, end = Random(seed), 6000
     db.run(insert(0, end))

@@ -650,8 +650,15 @@ LOOKUPS = {
 }
 
 
-@pytest.mark.parametrize("sizes", [(70_000, 210_000), slow((200_000, 2_000_000))], ids=str)
-def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, table, sizes):
+@pytest.mark.parametrize(
+    ("sizes", "names"),
+    # The view `star` also has an outer join and an extreme.
+    [((70_000, 210_000), ["buckets", "star", "leaderboard", "top_n"]), slow((200_000, 2_000_000), LOOKUPS)],
+    ids=["small", "large"],
+)
+def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, table, sizes, names):
+    lookups = {name: LOOKUPS[name] for name in names}
+
     def pending_indexes(node):
         return sum(each["value"] for each in act(node, "metrics")["metrics"] if each["name"] == "table_index_files_pending")
 
@@ -664,9 +671,9 @@ def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, ta
                 "create table d (k bigint primary key, label varchar)",
                 f"insert into d select range, range::varchar from range({groups})",
             )
-            for name, query in LOOKUPS.items():
+            for name, query in lookups.items():
                 db.create(name, query, RARELY)
-            db.run("delete from t where id = 0", *(f"refresh materialized view {name}" for name in LOOKUPS))
+            db.run("delete from t where id = 0", *(f"refresh materialized view {name}" for name in lookups))
             db.flush("d")
             db.flush("t")
             wait_until(lambda: not pending_indexes(db.node), 60, "the files are indexed")
@@ -674,11 +681,11 @@ def test_the_rows_that_a_refresh_examines_do_not_grow_with_the_table(cluster, ta
                 f"update t set n = -n where id >= {count - 20} or id = 59",
                 f"delete from d where k in (5, {groups // 2})",
             )
-            for name, query in LOOKUPS.items():
+            for name, query in lookups.items():
                 db.run(f"refresh materialized view {name}")
                 digest = "select count(*), sum(hash(*columns(*))) from"
                 assert db.sql(f"{digest} {name}") == db.sql(f"{digest} ({query})"), name
-            return {name: db.status(name)["rows_examined"] for name in LOOKUPS}
+            return {name: db.status(name)["rows_examined"] for name in lookups}
 
     small, large = map(examined, sizes)
-    assert {name: (small[name], large[name]) for name in LOOKUPS if large[name] > small[name] * 1.5} == {}
+    assert {name: (small[name], large[name]) for name in lookups if large[name] > small[name] * 1.5} == {}

@@ -20,6 +20,12 @@ QUERIES = [
     "select k, n from t qualify row_number() over (partition by k order by n desc) = 1",
     "select k, n from t qualify rank() over (partition by k order by n desc) <= 2",
 ]
+GROUPS, EXTREMES, FILTERED, JOIN, OUTER_JOIN, *TOP_N = QUERIES
+
+
+def with_queries(*quick):
+    """Runs a test with some queries, and with all in the slow tier."""
+    return pytest.mark.parametrize("queries", [quick, pytest.param(QUERIES, marks=pytest.mark.slow)], ids=["some", "all"])
 
 
 @pytest.fixture
@@ -28,13 +34,13 @@ def db(cluster, table):
         yield own
 
 
-def create_all(db, count):
+def create_all(db, queries, count):
     db.fill(count)
     db.run(
         "create table labels (id bigint primary key, code bigint, label varchar)",
         "insert into labels select range, range * 2, 'a' from range(10)",
     )
-    for number, query in enumerate(QUERIES):
+    for number, query in enumerate(queries):
         db.create(f"v{number}", query, RARELY)
 
 
@@ -48,8 +54,9 @@ def follow(db, *changes):
     assert {status["builds"] for status in db.statuses()} == {1}
 
 
-def test_kept_plans_are_right_after_bounds_sizes_and_columns_change(db):
-    create_all(db, 20_000)
+@with_queries(EXTREMES, FILTERED, OUTER_JOIN, TOP_N[0])
+def test_kept_plans_are_right_after_bounds_sizes_and_columns_change(db, queries):
+    create_all(db, queries, 20_000)
     db.flush("t")
     lose_extremes = "delete from t where n in (select unnest([min(n), max(n)]) from t)"
     follow(
@@ -72,9 +79,9 @@ def test_kept_plans_are_right_after_bounds_sizes_and_columns_change(db):
     )
 
 
-@pytest.mark.parametrize("step_count", [6, pytest.param(32, marks=pytest.mark.slow)])
-def test_a_top_n_follows_changes_around_its_last_row(db, step_count):
-    create_all(db, 45)
+@pytest.mark.parametrize(("queries", "step_count"), [(TOP_N, 6), pytest.param(QUERIES, 32, marks=pytest.mark.slow)])
+def test_a_top_n_follows_changes_around_its_last_row(db, queries, step_count):
+    create_all(db, queries, 45)
     random = Random(0)
 
     def change():
@@ -84,9 +91,10 @@ def test_a_top_n_follows_changes_around_its_last_row(db, step_count):
     follow(db, *(change() if step % 4 else f"delete from t where id % 11 = {step % 11}" for step in range(step_count)))
 
 
-def test_intermediate_results_can_exceed_their_memory(make_cluster):
+@with_queries(GROUPS, JOIN, TOP_N[0])
+def test_intermediate_results_can_exceed_their_memory(make_cluster, queries):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
-        create_all(db, 10)
+        create_all(db, queries, 10)
         follow(
             db,
             "insert into t select range, range % 30000, range * 2, md5(range::varchar) from range(10, 120000)",

@@ -30,9 +30,9 @@ def fill(db, random, is_partitioned=False, options=""):
     db.run(*definitions(is_partitioned, options), *(insertion(random, each, 10) for each in TABLES))
 
 
-def compare(db):
+def compare(db, refreshes=True):
     for name, query in db.queries.items():
-        assert bag(db.refreshed(name)) == bag(db.sql(query)), query
+        assert bag(db.refreshed(name) if refreshes else db.sql(f"from {name}")) == bag(db.sql(query)), query
     # A full refresh rebuilds the views that read it, which follow it by name.
     rebuilt = set()
     for status in db.statuses():
@@ -46,7 +46,7 @@ def follow_random_writes(db, queries, random, is_partitioned, is_brief=False):
     fill(db, random, is_partitioned)
     for number, query in enumerate(queries):
         db.create(f"v{number}", query, f"{'partitioned by (*)' * is_partitioned} {RARELY}")
-    compare(db)
+    compare(db, refreshes=not is_brief)
     for writes in two_rounds(random) if is_brief else rounds(random, 3):
         db.run(*writes)
         compare(db)
@@ -63,7 +63,7 @@ def test_listed_views_follow_random_writes(db, kind, is_partitioned, is_brief):
     follow_random_writes(db, queries, Random(SEED), is_partitioned, is_brief)
 
 
-@pytest.mark.parametrize(("seed", "view_count"), [(0, 3), *(slow(seed, 6) for seed in range(12))])
+@pytest.mark.parametrize(("seed", "view_count"), [(0, 2), *(slow(seed, 6) for seed in range(12))])
 def test_generated_views_follow_random_writes(db, seed, view_count):
     random = Random(SEED + seed)
     follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(view_count)], random, seed % 3 == 0)
@@ -145,12 +145,12 @@ def compare_with_history(db, seen):
             assert bag(rows) == bag(oracle.execute(db.queries[view]).fetchall()), (position, db.queries[view])
 
 
-@pytest.mark.parametrize(("seed", "step_count"), [(0, 3), *(slow(seed, 12) for seed in range(9))])
-def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_cluster, seed, step_count):
+@pytest.mark.parametrize(("seed", "view_count", "step_count"), [(0, 3, 3), *(slow(seed, 6, 12) for seed in range(9))])
+def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_cluster, seed, view_count, step_count):
     random, seen = Random(SEED + seed), []
     with session(make_cluster(size=1).nodes[0]) as db:
         fill(db, random, is_partitioned=seed % 2 == 1, options="with (keep_changes = '1 hour')")
-        for view in network(random, 6):
+        for view in network(random, view_count):
             db.create(*view)
             db.run(write(random))
         for _ in range(step_count):

@@ -119,7 +119,11 @@ def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, se
     random, first_index = Random(SEED + seed), last_index(db.node)
     db.run(f"set timezone = '{'UTC' if seed % 3 == 0 else 'Europe/Berlin'}'")
     series = Series(db, random, random.choice([SPRING, AUTUMN]), is_partitioned=seed % 5 == 4)
-    for number, query in enumerate(over_series(random)):
+    queries = over_series(random)
+    if is_brief:
+        # A threshold, two windows, an ASOF join, a range join and a bucket.
+        queries = [queries[each] for each in (0, 2, 3, 7, 9, 11)]
+    for number, query in enumerate(queries):
         db.create(f"v{number}", query, f"{'partitioned by (*)' * (seed % 5 == 4)} {RARELY}")
     compare(db, "build")
     steps = [series.append, series.arrive_late, series.correct, series.open_gap, series.retract_latest, series.expire]
