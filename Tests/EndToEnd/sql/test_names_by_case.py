@@ -167,9 +167,9 @@ def test_no_statement_acts_on_the_other_name(cluster, table):
     assert failures(cluster.nodes[0], table, ["id"], CONFUSABLE) == ""
 
 
-@pytest.mark.slow
-def test_statements_that_can_distinguish_the_names_succeed(cluster, table):
-    assert failures(cluster.nodes[0], table, ["id"], SUPPORTED, may_refuse=False) == ""
+@pytest.mark.parametrize("statements", [SUPPORTED[::6], pytest.param(SUPPORTED, marks=pytest.mark.slow)], ids=["some", "all"])
+def test_statements_that_can_distinguish_the_names_succeed(cluster, table, statements):
+    assert failures(cluster.nodes[0], table, ["id"], statements, may_refuse=False) == ""
 
 
 @pytest.mark.slow

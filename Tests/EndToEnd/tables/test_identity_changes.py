@@ -5,6 +5,7 @@ import pytest
 from pyarrow import flight
 from rig import placement
 from rig.client import TIMEOUT, connected, write
+from rig.cluster import Cluster
 from rig.sql import changes, sql
 
 COLUMNS = "k bigint primary key, id bigint generated always as identity, u text default uuid(), note varchar"
@@ -49,30 +50,36 @@ def test_a_subscriber_resumes_across_upserts_of_a_stream_with_former_columns(mak
     check_resumption([node], "t", start)
 
 
+@pytest.fixture(scope="module")
+def two_nodes(tmp_path_factory):
+    flags = [*placement.FLAGS, "--shard-replicas", "1", *LITTLE_MEMORY]
+    with Cluster(tmp_path_factory.mktemp("distributed"), size=1, flags=flags) as cluster:
+        placement.distribute(cluster, 2)
+        yield cluster.nodes
+
+
 @pytest.fixture
-def distributed(make_cluster):
-    """Two nodes with different shards of the table `t`."""
-    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1", *LITTLE_MEMORY])
-    placement.distribute(cluster, 2)
-    sql(cluster.nodes[0], f"create table t ({COLUMNS}) partitioned by (k)")
-    return cluster.nodes
+def distributed(two_nodes, table):
+    """Two nodes with different shards of the test's table."""
+    sql(two_nodes[0], f"create table {table} ({COLUMNS}) partitioned by (k)")
+    return two_nodes
 
 
-def test_a_subscriber_gets_the_kept_values_of_other_nodes_shards(distributed):
-    churn(distributed[1], "t")
-    check_resumption(distributed, "t")
+def test_a_subscriber_gets_the_kept_values_of_other_nodes_shards(distributed, table):
+    churn(distributed[1], table)
+    check_resumption(distributed, table)
 
 
-def test_the_upserts_share_commits(distributed):
+def test_the_upserts_share_commits(distributed, table):
     node = distributed[1]
-    write(node, "t", rows(range(7)))
-    before = sql(node, "select k, id, u from t")
+    write(node, table, rows(range(7)))
+    before = sql(node, f"select k, id, u from {table}")
     batches = [rows([each % 7], str(each)).replace_schema_metadata({"marble.group_commit": "true"}) for each in range(210)]
-    assert len({each["index"] for each in write(node, "t", batches)}) < len(batches)
-    assert sql(node, "from t") == [(*row, str(203 + row[0])) for row in before]
+    assert len({each["index"] for each in write(node, table, batches)}) < len(batches)
+    assert sql(node, f"from {table}") == [(*row, str(203 + row[0])) for row in before]
 
 
-def test_grouped_upserts_of_a_new_key_publish_one_identity(distributed):
+def test_grouped_upserts_of_a_new_key_publish_one_identity(distributed, table):
     node = distributed[1]
-    write(node, "t", [rows([each // 3]).replace_schema_metadata({"marble.group_commit": "true"}) for each in range(210)])
-    assert len(changes(node, "t", after=0).group_by(["k", "id", "u"]).aggregate([])) == 70
+    write(node, table, [rows([each // 3]).replace_schema_metadata({"marble.group_commit": "true"}) for each in range(210)])
+    assert len(changes(node, table, after=0).group_by(["k", "id", "u"]).aggregate([])) == 70

@@ -243,6 +243,7 @@ def test_the_positions_of_a_commit_and_of_the_database_are_limited(make_cluster)
     assert ids(node, "t") == [2]
 
 
+@pytest.mark.quick_cases("count")
 @pytest.mark.parametrize(("count", "value"), [(10_000, ""), (256, "x" * 65536)], ids=["count", "bytes"])
 def test_a_schema_without_room_for_positions_stops_nothing_else(make_cluster, count, value):
     cluster = make_cluster(size=1)

@@ -157,7 +157,7 @@ def t(make_twins):
 # Statements
 
 
-@on(ONE_KEYED, ONE_UNKEYED, "keyed-distributed", others=KEYED + UNKEYED)
+@on(ONE_KEYED, ONE_UNKEYED, others=KEYED + UNKEYED)
 def test_inserts_updates_and_deletes_match_duckdb(make_twins):
     t = make_twins(is_filled=False)
     # DuckDB checks keys after every 2,048 rows, and would refuse `id + 1`.
@@ -170,6 +170,14 @@ def test_inserts_updates_and_deletes_match_duckdb(make_twins):
     t.change("insert into $t select -id, v, note from $t")
     # A delete stages only keys, and only if they exceed `max_message_bytes`.
     (t.change if t.is_keyed else t.run)("delete from $t where id % 8 <> 0")
+    t.check()
+    wait_discarded(t.node, start)
+
+
+@on("keyed-distributed")
+def test_an_update_moves_rows_between_distributed_shards(t):
+    start = last_index(t.node)
+    t.change("update $t set id = -id - 1 where id < 2000")
     t.check()
     wait_discarded(t.node, start)
 
@@ -664,7 +672,6 @@ def test_the_health_report_has_the_remedy_for_a_journal_on_a_full_disk(journal_o
     wait_until(is_cancelled, 30, "the journal's jobs are cancelled")
 
 
-@pytest.mark.slow
 def test_a_delete_from_a_versioned_table_can_exceed_a_log_entry(make_cluster):
     (node,) = make_cluster(size=1).nodes
     sql(node, "create table t (id varchar primary key, v bigint not null) with (version_column = 'v')")

@@ -69,4 +69,4 @@ def test_doctor_names_the_transaction_that_keeps_a_dropped_table_s_files(make_cl
 
     wait_until(is_named, 60, "doctor names the transaction")
     marble("transactions", "rollback", row["id"], *at(node))
-    wait_until(lambda: not is_named() and not any(each.exists() for each in files), 60, "the files are deleted")
+    wait_until(lambda: not any(each.exists() for each in files) and not is_named(), 60, "the files are deleted")

@@ -96,6 +96,7 @@ INCREMENTS = {
 }
 
 
+@pytest.mark.quick_cases("by key", "by condition", "by a subquery")
 @pytest.mark.parametrize("name", INCREMENTS)
 def test_concurrent_increments_all_count_and_only_they_are_logged(cluster, accounts, name):
     before = last_index(cluster)
