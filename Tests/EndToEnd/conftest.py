@@ -12,6 +12,7 @@ import partitioning
 import pytest
 from rig import network, placement, processes, regions
 from rig.cluster import Cluster
+from rig.postgres import Postgres
 from rig.processes import Process, binary, build_folder
 from rig.wan import WanCluster
 
@@ -91,6 +92,14 @@ def distributed_cluster(tmp_path_factory):
     """Five healthy data nodes, three of them voters, with balanced shards; the tests of one file share them."""
     with Cluster(tmp_path_factory.mktemp("distributed"), flags=placement.FLAGS) as running:
         placement.distribute(running, 5)
+        yield running
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory):
+    """A PostgreSQL server that all files of a process share. Each test or file creates a database of its own."""
+    settings = {"fsync": "off", "autovacuum": "off", "max_replication_slots": 200, "max_prepared_transactions": 2}
+    with Postgres(tmp_path_factory.mktemp("shared-postgres"), timezone="UTC", **settings) as running:
         yield running
 
 

@@ -28,6 +28,9 @@ class Destination:
     #: Whether `rows` reads one snapshot.
     reads_atomically = True
 
+    def prepare_crash(self):
+        """Spares a shared server the recovery of what earlier tests have written."""
+
     def crash(self):
         """Kills the server, if there is one, and starts it again."""
 
@@ -75,6 +78,9 @@ class PostgresTable(Destination):
             return [row for (row,) in self.database.sql(f"select to_json(t) from {self.table} t")]
         except psycopg.errors.UndefinedTable:
             return []
+
+    def prepare_crash(self):
+        self.database.sql("checkpoint")
 
     def crash(self):
         self.server.crash()

@@ -125,6 +125,7 @@ def pipe(request, cluster, table, tmp_path):
 @pytest.mark.parametrize("rounds", [1, pytest.param(4, marks=SLOW)])
 def test_killing_any_party_loses_and_repeats_nothing(pipe, make_cluster, rounds):
     pipe.cluster = make_cluster(size=1)
+    pipe.destination.prepare_crash()
     pipe.sql(*ACCOUNTS)
     sink = pipe.follow()
     with pipe.transfers():

@@ -13,7 +13,7 @@ import psycopg
 import psycopg2
 import pytest
 from psycopg import errors
-from rig.postgres import Postgres, program
+from rig.postgres import program
 from wire import url
 
 # With these messages, a change is large from about 350 KiB.
@@ -42,8 +42,8 @@ INPUTS = {
 
 
 @pytest.fixture(scope="module")
-def real(tmp_path_factory):
-    with Postgres(tmp_path_factory.mktemp("postgres")) as server, server.database.connect() as connection:
+def real(server):
+    with server.create_database("wire_copy").connect() as connection:
         yield connection
 
 

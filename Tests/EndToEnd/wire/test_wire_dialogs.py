@@ -4,7 +4,6 @@ import select
 from types import SimpleNamespace
 
 import pytest
-from rig.postgres import Postgres
 from rig.processes import wait_until
 from wire import FLUSH, SYNC, Raw, bind, close, describe, execute, extended, parse
 
@@ -130,13 +129,13 @@ DIALOGS = {
 
 
 @pytest.fixture(scope="module")
-def postgres(tmp_path_factory):
-    with Postgres(tmp_path_factory.mktemp("postgres"), timezone="UTC") as server:
-        yield SimpleNamespace(endpoint=f"127.0.0.1:{server.port}")
+def postgres(server):
+    server.create_database("wire_dialogs")
+    return SimpleNamespace(endpoint=f"127.0.0.1:{server.port}")
 
 
 def answers(server, requests):
-    with Raw(server, user="postgres") as raw:
+    with Raw(server, user="postgres", database="wire_dialogs") as raw:
         for statement in SETUP:
             raw.ask(statement)
         return [raw.ask(request if isinstance(request, str) else request + SYNC) for request in requests]

@@ -11,7 +11,6 @@ import psutil
 import psycopg
 import psycopg2
 import pytest
-from rig.postgres import Postgres
 from wire import FLUSH, SYNC, Raw, bind, execute, parse, url
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -23,17 +22,16 @@ ROW = f"1, 10, 1.25, 0.5, 'abc', '{ID}', '\\x00ff', '{{}}', '{NOON}', '2024-01-0
 
 
 @pytest.fixture(scope="module")
-def urls(cluster, tmp_path_factory):
+def urls(cluster, server):
     """Those of a node and of PostgreSQL, which have the same tables."""
-    with Postgres(tmp_path_factory.mktemp("postgres"), timezone="UTC") as server:
-        both = [url(cluster.nodes[0]), server.database.url]
-        for each in both:
-            with psycopg.connect(each, autocommit=True) as connection:
-                for name, key in (("t", "primary key"), ("keyless", "")):
-                    connection.execute(f"create table {name} (id int {key}, {COLUMNS})")
-                    connection.execute(f"insert into {name} values ({ROW})")
-                connection.execute("create table defaults (b bytea not null default '\\x00ff', a int[] default '{}', j jsonb)")
-        yield both
+    both = [url(cluster.nodes[0]), server.create_database("wire_parameters").url]
+    for each in both:
+        with psycopg.connect(each, autocommit=True) as connection:
+            for name, key in (("t", "primary key"), ("keyless", "")):
+                connection.execute(f"create table {name} (id int {key}, {COLUMNS})")
+                connection.execute(f"insert into {name} values ({ROW})")
+            connection.execute("create table defaults (b bytea not null default '\\x00ff', a int[] default '{}', j jsonb)")
+    return both
 
 
 INFERRED = [

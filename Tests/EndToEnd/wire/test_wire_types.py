@@ -12,7 +12,6 @@ import pyarrow as pa
 import pytest
 from psycopg.pq import DiagnosticField
 from rig.client import create_table, write
-from rig.postgres import Postgres
 from rig.sql import query
 from wire import url
 
@@ -108,14 +107,13 @@ TYPES = {
 
 
 @pytest.fixture(scope="module")
-def postgres(tmp_path_factory):
-    with Postgres(tmp_path_factory.mktemp("postgres"), fsync="off") as server:
-        yield server
+def postgres(server):
+    return server.create_database("wire_types")
 
 
 @pytest.fixture
 def theirs(postgres):
-    with postgres.database.connect() as connection:
+    with postgres.connect() as connection:
         yield connection
 
 
