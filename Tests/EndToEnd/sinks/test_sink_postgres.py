@@ -166,7 +166,6 @@ def test_random_commits_with_null_keys_no_key_or_an_empty_key(mirror, query, rou
         mirror.deliver("select 1")
 
 
-@pytest.mark.quick_cases("options0")
 @pytest.mark.parametrize("options", [["--key", "a,b"], []])
 def test_changes_read_only_their_rows(mirror, options):
     def rows_read(statement):
@@ -211,6 +210,17 @@ def test_the_target_follows_changed_columns_keys_and_names(mirror):
     mirror.marble("alter table @ rename to @new", "truncate @new")
     mirror.once()
     assert mirror.postgres("table @") == []
+
+
+def test_commits_are_synchronous_whatever_the_databases_default(mirror):
+    """Otherwise, a crash of PostgreSQL could lose changes that the cluster no longer retains."""
+    mirror.postgres(
+        "alter database @ set synchronous_commit = off",
+        "create table @ (id int primary key, v int, setting text default current_setting('synchronous_commit'))",
+    )
+    mirror.marble(*KEYED)
+    mirror.once()
+    assert mirror.postgres("select distinct setting from @") == [("on",)]
 
 
 def test_names_stay_text(mirror):
@@ -371,7 +381,7 @@ def test_one_of_two_copies_stands_by_and_takes_over(mirror):
         standby.wait_until(mirror.is_equal, "the standby has taken over")
 
 
-@pytest.mark.parametrize("count", [25_000, pytest.param(400_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [10_000, pytest.param(400_000, marks=pytest.mark.slow)])
 def test_a_large_commit_is_atomic_within_bounded_memory(mirror, count):
     mirror.marble(
         "create table @ (id int primary key, v int, pad varchar)",

@@ -48,7 +48,6 @@ def test_the_source_can_stop_before_it_commits_many_rejections(pipe, run, repair
     pipe.assert_rejected((b"junk", "JSON"))
 
 
-@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("is_replayed", [False, True])
 def test_a_stop_withdraws_the_rejections_that_arrived_slowly(pipe, is_replayed):
     pipe.sql("create table $t (n int)")
