@@ -27,21 +27,25 @@ class Lake:
         self.environment = {"PYICEBERG_HOME": str(directory)}
         settings = "".join(f"    {name}: {json.dumps(value)}\n" for name, value in self.properties.items())
         (directory / ".pyiceberg.yaml").write_text(f"catalog:\n  test_lake:\n{settings}")
-        if not properties:
-            # The first connection creates the catalog's tables, which fails if two processes do it at once.
-            self.catalog()
+        # The first connection creates the catalog's tables, which fails if two processes do it at once.
+        self._local_catalog = None if properties else self.catalog()
+        self._scanned_version, self._scanned_rows = None, None
 
     def catalog(self):
         return load_catalog("test_lake", **self.properties)
 
     def load(self, table):
-        return self.catalog().load_table(f"iot.{table}")
+        return (self._local_catalog or self.catalog()).load_table(f"iot.{table}")
 
     def rows(self, table):
+        """Tests poll this, so it scans the table only after a change."""
         try:
-            return self.load(table).scan().to_arrow().to_pylist()
+            target = self.load(table)
         except NoSuchTableError:
             return []
+        if target.metadata != self._scanned_version:
+            self._scanned_version, self._scanned_rows = target.metadata, target.scan().to_arrow()
+        return self._scanned_rows.to_pylist()
 
     def sink(self, cluster, table, *options):
         arguments = ["--catalog", "test_lake", "--table", table, "--target", f"iot.{table}", "--commit-interval", 0.1]

@@ -110,10 +110,12 @@ def change_in_every_way(node, table, layout, count):
     return copy
 
 
-@pytest.mark.parametrize("count", [20, pytest.param(70_000, marks=pytest.mark.slow)])
-def test_old_rows_survive_a_replay_a_snapshot_and_a_backup(make_cluster, tmp_path, count):
+@pytest.mark.quick_cases("keyed-20")
+@pytest.mark.parametrize("count", [20, 70_000])
+@pytest.mark.parametrize("layouts", [["keyed"], list(LAYOUTS)], ids=["keyed", "all"])
+def test_old_rows_survive_a_replay_a_snapshot_and_a_backup(make_cluster, tmp_path, layouts, count):
     (node,) = make_cluster(size=1).nodes
-    copies = [change_in_every_way(node, layout, layout, count) for layout in LAYOUTS]
+    copies = [change_in_every_way(node, layout, layout, count) for layout in layouts]
     for _ in range(2):
         node.kill()
         wait_until(node.start().is_serving, 60, "the node serves")

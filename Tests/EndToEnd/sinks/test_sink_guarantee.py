@@ -64,13 +64,13 @@ class Pipeline:
         self.once("--recopy")
 
     @contextlib.contextmanager
-    def transfers(self):
+    def transfers(self, pause_seconds):
         """Keeps changing `ACCOUNTS` by commits that preserve the sum."""
         done = threading.Event()
 
         def write():
             with marbledb.connect(self.cluster.endpoints) as db:
-                while not done.wait(0.05):
+                while not done.wait(pause_seconds):
                     with contextlib.suppress(marbledb.OperationalError):
                         db.sql(f"update {self.table} set n = n + if(id = 0, 5, -1)")
 
@@ -122,13 +122,13 @@ def pipe(request, cluster, table, tmp_path):
             print(sink.log.read_text(errors="replace"))
 
 
-@pytest.mark.parametrize("rounds", [1, pytest.param(4, marks=SLOW)])
-def test_killing_any_party_loses_and_repeats_nothing(pipe, make_cluster, rounds):
+@pytest.mark.parametrize(("rounds", "pause_seconds"), [(1, 0.4), pytest.param(4, 0.05, marks=SLOW)])
+def test_killing_any_party_loses_and_repeats_nothing(pipe, make_cluster, rounds, pause_seconds):
     pipe.cluster = make_cluster(size=1)
     pipe.destination.prepare_crash()
     pipe.sql(*ACCOUNTS)
     sink = pipe.follow()
-    with pipe.transfers():
+    with pipe.transfers(pause_seconds):
         for _ in range(rounds):
             pipe.wait_for_transfer(sink)
             sink.kill()
@@ -145,11 +145,13 @@ def test_killing_any_party_loses_and_repeats_nothing(pipe, make_cluster, rounds)
         assert logged == list(range(0, logged[-1] + 1, 5))
 
 
-def test_two_copies_are_safe(pipe):
+@pytest.mark.quick_cases("kafka-*", "iceberg-*")
+@pytest.mark.parametrize("pause_seconds", [0.4, pytest.param(0.05, marks=SLOW)])
+def test_two_copies_are_safe(pipe, pause_seconds):
     if not pipe.destination.is_transactional:
         pytest.skip("the mock fences no producer; set MARBLE_KAFKA_BROKERS")
     pipe.sql(*ACCOUNTS)
-    with pipe.transfers():
+    with pipe.transfers(pause_seconds):
         copies = [pipe.start(), pipe.start()]
         waiting, *_ = wait_until(lambda: [x for x in copies if x.is_standing_by()], 60, "a copy stands by")
         (active,) = set(copies) - {waiting}
@@ -178,7 +180,7 @@ CHANGES = {
 }  # fmt: skip
 
 
-@pytest.mark.quick_cases("postgres-*", "kafka-added_column")
+@pytest.mark.quick_cases("postgres-rebuild", "postgres-replacement", "kafka-added_column")
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_running_sink_follows_a_change_of_the_definition(pipe, change):
     definition, steps = CHANGES[change]
@@ -189,8 +191,8 @@ def test_a_running_sink_follows_a_change_of_the_definition(pipe, change):
         sink.wait_until(pipe.is_equal, f"the result of {statements} arrives")
 
 
-@pytest.mark.quick_cases("kafka-*")
-@pytest.mark.parametrize("change", [x if x == "replacement" else pytest.param(x, marks=SLOW) for x in CHANGES])
+@SLOW
+@pytest.mark.parametrize("change", CHANGES)
 def test_a_stopped_sink_catches_up_with_it_after_a_restart(pipe, make_cluster, change):
     pipe.cluster = make_cluster(size=1)
     definition, steps = CHANGES[change]
@@ -248,7 +250,9 @@ def test_a_sink_stops_after_a_restore_of_marbledb(pipe, make_cluster, tmp_path):
     pipe.once()
     pipe.cluster = restored(make_cluster, tmp_path / "backup").cluster
     # The new history passes the destination's index.
-    pipe.sql(*["update $t set n = n + 1 where id = 0"] * 60)
+    with marbledb.connect(pipe.cluster.endpoints) as db:
+        for number in range(1, 61):
+            db.write(pipe.table, {"id": [0], "n": [number]})
     pipe.requires_recopy()
 
 
@@ -262,6 +266,7 @@ def test_a_sink_stops_after_a_restore_of_the_destination(pipe):
     pipe.requires_recopy()
 
 
+@pytest.mark.quick_cases("postgres", "kafka")
 def test_removing_a_sink_keeps_its_rows(pipe):
     pipe.sql(*ACCOUNTS)
     pipe.once()

@@ -400,6 +400,15 @@ def test_other_types_and_values_are_refused_by_name(deliver, db, lake, table):
     assert table not in str(db.sql("from marble.sinks").to_pylist())
 
 
+def test_the_command_removes_a_sink_and_keeps_its_rows(deliver, cluster, db, lake, table):
+    deliver("create table $t as select 1 as id")
+    listed = f"from marble.sinks where sink = '{table}'"
+    assert len(db.sql(listed)) == 1
+    with lake.sink(cluster, table, "--remove") as removal:
+        removal.wait_exit(0)
+    assert (len(db.sql(listed)), lake.rows(table)) == (0, [{"id": 1}])
+
+
 def test_commits_wait_for_the_interval(deliver, cluster, db, lake, table):
     deliver("create table $t (id int)")
     with lake.sink(cluster, table, "--commit-interval", 3600) as sink:
@@ -412,13 +421,14 @@ def test_commits_wait_for_the_interval(deliver, cluster, db, lake, table):
     assert (len(lake.rows(table)), len(lake.load(table).snapshots())) == (3, 2)
 
 
-def test_the_command_connects_with_tls_and_a_token(tmp_path):
+@pytest.mark.parametrize("exit_codes", [{"writer": 0}, pytest.param({"reader": 1, "writer": 0}, marks=pytest.mark.slow)])
+def test_the_command_connects_with_tls_and_a_token(tmp_path, exit_codes):
     lake = Lake(tmp_path / "lake")
     with SecureCluster(tmp_path / "cluster", size=1) as secure:
         root, token = secure.authority.root, tmp_path / "token"
         with marbledb.connect(secure.endpoints, tls_root_certs=root, token=secure.tokens["admin"]) as db:
             db.sql("create table t as select 1 as id")
-        for role, code in ("reader", 1), ("writer", 0):
+        for role, code in exit_codes.items():
             token.write_text(secure.tokens[role] + "\n")
             with lake.sink(secure, "t", "--once", "--tls-root", root, "--token-file", token) as sink:
                 assert secure.tokens[role] not in sink.wait_exit(code)

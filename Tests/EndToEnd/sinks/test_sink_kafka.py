@@ -156,6 +156,7 @@ def test_changed_columns_evolve_the_schema(out):
     assert "compatibility level" in sink.wait_exit(1)
 
 
+@pytest.mark.quick_cases("append-*")
 @pytest.mark.parametrize(("envelope", "tombstones"), [("append", 0), ("upsert", 1)])
 def test_only_appends_ignore_expiry(out, envelope, tombstones):
     out.sql("create table $t (id int, t timestamptz)", "insert into $t values (1, '2001-01-01')")

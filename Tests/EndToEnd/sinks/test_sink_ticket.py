@@ -293,13 +293,14 @@ def test_a_duplicate_key_is_found_after_the_view_has_become_unique_again(node, t
         copy.follow()
 
 
-def test_the_keys_of_many_rows_are_remembered_and_forgotten(node, table):
-    fill = f"insert into {table} from range(70000)"
+@pytest.mark.parametrize("count", [5000, pytest.param(70_000, marks=pytest.mark.slow)])
+def test_the_keys_of_many_rows_are_remembered_and_forgotten(node, table, count):
+    fill = f"insert into {table} from range({count})"
     run(node, f"create table {table} (id bigint)")
     copy = Copy(node, table, key=["id"])
     run(node, fill, f"delete from {table} where id > 0", f"{fill} where range > 0")
     with connected(node) as client:
-        assert get(**copy.request())(client).num_rows == 3 * 70000 - 2
+        assert get(**copy.request())(client).num_rows == 3 * count - 2
         run(node, f"insert into {table} values (0)", f"truncate {table}")
         with pytest.raises(REFUSED, match=r"not unique.*\(0\)"):
             get(**copy.request())(client)
