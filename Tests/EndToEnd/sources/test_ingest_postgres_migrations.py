@@ -221,6 +221,7 @@ def test_a_remedy_discards_nothing_while_a_view_prevents_the_conversion(pipeline
     pipeline.check(columns="id::text, v::text")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["alter id type text", "drop v"])
 def test_a_migration_that_a_view_prevents_keeps_the_key_and_the_indexes(pipeline, action):
     pipeline.follow(TABLE)
