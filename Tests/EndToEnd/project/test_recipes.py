@@ -139,6 +139,17 @@ def test_kafka_receives_an_alert_and_its_corrections(reader):
     converges(compacted, [(key, None)])
 
 
+def test_the_candles_are_those_of_the_recipe_until_they_expire(reader):
+    page = reader.page("docs/recipes/candles.md")
+    define, _, expire, _ = commands(steps_of(page))
+    reader.run([define])
+    (shown,) = blocks(page, "text")
+    converges(lambda: [" ".join(map(str, row)) for row in reader.sql("from final_candles order by minute")], shown.splitlines())
+    reader.run([expire])
+    converges(lambda: reader.sql("from trades") + reader.sql("from final_candles"), [])
+
+
+@pytest.mark.slow
 def test_the_history_outlives_the_trades_and_candles(reader, tmp_path):
     define, deliver, expire, read = commands(steps_of(reader.page("docs/recipes/candles.md")))
     reader.run([define, deliver])
