@@ -1,5 +1,6 @@
 """The mark `quick_cases` divides the cases of a test between the tiers."""
 
+import os
 import re
 import subprocess
 import sys
@@ -19,7 +20,8 @@ def test_it(kind, size): ...
 def collect_quick(directory, *patterns):
     (directory / "test_it.py").write_text(TEST.format(patterns=patterns))
     command = [sys.executable, "-m", "pytest", "-p", "tiers", "--collect-only", "-q", "-m", "not slow", directory]
-    return subprocess.run(command, cwd=ROOT / "Tests/EndToEnd", capture_output=True, text=True, check=False)
+    environment = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=ROOT / "Tests/EndToEnd", env=environment, capture_output=True, text=True, check=False)
 
 
 def test_only_the_matching_cases_are_quick(tmp_path):

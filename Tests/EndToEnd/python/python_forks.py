@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import faulthandler
+import gc
 import multiprocessing
 import os
 import signal
@@ -10,6 +11,7 @@ import sys
 import threading
 
 import marbledb
+import pyarrow as pa
 from marbledb import _channel
 from pyarrow import flight
 
@@ -163,6 +165,9 @@ if __name__ == "__main__":
     NODES, PREFIX, *SCENARIOS = sys.argv[1:]
     faulthandler.register(signal.SIGALRM, chain=True)
     _channel._WAIT_SECONDS = 30  # For a loaded machine.
+    # Each child would otherwise traverse all modules when it exits. The first array makes pyarrow import pandas.
+    pa.array([0])
+    gc.freeze()
     for scenario in SCENARIOS:
         TABLE = f"{PREFIX}_{scenario}"
         with connect() as db:

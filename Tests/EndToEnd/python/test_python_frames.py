@@ -52,6 +52,7 @@ def values(db, table):
     return db.read(table)["v"].to_pylist()
 
 
+@pytest.mark.quick_cases("1-*", "2-{}")
 @pytest.mark.parametrize("options", [{}, {"primary_key": "id"}, {"partition_by": "*"}], ids=str)
 @pytest.mark.parametrize("size", [1, 2])
 def test_a_column_can_be_empty_in_any_chunk(db, table, size, options):

@@ -126,6 +126,7 @@ def test_a_node_ignores_proxies_and_ends_with_its_last_user(temporary, monkeypat
     assert (nodes_in(temporary), os.listdir(temporary)) == ([], [])
 
 
+@pytest.mark.quick_cases("listen_host", "sql_memory_bytes")
 @pytest.mark.parametrize("setting", ["listen_host", "sql_memroy_bytes", "sql_memory_bytes"])
 def test_a_refused_setting_is_named_and_leaves_nothing(temporary, setting):
     with pytest.raises(marbledb.Error, match=setting):

@@ -104,6 +104,7 @@ TYPES = {
     "timestamp_ns": ("timestamp", DAYS[:2], lambda r: f"{r.randint(1700, 2200)}-01-01 {clock(r)}"),
     "interval": ("interval", ["0", "P1Y2M3DT4H5M6.5S", "@ 1 day 2 mins ago", "1-2 3 4:05:06", "-1 day", "2000000:00"], span),
 }
+FURTHER_WIDTHS = {"utinyint", "usmallint", "decimal(18, 6)", "decimal(38, 0)", "decimal(38, 38)", "timestamp_ms"}
 
 
 @pytest.fixture(scope="module")
@@ -146,7 +147,7 @@ def copy_into(connection, table, data, options=""):
         copy.write(data)
 
 
-@pytest.mark.quick_cases("*-", "bool-*", "int-*", "varchar-*", "timestamptz-*")
+@pytest.mark.quick_cases(*(f"{name}-" for name in TYPES if name not in FURTHER_WIDTHS), "bool-*", "int-*", "varchar-*", "timestamptz-*")
 @pytest.mark.parametrize("suffix", ["", "[]"])
 @pytest.mark.parametrize("name", TYPES)
 def test_values_have_the_same_bytes_as_in_postgresql(ours, theirs, table, name, suffix):
