@@ -52,6 +52,9 @@ struct Join: Codable, Sendable {
         threshold != nil && threshold?.result == nil && keys.isEmpty ? leftBounds : nil
     }
 
+    /// Whether it only passes on the failure of a `DeferredThreshold`.
+    var checksThreshold: Bool { threshold?.result?.sql.isColumn == true }
+
     var requiresVersion2: Bool {
         counts ?? leftKeyMap ?? rightKeyMap != nil || asOf != nil || threshold != nil
     }

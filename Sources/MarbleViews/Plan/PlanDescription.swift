@@ -68,6 +68,9 @@ package struct PlanDescription {
     }
 
     private static func method(of join: Join) -> (name: String, text: String) {
+        if join.checksThreshold {
+            return ("dynamic filter", "checks its value, and reads old rows only while that fails")
+        }
         if join.threshold != nil {
             return (
                 "dynamic filter",

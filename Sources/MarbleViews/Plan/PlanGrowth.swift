@@ -26,7 +26,7 @@ package struct PlanGrowth {
 
     private func cause(of node: Node) async -> String? {
         switch plan[node].kind {
-        case .join(let join): return await cause(of: join, at: node)
+        case .join(let join) where !join.checksThreshold: return await cause(of: join, at: node)
         case .aggregate(_, _, let states) where states.areRecomputed:
             return "\(states.recomputedFunctions.list) reads all rows of each changed group"
         case .window(let window) where window.limit == nil && !window.isArrangement:

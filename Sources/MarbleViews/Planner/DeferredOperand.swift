@@ -10,15 +10,11 @@ struct DeferredOperand {
 
     /// Adds the operand to an operator's columns. Returns nil, and adds nothing, if the operand should be computed directly.
     init?(_ operand: Syntax, on node: inout Node, by builder: PlanBuilder) async throws {
-        guard operand.category != "COLUMN_REF" else { return nil }
-        let sql = try await builder.binder.text(of: [operand])[0]
-        let result = try await builder.newColumns(for: [sql])[0]
-        // `TRY` would keep a scan from turning a function of a time into a range. Only nanoseconds overflow for plausible times.
-        let isRange =
-            TimeBucket.isRange(sql, result: result, in: builder.plan)
-            && !builder.plan.type(of: result).contains("_NS")
-        guard !isRange, sql.permitsTry else { return nil }
-        let column = try await builder.define(["TRY(\(sql))"], on: &node)[0]
+        guard let expression = try await FallibleExpression(operand, by: builder) else {
+            return nil
+        }
+        let sql = expression.sql
+        let column = try await builder.define(["TRY(\(expression.catchable))"], on: &node)[0]
         // An arrangement needs the inputs only of the rows without a value. DuckDB has no `CASE` for arrays of a fixed size.
         let inputs = sql.columns.filter { !builder.plan.type(of: $0).contains("[") }
         let kept = try await builder.define(
@@ -29,6 +25,6 @@ struct DeferredOperand {
 
     /// An expression that equals a comparison of `column`, but raises the operand's error.
     func checking(_ comparison: Column) -> String {
-        "CASE WHEN \(column) IS NULL THEN (\(repetition)) = \(column) ELSE \(comparison) END"
+        "coalesce(CASE WHEN \(column) IS NULL THEN (\(repetition)) = \(column) END, \(comparison))"
     }
 }

@@ -50,8 +50,9 @@ struct ExpressionPlanner {
     {
         let expressions = try await thresholds.lift(expressions, on: &node)
         let subqueries: [Syntax] = expressions.parts { $0.category == "SUBQUERY" }
-        var columns: [Column] = []
-        for subquery in subqueries {
+        var results: [Syntax] = []
+        for var subquery in subqueries {
+            let deferred = try await deferOperand(of: &subquery, on: &node)
             let value: String
             switch subquery.text("subquery_type") {
             case "SCALAR":
@@ -62,9 +63,29 @@ struct ExpressionPlanner {
             case "ANY": value = try await any(subquery, on: &node, needsNull: needsNull)
             default: throw UnsupportedConstruct(subquery.text("subquery_type"))
             }
-            columns += try await builder.define([value], on: &node)
+            let column = try await builder.define([value], on: &node)[0]
+            if let deferred {
+                results.append(
+                    try await builder.binder.parse(expression: deferred.checking(column)))
+            } else {
+                results.append(Syntax(column: column))
+            }
         }
-        return expressions.map { $0.replacing(subqueries, with: columns) }
+        return expressions.map { $0.replacing(subqueries, withExpressions: results) }
+    }
+
+    /// DuckDB evaluates the operand of an inequality with `ANY` or `ALL` in its place, but that of `IN` for all rows.
+    private func deferOperand(of subquery: inout Syntax, on node: inout Node) async throws
+        -> DeferredOperand?
+    {
+        guard subquery.text("subquery_type") == "ANY",
+            !["COMPARE_EQUAL", "COMPARE_NOTEQUAL"].contains(subquery.text("comparison_type")),
+            let operand = subquery.child("child")
+        else { return nil }
+        let lifted = try await lift([operand], on: &node)[0]
+        let deferred = try await DeferredOperand(lifted, on: &node, by: builder)
+        subquery = subquery.setting("child", deferred.map { Syntax(column: $0.column) } ?? lifted)
+        return deferred
     }
 
     /// Its columns differ from those of the outer rows, even if both read one common table expression.

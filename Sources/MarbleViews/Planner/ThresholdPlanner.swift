@@ -91,24 +91,35 @@ struct ThresholdPlanner {
                         deferred.map { Syntax(column: $0.column) } ?? lifted
                 }
             }
-            guard var join = try await join(node, by: comparisons) else { return nil }
-            dynamic.removeAll { $0.left == operand }
-            var columns = builder.plan[join.left].columns
-            if !filters {
-                let result = Definition(
-                    column: builder.newColumn("BOOLEAN"), sql: join.conditions.conjunction)
-                (join.threshold, join.conditions) = (Threshold(result: result), [])
-                columns.append(result.column)
-                terms.append(deferred?.checking(result.column) ?? result.column)
+            guard let planned = try await join(node, by: comparisons, defersErrors: !filters) else {
+                return nil
             }
-            node = try builder.add(.join(join: join), columns: columns)
+            dynamic.removeAll { $0.left == operand }
+            var join = planned.join
+            let columns = builder.plan[join.left].columns
+            guard !filters else {
+                node = try builder.add(.join(join: join), columns: columns)
+                continue
+            }
+            let result = Definition(
+                column: builder.newColumn("BOOLEAN"), sql: join.conditions.conjunction)
+            (join.threshold, join.conditions) = (Threshold(result: result), [])
+            node = try builder.add(.join(join: join), columns: columns + [result.column])
+            var term = deferred?.checking(result.column) ?? result.column
+            for threshold in planned.thresholds {
+                term = try threshold.checking(term, on: &node, by: join.keys.map(\.left))
+            }
+            terms.append(term)
         }
         given = node
         return terms
     }
 
     /// - Parameter comparisons: have the same left operand.
-    private func join(_ input: Node, by comparisons: [Comparison]) async throws -> Join? {
+    /// - Returns: also the thresholds whose errors the caller must raise.
+    private func join(_ input: Node, by comparisons: [Comparison], defersErrors: Bool) async throws
+        -> (join: Join, thresholds: [DeferredThreshold])?
+    {
         var outer: [Column] = []
         for own in comparisons {
             outer += try await query.columns(of: own.right, in: expressions.scope)
@@ -120,7 +131,17 @@ struct ThresholdPlanner {
                 for: outer, of: input, readsClock: comparisons.contains(where: \.right.readsClock))
         )
         var column = try await expressions.define([comparisons[0].left], on: &left)[0]
-        var values = try await expressions.define(comparisons.map(\.right), on: &right)
+        var limits = try await expressions.lift(comparisons.map(\.right), on: &right)
+        var thresholds: [DeferredThreshold] = []
+        for position in limits.indices where defersErrors {
+            guard
+                let deferred = try await DeferredThreshold(
+                    limits[position], on: &right, by: builder)
+            else { continue }
+            limits[position] = Syntax(column: deferred.column)
+            thresholds.append(deferred)
+        }
+        var values = try await expressions.define(limits, on: &right)
         if !values.allSatisfy({ builder.isComparable(column, with: $0) }) {
             guard let type = try await builder.commonType(of: [column] + values) else { return nil }
             column = try await builder.cast([column], to: type, on: &left)[0]
@@ -137,7 +158,7 @@ struct ThresholdPlanner {
             if !own.sign.isLess { join.leftBounds?.low = value }
             if !own.sign.isGreater { join.leftBounds?.high = value }
         }
-        return join
+        return (join, thresholds)
     }
 
     /// An operator with exactly one row for each value of the outer columns that the subqueries read.

@@ -20,6 +20,15 @@ CONDITIONS = [
     "amount::int > (select avg(k) from u)",
     "amount::int + (select min(k) from u) > 2",
     "make_date(2001, 1, year(taken) // 1000 - 1) < current_date",
+    "coalesce(try_cast(seen as timestamptz), error('bad time: ' || seen), taken) > now()",
+    "amount::int > any (select k from u)",
+]
+#: Each fails if the setting is not a number.
+THRESHOLDS = [
+    "taken > now() - to_days((select days from settings where k = 0)::int)",
+    "taken between now() - to_days((select days from settings where k = id % 2)::int) and now()",
+    "taken > now() - to_days(coalesce(try_cast((select max(days) from settings) as int), error((select min(days) from settings))))",
+    "id < (select max(length(days)) from settings) * 1000000000",
 ]
 GUARDS = [
     "case when kind = 'ok' then {} end",
@@ -69,9 +78,10 @@ def add(db, start):
 def queries(random):
     """They use every condition, guard and place."""
     shuffled = (random.sample(each, len(each)) for each in (CONDITIONS, GUARDS, PLACES))
-    for condition, guard, place in itertools.islice(zip(*map(itertools.cycle, shuffled), strict=False), len(PLACES)):
-        # DuckDB has no subqueries within TRY.
-        yield place.format((GUARDS[0] if "select" in condition and "try" in guard else guard).format(condition))
+    for condition, guard, place in itertools.islice(zip(*map(itertools.cycle, shuffled), strict=False), len(CONDITIONS)):
+        # DuckDB has neither subqueries nor error() within TRY.
+        is_invalid = "try" in guard and ("select" in condition or "error" in condition)
+        yield place.format((GUARDS[0] if is_invalid else guard).format(condition))
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 12))])
@@ -85,9 +95,44 @@ def test_a_guarded_expression_sees_only_its_own_rows(db, seed):
         assert db.status(name)["builds"] == 1, query
 
 
-def test_a_bad_row_that_reaches_its_branch_stops_the_view(db):
-    db.create("v", PLACES[0].format(GUARDS[0].format(CONDITIONS[0])))
+@pytest.mark.parametrize(
+    ("condition", "value"), [(CONDITIONS[0], "never"), (CONDITIONS[-2], "bad time: never"), (CONDITIONS[-1], "n/a")]
+)
+def test_a_bad_row_that_reaches_its_branch_stops_the_view(db, condition, value):
+    db.create("v", PLACES[0].format(GUARDS[0].format(condition)), RARELY)
     db.run("update t set kind = 'ok' where id = 6")
-    db.refuses("refresh materialized view v", "never")
-    db.run("update t set seen = null where id = 6")
+    db.refuses("refresh materialized view v", value)
+    db.run("update t set seen = null, amount = null where id = 6")
     db.check()
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 16))])
+def test_a_bad_threshold_stops_the_view_only_while_a_row_reaches_it(db, seed):
+    random = Random(seed)
+    guarded = random.choice(GUARDS[:5]).format(THRESHOLDS[seed % len(THRESHOLDS)])
+    db.run("create table settings as select range as k, '9' as days from range(2)")
+    db.create("v", random.choice(PLACES[:5]).format(guarded), RARELY)
+    for change, fails in [
+        ("update settings set days = null", False),
+        ("update settings set days = 'never'", True),
+        ("update t set kind = 'old'", False),
+        ("update t set kind = 'ok' where id = 1", True),
+        ("update settings set days = '7'", False),
+    ]:
+        db.run(change)
+        if fails:
+            for statement in (db.queries["v"], "refresh materialized view v"):
+                db.refuses(statement, "never|Overflow")
+        else:
+            db.check()
+    assert db.status()["builds"] == 1
+
+
+def test_a_threshold_that_can_fail_moves_without_reading_all_rows(db):
+    db.run("insert into t (id, kind, taken) select range, 'ok', now() - to_days(range::int) from range(100, 3000)")
+    query = PLACES[0].format(GUARDS[0].format("taken > now() - to_days((select max(k) from u))"))
+    db.create("v", query, RARELY)
+    db.run("insert into u values (9)")
+    db.check()
+    assert db.status()["rows_examined"] < 2000
+    assert "Grows" not in str(db.sql("explain refresh materialized view v"))
