@@ -154,7 +154,9 @@ let package = Package(
             swiftSettings: securitySettings),
         .target(
             name: "MarbleClient",
-            dependencies: ["MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleQuery", nioCore],
+            dependencies: [
+                "MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleQuery", logging, nioCore,
+            ],
             swiftSettings: settings),
         .target(
             name: "MarbleAuth",

@@ -47,8 +47,12 @@ public struct MarbleBatches: AsyncSequence, Sendable {
         private var streams: [Stream]?
         fileprivate var schema: ArrowSchema?
         fileprivate var index: UInt64 = 0
+        private var notices: NoticeReporter
 
-        init(read: MarbleBatches) { self.read = read }
+        init(read: MarbleBatches) {
+            self.read = read
+            notices = NoticeReporter(for: read.database)
+        }
 
         /// The next batch; `nil` after the last one.
         public mutating func next() async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
@@ -76,8 +80,10 @@ public struct MarbleBatches: AsyncSequence, Sendable {
                         let summary = try? JSONDecoder().decode(Summary.self, from: Data(bytes))
                         index = summary?.index ?? index
                     }
+                    let isFirst = stream.decoder.schema == nil
                     let batch = try stream.decoder.decode(data)
                     schema = stream.decoder.schema
+                    if isFirst, let schema { notices.report(in: schema) }
                     if let batch, batch.rowCount > 0 { return batch }
                 }
                 return nil

@@ -139,6 +139,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
         private let changes: MarbleChanges
         private var messages: FlightReader<FlightData>.AsyncIterator?
         private var cursor: ChangeCursor
+        private var notices: NoticeReporter
         /// What voids the rows of a snapshot that is still incomplete.
         private var snapshotReset: MarbleChange?
         private var ready: [MarbleChange] = []
@@ -149,6 +150,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
         init(changes: MarbleChanges) {
             self.changes = changes
             cursor = ChangeCursor(changes.request)
+            notices = NoticeReporter(for: changes.database)
         }
 
         /// Waits for the next change and returns it, or returns `nil` if the task is cancelled.
@@ -187,6 +189,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             }
             failedSince = nil
             let (rows, isLast) = try cursor.receive(data)
+            notices.report(cursor.notices)
             if let rows { take(rows) }
             if isLast { messages = nil }
             if cursor.index != nil { snapshotReset = nil }

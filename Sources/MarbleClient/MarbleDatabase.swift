@@ -14,6 +14,10 @@ internal import Synchronization
 /// A database is safe to use from any number of tasks concurrently. All methods throw
 /// ``MarbleDatabaseError``.
 public final class MarbleDatabase: Sendable {
+    /// A closure that is a lock's whole value is wrapped again each time that it is read.
+    private struct Handlers { var notice: (@Sendable (String) -> Void)? }
+
+    private let handlers: Mutex<Handlers> = Mutex(Handlers())
     /// Nil once the database is closed.
     private let openCalls: Mutex<(any DatabaseCalls)?>
     let sessions = WriteSessions()
@@ -24,6 +28,16 @@ public final class MarbleDatabase: Sendable {
     }
 
     var calls: any DatabaseCalls { openCalls.withLock { $0 } ?? ClosedCalls() }
+
+    /// Receives the notices of reads, statements and subscriptions, such as the warning that a
+    /// materialized view has failed and its rows are outdated.
+    ///
+    /// The handler runs in the reading task, before that task receives the affected rows. If it is
+    /// `nil`, which is the default, notices are logged as warnings with the label `marble.client`.
+    public var noticeHandler: (@Sendable (String) -> Void)? {
+        get { handlers.withLock { $0 }.notice }
+        set { handlers.withLock { $0.notice = newValue } }
+    }
 
     /// Connects to a node of a cluster.
     ///

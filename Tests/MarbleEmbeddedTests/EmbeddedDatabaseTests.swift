@@ -433,7 +433,33 @@ private final class ForgetfulCalls: DatabaseCalls {
             let rows = db.query(
                 "select * from trades where price < ? order by id", as: Trade.self, [100])
             #expect(try await rows.all().map(\.price) == [99.5, 5])
+            try await checkWarningsOfFailedView(in: db)
             await db.close()
+        }
+    }
+
+    private func checkWarningsOfFailedView(in db: MarbleDatabase) async throws {
+        struct Row: Decodable { var n: Int }
+        try await db.execute("create table notes as select '1' as note")
+        try await db.execute("create materialized view v as select note::bigint as n from notes")
+        let notices = Mutex<[String]>([])
+        db.noticeHandler = { notice in notices.withLock { $0.append(notice) } }
+        let reads: [() async throws -> Void] = [
+            { _ = try await db.read("v", as: Row.self).all() },
+            { _ = try await db.readInParallel("v").all() },
+            { _ = try await db.query("from v where n < 0", as: Row.self).all() },
+            { try await db.execute("insert into notes select n from v where n < 0") },
+            { for try await _ in db.subscribe(to: "v", including: .snapshot) { break } },
+        ]
+        for (note, count) in [("bad", 1), ("2", 0)] {
+            try await db.execute("update notes set note = ?", [note])
+            _ = try? await db.execute("refresh materialized view v")
+            for (number, read) in reads.enumerated() {
+                try await read()
+                let found = notices.withLock { exchange(&$0, with: []) }
+                #expect(found.count == count, "read \(number)")
+                #expect(found.allSatisfy { $0.contains("its rows are outdated") })
+            }
         }
     }
 
