@@ -42,6 +42,14 @@ package struct ViewStatus: Sendable {
 
     package var state: State {
         if error != nil { return .failed }
-        return !view.isPublished ? .building : lag == nil ? .current : .behind
+        guard view.isPublished else { return .building }
+        // A volatile full refresh always lags by the time since it ran, which counts only if the next one is late.
+        let lacksChange =
+            downstreamLag != nil || progress.position.index == 0
+            || progress.position.staleMicroseconds != nil
+        return lag != nil && (lacksChange || isLate) ? .behind : .current
     }
+
+    /// The extra second allows for the refresh itself, which can outlast a short interval.
+    package var isLate: Bool { lag ?? .zero > (view.interval + upstreamInterval) * 2 + .seconds(1) }
 }

@@ -66,9 +66,6 @@ extension ViewStatus {
         progress.report?.examinedRowCount ?? progress.position.examinedRowCount
     }
 
-    /// The extra second allows for the refresh itself, which can outlast a short interval.
-    var isLate: Bool { lagSeconds > (intervalSeconds + upstreamIntervalSeconds) * 2 + 1 }
-
     var isOverdue: Bool {
         ViewObservations.isOverdue(
             lagSeconds: lagSeconds, intervalSeconds: intervalSeconds + upstreamIntervalSeconds)

@@ -244,6 +244,10 @@ def test_a_view_inherits_the_lag_of_writes_but_not_of_a_volatile_query(db):
     db.create("clock", "select now() as moment", "with (refresh = 'full', refresh_interval = '1 day')")
     db.create("latest", "select max(moment) from clock")
     db.wait_state("current", "latest")
+    db.create("stamped", "select id, now() as moment from t", "with (refresh = 'full', refresh_interval = '1 day')")
+    for statement, state in (("refresh materialized view stamped", "current"), ("delete from t where id = 2", "behind")):
+        db.run(statement)
+        assert db.status("stamped")["state"] == state
 
 
 def test_cascade_drops_dependent_views_unless_they_have_frozen_buckets(db):

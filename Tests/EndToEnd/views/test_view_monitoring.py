@@ -90,7 +90,7 @@ def test_lag_within_the_interval_is_reported_but_no_finding(cluster, root, tmp_p
     root.sql("create materialized view s.daily with (refresh = 'full', refresh_interval = '1 day') as select now()")
     wait_until(lambda: series(root, "view_lag_seconds")["s.daily"] > 0, 30, "the view lags")
     (row,) = statuses(root, "s.daily")
-    assert (row["state"], row["refresh"], row["strategy"], row["sources"]) == ("behind", "full", "full", "")
+    assert (row["state"], row["refresh"], row["strategy"], row["sources"]) == ("current", "full", "full", "")
     assert [each["severity"] for each in diagnosis(cluster, tmp_path)] == ["good"]
 
 
