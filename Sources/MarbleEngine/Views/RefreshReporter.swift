@@ -9,9 +9,13 @@ struct RefreshReporter: Sendable {
 
     /// A long refresh reports this often, so that no other node takes over.
     static let interval: Duration = .seconds(1)
+    private static let searchNote: String = "; the search for the bad row has not finished"
+    /// The report of an error can lose against a periodic one.
+    private static let attemptCountMax: Int = 3
 
     private var catalog: SharedCatalog { node.database.catalog }
 
+    /// A refresh that still searches for its bad row is reported as failed, so that readers are warned meanwhile.
     func report(_ refreshers: [ViewRefresher], error: String? = nil) async {
         await send(
             refreshers.compactMap { refresher in
@@ -21,7 +25,10 @@ struct RefreshReporter: Sendable {
                 return current.reporting(
                     ViewProgress.Report(
                         node: node.id, examinedRowCount: UInt64(refresher.examinedRowCount),
-                        error: error ?? current.report?.error))
+                        error: error ?? current.report?.error
+                            ?? refresher.unexplainedFailure.map {
+                                Self.message(of: $0, ending: Self.searchNote)
+                            }))
             })
     }
 
@@ -41,15 +48,25 @@ struct RefreshReporter: Sendable {
         do { try await node.barrier.linearize() } catch { return .failed(error) }
         guard !refresher.isSuperseded else { return .lost }
         let failure = EngineError(answering: error)
-        let message = String(
-            failure.message.unicodeScalars.prefix(ViewProgress.Report.errorLengthMax))
-        if !failure.passesByItself, message != refresher.progress.report?.error {
+        guard !failure.passesByItself else { return .failed(failure) }
+        let message = Self.message(of: failure)
+        if !refresher.progress.hasReported(message) {
             node.logger.warning(
                 "a materialized view can't be refreshed",
                 metadata: ["view": "\(refresher.view.name)", "reason": "\(failure.reason)"])
-            await report([refresher], error: message)
+            for _ in 0..<Self.attemptCountMax {
+                await report([refresher], error: message)
+                guard (try? await node.barrier.linearize()) != nil, !refresher.isSuperseded,
+                    catalog.progress(of: refresher.view)?.hasReported(message) == false
+                else { break }
+            }
         }
         return .failed(failure)
+    }
+
+    private static func message(of failure: EngineError, ending: String = "") -> String {
+        let room = ViewProgress.Report.errorLengthMax - ending.unicodeScalars.count
+        return String(failure.message.unicodeScalars.prefix(room)) + ending
     }
 
     private func send(_ positions: [PositionChange]) async {

@@ -199,7 +199,9 @@ struct RefreshRound {
     }
 
     private func startTicker() -> Task<Void, Never> {
-        node.runtime.spawn { [node, plan, reporter, reported, signal = events.continuation] in
+        let all = members.map(\.refresher)
+        return node.runtime.spawn {
+            [node, plan, reporter, reported, signal = events.continuation] in
             var count = 0
             while (try? await node.runtime.sleep(
                 for: RefreshReporter.interval / Self.ticksPerReport)) != nil
@@ -207,7 +209,11 @@ struct RefreshRound {
                 count += 1
                 signal.yield(.tick)
                 guard !plan.isProbe, count.isMultiple(of: Self.ticksPerReport) else { continue }
-                await reporter.report(reported.withLockedValue { $0.compactMap(\.self) })
+                // An idle view is reported too once it has failed.
+                let due = zip(all, reported.withLockedValue { $0 }).filter {
+                    $1 != nil || $0.unexplainedFailure != nil
+                }
+                await reporter.report(due.map(\.0))
             }
         }
     }
@@ -269,7 +275,7 @@ struct RefreshRound {
                 try await evaluator.blocking {
                     let result = try await refresher.evaluate(
                         by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
-                        at: time, isRequested: plan.isRequested)
+                        at: time, in: plan)
                     signal.yield(.evaluated(number, result))
                 }
             } catch  where plan.isProbe {

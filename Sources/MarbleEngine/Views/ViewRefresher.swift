@@ -39,6 +39,7 @@ final class ViewRefresher: Sendable {
     /// The refresh while it is evaluated, and afterward only the number of rows that it has examined.
     private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
         NIOLockedValueBox((nil, 0))
+    private let diagnosed: NIOLockedValueBox<EngineError?> = NIOLockedValueBox(nil)
 
     /// Follows the evaluator's version in a position with `sourceIndexes`. After a downgrade, release 0.4.0 then rebuilds the
     /// view, instead of applying the changes of its sources twice.
@@ -86,6 +87,11 @@ final class ViewRefresher: Sendable {
         running.withLockedValue { $0.refresh?.examinedRowCount ?? $0.rowCount }
     }
 
+    /// The refresh's error, while the evaluator searches for its cause.
+    var unexplainedFailure: EngineError? {
+        diagnosed.withLockedValue { $0?.passesByItself == false ? $0 : nil }
+    }
+
     /// Takes its tables from the round's snapshot, and joins the passes over their journals.
     func prepare(from snapshot: DatabaseState, passes: inout [JournalPass.Key: JournalPass]) throws
     {
@@ -118,7 +124,7 @@ final class ViewRefresher: Sendable {
     /// - Parameter outputs: by name, those of the sources that the round has refreshed.
     func evaluate(
         by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
-        budget: SharedCommitBudget, at time: CommitTime?, isRequested: Bool
+        budget: SharedCommitBudget, at time: CommitTime?, in round: RoundPlan
     ) async throws -> Evaluation {
         defer {
             releaseInputs()
@@ -158,9 +164,13 @@ final class ViewRefresher: Sendable {
                 snapshot.forgetAppendedRows()
                 continue
             } catch {
+                // A probe discards its error.
+                if round.isProbe { throw error }
+                diagnosed.withLockedValue { $0 = EngineError(answering: error) }
+                defer { diagnosed.withLockedValue { $0 = nil } }
                 throw await evaluator.explaining(
                     error, of: refresh, after: node.runtime.now - start,
-                    isRetry: !isRequested && progress.report?.error != nil
+                    isRetry: !round.isRequested && progress.report?.error != nil
                 ) { [self, state = snapshot.state] source in
                     let changes = try await read(
                         source, after: progress.position, through: state,

@@ -13,7 +13,7 @@ from pyarrow import flight
 from rig.client import TIMEOUT, act
 from rig.commands import at, marble
 from rig.processes import wait_until
-from view_session import OFTEN, in_new_schema, session
+from view_session import OFTEN, RARELY, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
 OUTDATED = "its rows are outdated"
@@ -128,6 +128,33 @@ def test_each_read_warns_until_the_repair(db, reads):
     check(db, reads, outdated=["v", "chained", "plain"], current=["healthy"])
     repair(db)
     check(db, reads, current=["chained"])
+
+
+def test_only_a_refresh_ends_the_warning(db):
+    db.run("drop materialized view healthy", "drop materialized view v cascade")
+    db.create("v", "select id, note::int as n from t", RARELY)
+    fail(db)
+    for statement in (
+        "alter materialized view v rename to w",
+        "alter table t rename note to remark",
+        "alter table t rename to u",
+        "create or replace table u as from u",
+        "create or replace table u as select id::int as id, remark from u",
+    ):
+        db.run(statement)
+        assert in_schema(db.query("from w").schema) and db.statuses()[0]["state"] == "failed", statement
+    db.run("delete from u where id = 77", "refresh materialized view w", "alter table u rename to t")
+    assert not in_schema(db.query("from w").schema)
+
+
+def test_readers_are_warned_during_the_search_for_the_bad_row(db):
+    db.run("create table u as select '1' as note")
+    # The search also evaluates the query without rows, which takes until its time limit.
+    endless = "select count(*) from (select if(count(*) = 0, 1e15::bigint, 1) as n from u), range(n)"
+    db.create("slow", f"select note::int as n from u union all {endless}", "with (refresh = 'full', refresh_interval = '20 ms')")
+    db.run("insert into u values ('bad')")
+    assert "has not finished" in wait_until(lambda: db.status("slow")["error"], 60, "the view fails")
+    assert in_schema(db.query("from slow").schema)
 
 
 def test_the_default_filter_of_python_shows_a_repeated_warning(db):

@@ -68,6 +68,7 @@ package struct ViewProgress: Sendable {
     package struct Report: Codable, Sendable {
         private enum CodingKeys: String, CodingKey {
             case positionEntry = "positionEntry"
+            case positionMicroseconds = "positionMicroseconds"
             case node = "node"
             case examinedRowCount = "examinedRowCount"
             case error = "error"
@@ -76,6 +77,8 @@ package struct ViewProgress: Sendable {
 
         /// The entry that set the position from which the refresh started.
         var positionEntry: RaftIndex = 0
+        /// With `error`: the `microseconds` of that position, which only a refresh changes. Nil before release 0.6.0.
+        var positionMicroseconds: Int64?
         package var node: RaftNodeID
         package var examinedRowCount: UInt64
         package var error: String?
@@ -88,10 +91,18 @@ package struct ViewProgress: Sendable {
         package init(node: RaftNodeID, examinedRowCount: UInt64, error: String?) {
             (self.node, self.examinedRowCount, self.error) = (node, examinedRowCount, error)
         }
+
+        /// A change of definitions also sets the position. That ends a running refresh, but not a failure.
+        fileprivate func applies(to stored: NamedPositions.Position) -> Bool {
+            if positionEntry == stored.index { return true }
+            guard let positionMicroseconds else { return false }
+            let position = stored.decoded.value(of: stored.value, as: Position.self)
+            return positionMicroseconds == position?.microseconds ?? 0
+        }
     }
 
     package let position: Position
-    /// Nil unless it is about the current position.
+    /// Nil unless it is about the current position, or about a failure that no refresh has followed.
     package let report: Report?
     /// The node that has claimed the next refresh, until one commits whose snapshot includes the claim.
     package let claimant: RaftNodeID?
@@ -109,7 +120,7 @@ package struct ViewProgress: Sendable {
         position.sourceIndexes = position.sourceIndexes?.mapValues { $0 == 0 ? own.index : $0 }
         self.position = position
         let last = reported.decoded.value(of: reported.value, as: Report.self)
-        report = last?.positionEntry == own.index && last?.isClaim != true ? last : nil
+        report = last?.applies(to: own) == true && last?.isClaim != true ? last : nil
         claimant = last?.isClaim == true && position.index < reported.index ? last?.node : nil
     }
 
@@ -124,12 +135,18 @@ package struct ViewProgress: Sendable {
         return String(name.utf8.dropFirst(prefix.utf8.count).dropLast(suffixCount))
     }
 
-    /// Whether `report` has an error. It doesn't decode the position, which each refresh replaces.
+    /// Whether `report` has an error. It decodes the position, which each refresh replaces, only after a failure.
     static func isFailed(viewID id: String, in positions: NamedPositions) -> Bool {
         guard let reported = positions[prefix + id + reportSuffix],
             let last = reported.decoded.value(of: reported.value, as: Report.self)
         else { return false }
-        return last.error != nil && last.positionEntry == positions[prefix + id]?.index
+        return last.error != nil && positions[prefix + id].map(last.applies) == true
+    }
+
+    /// Whether the report has an error in the form that `reporting` would give it now.
+    package func hasReported(_ error: String) -> Bool {
+        report?.error == error && report?.positionEntry == positionEntry
+            && report?.positionMicroseconds != nil
     }
 
     /// Whether a named position belongs to a view, so that clients can't set it.
@@ -167,6 +184,7 @@ package struct ViewProgress: Sendable {
     package func reporting(_ report: Report) -> PositionChange {
         var report: Report = report
         report.positionEntry = positionEntry
+        report.positionMicroseconds = report.error == nil ? nil : position.microseconds
         return PositionChange(
             name: stored.report.name, expected: stored.report.value, value: report.jsonText)
     }
