@@ -56,17 +56,23 @@ struct RowChangePlan {
     func search(rowCountMax: Int? = nil, isDescribed: Bool = false, sourceColumns: [String]? = nil)
         throws(FlightError) -> SQLRowSearch
     {
-        switch method {
-        case .insert(let insert, let conflicts):
-            return try SQLRowSearch(insert, conflicts, of: table)
-        case .byKey(let edit, _, _):
-            return try SQLRowSearch(
-                byKey: edit, of: table, rowCountMax: rowCountMax, isDescribed: isDescribed)
-        case .replace(let edit):
+        func replacing(_ edit: SQLEdit) throws(FlightError) -> SQLRowSearch {
             let edits = try SQLEditSearch(edit, of: table, sourceColumns: sourceColumns)
             var search = edits.search(rowCountMax: rowCountMax, isDescribed: isDescribed)
             search.effect = .edit(edit, edits)
             return search
+        }
+        switch method {
+        case .insert(let insert, let conflicts):
+            return try SQLRowSearch(insert, conflicts, of: table)
+        case .byKey(var edit, .upsert, _) where !table.schema.hasDistinctSQLNames:
+            // DuckDB would rename some of the columns, so it must return only the assigned values.
+            try parsing { () throws(SQLError) in try edit.hideRowIdentity() }
+            return try replacing(edit)
+        case .byKey(let edit, _, _):
+            return try SQLRowSearch(
+                byKey: edit, of: table, rowCountMax: rowCountMax, isDescribed: isDescribed)
+        case .replace(let edit): return try replacing(edit)
         }
     }
 

@@ -48,6 +48,9 @@ select "second" from {t} where id = 1
 update {t} set "second" = 7 where id = 1
 update {t} set "second" = "second" + 1 where id = 1
 update {t} set "first" = 7 where id = 1
+update {t} set n = 7
+update {t} set "first" = "first" + 1
+update {t} set n = i from (select 1 as i) where id = i returning *
 update {t} set id = id + 10
 delete from {t} where id = 1 returning *
 insert into {t} (id, "second") values (3, 7)
@@ -80,9 +83,7 @@ select max("second") from {t}
 select * exclude ("second", k) from {t}
 select x."second" from {t} x
 update {t} set "second" = 7
-update {t} set "first" = "first" + 1
 update {t} set "first" = "second" where id = 1
-update {t} set n = 7
 update {t} set id = id + 10, "second" = 7
 update {t} set n = 7 where id = 1 returning "second"
 delete from {t} where "second" = 21
@@ -185,3 +186,7 @@ def test_the_refusal_advises_a_rename_that_works(cluster, table):
         sql(node, f'alter table {table} drop column "T"')
     sql(node, f'alter table {table} rename column "T_1" to other')
     assert read(node, table).to_pylist() == [{"t": 1, "other": 2}]
+
+
+def test_an_update_of_many_keys_keeps_both_columns(cluster, table):
+    assert failures(cluster.nodes[0], table, ["id"], ['update {t} set "first" = n + 1'], may_refuse=False) == ""
