@@ -101,6 +101,7 @@ package struct CatalogService: Sendable {
             let rowCount: Int = try await dryRun(change)
             return CatalogReceipt(index: try await commit { change }.index, rowCount: rowCount)
         case .columns(let table, let schema, let renamed, let defaults, var index):
+            try await checkReached(index, key: "columns_unchanged_since")
             try await checkFinite(
                 InfiniteDates.scaledColumns(
                     of: table, by: schema, renamed: renamed, in: database.catalog), of: table)
@@ -113,6 +114,7 @@ package struct CatalogService: Sendable {
             }
             return CatalogReceipt(index: receipt.index)
         case .write(let writes, let index, let tables, let extras):
+            try await checkReached(index, key: "unchanged_since")
             let receipt: WriteReceipt = try await AtomicWrite(
                 writes: writes, unchangedSince: index, unchangedTables: tables, extras: extras,
                 pipeline: pipeline
@@ -166,6 +168,13 @@ package struct CatalogService: Sendable {
             _ = try await commit { .index(table: name, IndexChange(.dropIndex, inherited)) }
         }
         return try await commit { .index(table: name, IndexChange(.addIndex, index)) }.index
+    }
+
+    /// Throws if a condition's index is in the future. A follower may have applied it before the leader.
+    private func checkReached(_ index: RaftIndex?, key: String) async throws {
+        guard let index, index > node.appliedIndex else { return }
+        try await node.barrier.linearize()
+        if index > node.appliedIndex { throw ConditionHorizon.refusal(of: index, key: key) }
     }
 
     /// Throws if a column has an infinite date. SQL then has DuckDB convert it.

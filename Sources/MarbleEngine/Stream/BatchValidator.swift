@@ -32,6 +32,7 @@ final class BatchValidator: @unchecked Sendable {
         evaluator = StreamEvaluator(
             writer, evaluator: stream.node.expressions.inTimeZone(stream.request.timeZone),
             sequences: stream.pipeline.sequences)
+        writer.horizon.follow { [node = stream.node] in node.appliedIndex }
     }
 
     var stepByteCountMax: Int { needsDuckDB ? 4 << 20 : 1 << 20 }

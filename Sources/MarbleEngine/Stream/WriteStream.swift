@@ -173,11 +173,17 @@ package final class WriteStream: @unchecked Sendable {
             deadline = nil
             route()
         case .invalid(let error, let validator):
+            let awaited = validator.writer.horizon.refusedIndex
             suspend { [node] in
-                // A follower may not have applied the ALTER that makes the batch valid.
-                if !node.raft.isLeader { _ = try? await node.raft.readIndex() }
+                // This node may not have applied the entry that makes the batch valid: its condition's index, or an ALTER.
+                if awaited != nil {
+                    try await node.barrier.linearize()
+                } else if !node.raft.isLeader {
+                    _ = try? await node.raft.readIndex()
+                }
             } then: {
-                self.handle(validator.isOutdated ? .outdated : .failed(error))
+                let isReached = awaited.map { $0 <= self.node.appliedIndex } ?? false
+                self.handle(validator.isOutdated || isReached ? .outdated : .failed(error))
             }
         case .failed(let error)
         where isRenamed && error.code != .unavailable && error.reason != .outcomeUnknown:

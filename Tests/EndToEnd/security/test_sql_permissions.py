@@ -168,11 +168,17 @@ READS = {
         )
     },
 }
+
+
+def newest_index(caller):
+    return act(caller, "write_tables", {"writes": [{"table": "sales.orders", "rows": rows_text()}]})["index"]
+
+
 #: These write to the caller's own table, and read the given one.
 READING_WRITES = {
-    "condition of a batch": lambda c, t: c.put("sales.orders", {"unchanged_since": 1 << 40, "unchanged_tables": [t]}),
+    "condition of a batch": lambda c, t: c.put("sales.orders", {"unchanged_since": newest_index(c), "unchanged_tables": [t]}),
     "condition of write_tables": lambda c, t: act(c, "write_tables", {
-        "writes": [{"table": "sales.orders", "rows": rows_text()}], "unchanged_since": 1 << 40, "unchanged_tables": [t],
+        "writes": [{"table": "sales.orders", "rows": rows_text()}], "unchanged_since": newest_index(c), "unchanged_tables": [t],
     }),
     **{
         text: statement(text)

@@ -9,9 +9,10 @@ import pyarrow as pa
 import pytest
 from data import EVENTS, events
 from pyarrow import flight
-from rig.client import create_table, write
+from rig.client import act, create_table, write
 from rig.processes import ROOT
 from rig.reasons import action, get, put, reason_of
+from rig.sql import sql
 
 
 def test_the_leader_and_followers_report_the_same_reasons(cluster, table):
@@ -58,3 +59,22 @@ def test_every_reason_is_in_the_manual():
     page = (ROOT / "docs/reference/errors.md").read_text()
     assert "conflict" in declared
     assert [word for word in declared if f"| `{word}` |" not in page] == []
+
+
+@pytest.mark.parametrize("layout", ["", "partitioned by (id)"])
+def test_a_condition_accepts_the_newest_index_but_no_future_one(cluster, table, layout):
+    sql(cluster.nodes[0], f"create table {table} (id bigint primary key) {layout}")
+    rows = pa.record_batch({"id": [1]})
+    for node in cluster.nodes:
+        condition = {"unchanged_since": 1 << 40, "unchanged_tables": [table]}
+        assert reason_of(node, put(table, rows, **condition)) == "invalid_argument"
+        with pytest.raises(pa.ArrowInvalid, match="hasn't reached"):
+            act(node, "write_tables", {"writes": [], **condition})
+        with flight.connect(node.location) as client:
+            writer, results = client.do_put(flight.FlightDescriptor.for_path(table), rows.schema)
+            with writer:
+                options = {}
+                # A follower can acknowledge a partitioned write before it has applied it.
+                for _ in range(10):
+                    writer.write_with_metadata(rows, json.dumps(options).encode())
+                    options = {"unchanged_since": json.loads(results.read().to_pybytes())["index"]}

@@ -28,6 +28,9 @@ public final class TableWriter: Sendable {
     /// writer made, `encode` only checks batches: what it returns is not to be proposed.
     package let preparation: TablePreparation?
 
+    /// Limits `unchanged_since`.
+    package let horizon: ConditionHorizon = ConditionHorizon()
+
     /// `StreamDivider.optionKey`.
     let groupsBatches: Bool
     /// Nil if the table has no checks, or the batches have been tested.
@@ -57,7 +60,7 @@ public final class TableWriter: Sendable {
     private let isRefused: @Sendable (String, UInt64) -> Bool
     /// Whether a session's sequence has taken effect.
     private let isApplied: @Sendable (String, UInt64) -> Bool
-    /// The refusal of a session's sequence that has taken effect in another table than the one with a write ID.
+    /// See `WriteSequencer.reuse`.
     private let reuse: @Sendable (String, UInt64, UInt64) -> DatabaseError?
     /// The table that has a write ID now. `target` is only its outline, which has no rows and misses later splits.
     private let currentTable: @Sendable (UInt64) -> Table?
@@ -286,6 +289,7 @@ public final class TableWriter: Sendable {
         if let index = options.unchangedSince {
             options.condition = WriteCondition(
                 index: index, tableIDs: try tableIDs(options.unchangedTables ?? [target.name]))
+            try horizon.check(index)
         }
         if let session = options.session {
             if let refusal = reuse(session, options.sequence, target.writeID) { throw refusal }
