@@ -97,7 +97,10 @@ public struct MarbleDatabaseError: Error, Sendable {
     /// The error of a write's last attempt, where an earlier one got no answer. What keeps a write from the log says
     /// nothing of that one.
     var afterUnansweredAttempt: MarbleDatabaseError {
-        guard [.unavailable, .limitExceeded, .accessDenied].contains(code) else { return self }
+        guard
+            [.unavailable, .limitExceeded, .accessDenied].contains(code)
+                || reason == .sequenceTooOld || reason == .sessionRace
+        else { return self }
         var error = MarbleDatabaseError(
             .outcomeUnknown,
             "the write got no response, so it may or may not take effect, and can't be retried safely: \(message)",

@@ -243,7 +243,7 @@ public final class Database: RaftStateMachine {
         guard sequencer.hasWritten(session: name, outside: table) else { return }
         throw DatabaseError(
             .failedPrecondition,
-            "the session can't be resumed for table \"\(table)\", because it has written to another table, or to one that has since been dropped or emptied; use a new session name"
+            "the session can't be resumed for table \"\(table)\", because it has written to another table, or to one that has since been dropped, emptied or replaced; use a new session name"
         )
     }
 

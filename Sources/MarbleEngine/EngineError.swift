@@ -46,8 +46,11 @@ package struct EngineError: Error, Sendable, CustomStringConvertible {
     /// Adds the position in the client's stream, and what became of the other batches.
     package func inBatch(_ batch: UInt64, of table: String) -> EngineError {
         let later: String =
-            reason == .outcomeUnknown
-            ? "the outcome of later batches is also unknown" : "no later batch was written"
+            switch reason {
+            case .outcomeUnknown: "the outcome of later batches is also unknown"
+            case .sessionRace: "later batches may have been written"
+            default: "no later batch was written"
+            }
         return reportingBatches(
             of: table,
             "batch \(batch) (counted from 0): \(message). The batches before it are committed, and \(later)"

@@ -71,6 +71,8 @@ extension ErrorReason {
     public static let noPrimaryKey = ErrorReason("no_primary_key")
     /// The session no longer remembers the outcome of this sequence number.
     public static let sequenceTooOld = ErrorReason("sequence_too_old")
+    /// While a batch was in flight, its sequence number was used for another table, or its session was evicted.
+    public static let sessionRace: ErrorReason = ErrorReason("session_race")
     /// The change feed can't continue from the requested index.
     public static let changesUnavailable = ErrorReason("changes_unavailable")
     /// The pinned snapshot has expired, or this node doesn't have it.
@@ -171,6 +173,10 @@ extension ErrorReason {
         (
             .sequenceTooOld, "FAILED_PRECONDITION",
             "The session no longer remembers this sequence number. Read the table to see whether the batch was written."
+        ),
+        (
+            .sessionRace, "FAILED_PRECONDITION",
+            "While the batch was in flight, its sequence number was used for another table, or its session was evicted. Later batches of the stream may have been written, so check the table."
         ),
         (
             .changesUnavailable, "OUT_OF_RANGE",

@@ -9,6 +9,8 @@ struct TablePublication: Sendable {
     let sql: SQLService
     let name: String
     let isReplacing: Bool
+    /// Whether the new table has all rows of the old one, so that the writes of sessions remain in effect.
+    var keepsRows: Bool = false
 
     private var host: any SQLHost { sql.host }
 
@@ -25,7 +27,9 @@ struct TablePublication: Sendable {
         do {
             let rowCount = try await host.autocommit { scope in
                 if let earlier = stagingTable { await discard(earlier) }
-                let staged = StagingTable.name(RandomID.make())
+                let id = RandomID.make()
+                let staged =
+                    keepsRows ? StagingTable.name(id) : StagingTable.name(ofReplacement: id)
                 stagingTable = staged
                 isFilling = true
                 let rowCount = try await fill(staged, scope)

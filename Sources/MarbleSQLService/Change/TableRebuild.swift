@@ -15,7 +15,7 @@ struct TableRebuild: Sendable {
     ) async throws {
         // An older leader can't validate the table's options.
         try host.require(.sqlObjects, for: "this change copies table \"\(name)\", which")
-        let publication = TablePublication(sql: sql, name: name, isReplacing: true)
+        let publication = TablePublication(sql: sql, name: name, isReplacing: true, keepsRows: true)
         _ = try await publication.run { stagingTable, scope in
             let state: DatabaseState = try await scope.snapshot(of: [name])
             let table: DatabaseState.TableOutline = try scope.table(name)

@@ -2,24 +2,26 @@
 
 import json
 import random
+from concurrent.futures import ThreadPoolExecutor
 
 import marbledb
 import pyarrow as pa
 import pytest
 from pyarrow import flight
+from rig.client import act
 from rig.commands import at, try_marble
 from rig.sql import sql
 
 pytestmark = pytest.mark.cluster(size=1)
 
 
-def put(node, table, session, *sequences):
-    """Writes one row for each number, in one stream. Returns whether all were acknowledged."""
+def refusal(node, table, batches):
+    """Writes one row for each session and number, in one stream. Returns the error, if any."""
     with flight.connect(node.location) as client:
         writer, results = client.do_put(flight.FlightDescriptor.for_path(table), pa.schema({"n": pa.int64()}))
         try:
             with writer:
-                for sequence in sequences:
+                for session, sequence in batches:
                     options = json.dumps({"session": session, "sequence": sequence}).encode()
                     writer.write_with_metadata(pa.record_batch({"n": [sequence]}), options)
                 writer.done_writing()
@@ -27,8 +29,13 @@ def put(node, table, session, *sequences):
                     pass
         except pa.ArrowInvalid as error:
             assert "use a new session" in str(error)
-            return False
-    return True
+            return str(error)
+    return None
+
+
+def put(node, table, session, *sequences):
+    """Returns whether all numbers were acknowledged."""
+    return refusal(node, table, [(session, each) for each in sequences]) is None
 
 
 def numbers(node, table):
@@ -43,7 +50,7 @@ def test_a_number_belongs_to_its_table_through_renames_rewrites_and_drops(cluste
     used = set()
     for step in range(60):
         name, other = draw.sample([f"{table}_{each}" for each in "abc"], 2)
-        action = draw.choice(["write"] * 7 + ["rename", "rewrite", "drop"])
+        action = draw.choice(["write"] * 7 + ["rename", "rewrite", "drop", "replace"])
         if name not in tables:
             sql(node, f"create table {name} (n bigint, extra int default 0)")
             tables[name] = set()
@@ -57,6 +64,9 @@ def test_a_number_belongs_to_its_table_through_renames_rewrites_and_drops(cluste
             assert numbers(node, name) == sorted(tables[name])
         elif action == "rewrite":
             sql(node, f"alter table {name} alter extra type bigint using extra + 1")
+        elif action == "replace":
+            sql(node, f"create or replace table {name} as select -1::bigint as n, 0 as extra")
+            tables[name] = {-1}
         elif action == "drop":
             sql(node, f"drop table {name}")
             del tables[name]
@@ -103,3 +113,49 @@ def test_a_snapshot_keeps_the_table_of_each_number(make_cluster):
     cluster.leader()
     assert [put(node, name, "nightly", number) for name in "ab" for number in (0, 1)] == [True, False, False, True]
     assert (numbers(node, "a"), numbers(node, "b")) == ([0], [1])
+
+
+def test_a_replacement_with_rows_needs_new_numbers(cluster, table):
+    node = cluster.nodes[0]
+    assert put(node, table, table, 0)
+    sql(node, f"create or replace table {table} as select 7::bigint as n")
+    assert [put(node, table, table, number) for number in (0, 1, 1)] == [False, True, True]
+    assert numbers(node, table) == [1, 7]
+
+
+@pytest.mark.parametrize("layout", ["", pytest.param("partitioned by (n)", marks=pytest.mark.slow)])
+def test_the_loser_of_a_race_learns_whether_later_batches_were_written(cluster, table, layout):
+    node = cluster.nodes[0]
+    names = [f"{table}_{each}" for each in range(4)]
+    for name in names:
+        sql(node, f"create table {name} (n bigint primary key) {layout}")
+
+    def race(name, sequence):
+        return refusal(node, name, [(table, sequence), (name, sequence + 1)])
+
+    with ThreadPoolExecutor(len(names)) as pool:
+        rounds = {each: list(pool.map(race, names, [each] * len(names))) for each in range(0, 40, 2)}
+    stored = [numbers(node, name) for name in names]
+    for sequence, errors in rounds.items():
+        assert errors.count(None) == 1
+        for rows, error in zip(stored, errors, strict=True):
+            assert (sequence in rows) == (error is None)
+            assert error is None or sequence + 1 not in rows or "later batches may have been written" in error
+
+
+def test_a_retry_after_the_eviction_of_its_session_is_refused(make_cluster):
+    cluster = make_cluster(size=1)
+    (node,) = cluster.nodes
+    assert put(node, "t", "early", 0, 1)
+    assert refusal(node, "other", [(f"job {each}", 0) for each in range(4200)]) is None
+    assert act(node, "session", {"session": "early"})["last_sequence"] is None
+    assert not put(node, "t", "early", 0)
+    assert try_marble("store", "discard-log", *at(node)).returncode == 0
+    node.kill()
+    node.start()
+    cluster.leader()
+    with marbledb.connect(node.endpoint) as db, pytest.raises(marbledb.Error) as raised:
+        db.write("t", {"n": [0]}, session="early")
+    assert raised.value.reason == "sequence_too_old"
+    assert [put(node, "t", "early", number) for number in (1, 2, 2, 1)] == [False, True, True, False]
+    assert numbers(node, "t") == [0, 1, 2]

@@ -67,10 +67,14 @@ import Testing
 
     @Test func `an evicted import does not change which writes are applied`() throws {
         let log = try makeLog()
-        try record("import 1 ab 0", 5, in: log)
+        let payload = try log.payload(
+            DatabaseFixtures.batch([Row(id: 1)]),
+            appMetadata: #"{"session": "import 1 ab 0", "sequence": 5}"#)
+        _ = try log.apply(payload)
         try evictAll(in: log)
         let count = try log.rows().count
-        try record("import 1 ab 0", 5, in: log)
+        #expect(throws: DatabaseError.self) { try record("import 1 ab 0", 5, in: log) }
+        _ = try log.apply(payload)
         #expect(try log.rows().count == count + 1)
     }
 

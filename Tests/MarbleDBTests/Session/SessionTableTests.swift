@@ -112,15 +112,22 @@ import Testing
         for session in 0..<8 {
             try log.write([Row(id: 1)], appMetadata: metadata("s\(session)", 1))
         }
+        let inFlight = try log.payload(
+            DatabaseFixtures.batch([Row(id: 1)]), appMetadata: metadata("s1", 1))
         // A new write by the oldest keeps it; the ninth session pushes out the second and third.
         try log.write([Row(id: 1)], appMetadata: metadata("s0", 2))
         try log.write([Row(id: 1)], appMetadata: metadata("s8", 1))
-        var count = try log.rows().count
-        for (session, isRemembered) in [("s0", true), ("s3", true), ("s8", true), ("s1", false)] {
+        let count = try log.rows().count
+        for session in ["s0", "s3", "s8"] {
             try log.write([Row(id: 1)], appMetadata: metadata(session, 1))
-            if !isRemembered { count += 1 }
-            #expect(try log.rows().count == count, "\(session)")
         }
+        #expect(throws: DatabaseError.self) {
+            try log.write([Row(id: 1)], appMetadata: metadata("s1", 1))
+        }
+        #expect(try log.rows().count == count)
+        // Every release applies a retry that has reached the log, so it can only be reported.
+        #expect(failure(try log.apply(inFlight)) == .failedPrecondition)
+        #expect(try log.rows().count == count + 1)
     }
 
     @Test func `the outcomes of all sessions together are bounded`() throws {

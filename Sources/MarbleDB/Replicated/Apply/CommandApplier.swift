@@ -64,7 +64,7 @@ final class CommandApplier: Sendable {
             footprint == .definition || footprint == .expiry
             ? tableID.flatMap { id in catalog.withLock { $0.byID[id] } } : nil
         defer { if let table { storage.unknownOutcomes.note(command, of: table, at: entry.index) } }
-        let truncated = truncatedTables(of: command)
+        let emptied = emptiedTables(of: command)
         storage.unknownOutcomes.checkNames(changedBy: command, at: entry.index)
         while true {
             if footprint == .definition, let tableID {
@@ -83,8 +83,8 @@ final class CommandApplier: Sendable {
             {
                 state.sequencer.followRename(ofTable: table.name, to: name)
             }
-            for name in truncated { state.sequencer.forgetEmptiedTable(named: name) }
-            // A replacement that has rows may be the copy that `ALTER TABLE` has made.
+            for name in emptied { state.sequencer.forgetEmptiedTable(named: name) }
+            // Releases up to 0.5.0 don't mark their replacements, but an empty table has none of the rows.
             if case .publishTable(let publication) = command, outcome.rowCount == 0 {
                 state.sequencer.forgetEmptiedTable(named: publication.name)
             }
@@ -96,7 +96,14 @@ final class CommandApplier: Sendable {
         }
     }
 
-    private func truncatedTables(of command: Command) -> [String] {
+    /// The tables whose rows a command discards.
+    private func emptiedTables(of command: Command) -> [String] {
+        if case .publishTable(let publication) = command,
+            let staging = catalog.withLock({ $0.byID[publication.tableID]?.name }),
+            StagingTable.isReplacement(staging)
+        {
+            return [publication.name]
+        }
         let ids: [UInt64] =
             switch command {
             case .truncateTable(let id): [id]

@@ -4,9 +4,21 @@ import Foundation
 /// table with any number of rows atomic.
 package enum StagingTable {
     private static let prefix = "marble.staging."
+    private static let replacementMark: String = "-0001-8000-"
 
     /// The name of the staging table with an ID.
     package static func name(_ id: String) -> String { prefix + id }
+
+    /// The name of a staging table with new contents for its target, as opposed to the copy that `ALTER TABLE` makes.
+    ///
+    /// - Parameter id: a random UUID, whose second and third groups are replaced.
+    package static func name(ofReplacement id: String) -> String {
+        "\(prefix)\(id.prefix(8))\(replacementMark)\(id.suffix(17))"
+    }
+
+    static func isReplacement(_ name: String) -> Bool {
+        name.utf8.dropFirst(prefix.utf8.count + 8).starts(with: replacementMark.utf8)
+    }
 
     /// Whether a name is a staging table's: the prefix and a UUID.
     package static func isName(_ name: String) -> Bool {

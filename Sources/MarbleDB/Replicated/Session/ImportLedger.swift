@@ -4,7 +4,7 @@ import NIOCore
 /// Retains the progress of the `ImportSession`s that the `SessionTable` has evicted, for as long as an import can ask for it.
 /// It also links the new name of a renamed table to its imports.
 ///
-/// Only the action `session` reads it. It never decides whether a write is applied, so nodes without it have the same tables.
+/// It never decides whether a logged write is applied, so nodes without it have the same tables.
 struct ImportLedger: Sendable, Equatable {
     /// The highest sequence that took effect in a session, and the index of the session's last write.
     struct Progress: Sendable, Equatable {
@@ -78,6 +78,12 @@ struct ImportLedger: Sendable, Equatable {
     subscript(name: String) -> Progress? {
         guard !isEmpty, let parsed = Self.parse(name) else { return nil }
         return groups[parsed.group]?[parsed.member]
+    }
+
+    /// The highest sequence of a file's session; nil for any other session.
+    func sequence(ofFile name: String) -> UInt64? {
+        guard !isEmpty, let parsed = Self.parse(name), parsed.member != .link else { return nil }
+        return groups[parsed.group]?[parsed.member]?.sequence
     }
 
     /// How many more sessions of a session's owner fit; nil for a session that isn't an import's.

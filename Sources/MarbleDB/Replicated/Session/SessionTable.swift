@@ -30,6 +30,7 @@ struct SessionTable: Sendable, Equatable {
     /// What remains of the evicted sessions of imports.
     var imports: ImportLedger = ImportLedger()
     var targets: SessionTargets = SessionTargets()
+    private var evicted: EvictedSessions = EvictedSessions()
     private var sessions: [ExactText: Session] = [:]
     private(set) var outcomeCount = 0
     private let sessionCountMax: Int
@@ -69,6 +70,14 @@ struct SessionTable: Sendable, Equatable {
             session.outcomes[position].sequence == sequence
         else { return nil }
         return session.outcomes[position].outcome
+    }
+
+    /// Whether a write may have taken effect before its session was evicted, so that it would take effect again.
+    func mayRepeat(session name: String, sequence: UInt64) -> Bool {
+        guard let last = evicted[name] ?? imports.sequence(ofFile: name), sequence <= last else {
+            return false
+        }
+        return (try? outcome(session: name, sequence: sequence)) == nil
     }
 
     /// The number of the table in which a write took effect; nil if that isn't known.
@@ -185,7 +194,7 @@ struct SessionTable: Sendable, Equatable {
         return true
     }
 
-    /// The snapshot's record of `targets`, and of the table of each outcome.
+    /// The snapshot's record of `targets`, of the table of each outcome, and of the evicted sessions.
     var targetsRecord: ByteBuffer {
         var record = ByteBuffer()
         targets.write(to: &record)
@@ -194,6 +203,7 @@ struct SessionTable: Sendable, Equatable {
                 record.writeInteger(outcome.target, endianness: .little)
             }
         }
+        if !evicted.isEmpty { evicted.write(to: &record) }
         return record
     }
 
@@ -207,6 +217,7 @@ struct SessionTable: Sendable, Equatable {
             }
             sessions[name.exact] = session
         }
+        if record.byteCount > 0 { evicted = try EvictedSessions(reading: &record) }
         try record.finish()
     }
 
@@ -219,7 +230,13 @@ struct SessionTable: Sendable, Equatable {
         // The last one is the one that is being written to.
         for (name, session) in oldestFirst.dropLast() {
             guard sessions.count > sessionGoal || outcomeCount > outcomeGoal else { return }
-            if let progress = session.progress { imports.add(progress, of: name.text) }
+            if let progress = session.progress {
+                imports.add(progress, of: name.text)
+                // A commit in parts detects repeated batches by counting its staged rows.
+                if imports.room(for: name.text) == nil, !StagingTable.isName(name.text) {
+                    evicted.add(progress.sequence, of: name.text)
+                }
+            }
             sessions[name] = nil
             outcomeCount -= session.outcomes.count
         }

@@ -4,7 +4,7 @@ import NIOCore
 
 /// Numbers the tables that sessions have written to, so that a retry can be told from a write to another table.
 ///
-/// A table's ID changes with a rewrite, and its name with a rename. Its number here outlasts both, and ends when it is dropped or emptied.
+/// A table's ID changes with a rewrite, and its name with a rename. Its number here outlasts both, and ends when it is dropped, emptied or replaced.
 struct SessionTargets: Sendable, Equatable {
     /// Stands for the table of a write that an earlier release has recorded.
     static let unknown: UInt64 = 0
@@ -23,7 +23,7 @@ struct SessionTargets: Sendable, Equatable {
 
     subscript(table: String) -> UInt64? { numbers[table.exact] }
 
-    /// Nil if the table has been dropped or emptied.
+    /// Nil if the table has been dropped, emptied or replaced.
     func name(of number: UInt64) -> String? { numbers.first { $0.value == number }?.key.text }
 
     mutating func rename(_ old: String, to new: String) {

@@ -66,10 +66,25 @@ final class WriteSequencer: Sendable {
         }
     }
 
-    /// The refusal of a write whose sequence number has taken effect in another table; nil for any other write.
+    /// The refusal of a write whose sequence number was used for another table, or before its session's eviction; nil for any other.
     ///
-    /// Replicas may differ in what they know of that table, so the result must not affect the replicated state.
+    /// Replicas may differ in what they know of either, so the result must not affect the replicated state.
     func reuse(session: String, sequence: UInt64, tableID: UInt64) -> DatabaseError? {
+        guard mayRepeat(session: session, sequence: sequence) else {
+            return misdirection(session: session, sequence: sequence, tableID: tableID)
+        }
+        return DatabaseError(
+            .failedPrecondition,
+            "the session was evicted after it had reached sequence \(sequence), so an earlier attempt has probably written this batch; check the table, and use a new session name for new rows",
+            reason: .sequenceTooOld)
+    }
+
+    private func mayRepeat(session: String, sequence: UInt64) -> Bool {
+        sessions.withLock { $0.mayRepeat(session: session, sequence: sequence) }
+    }
+
+    private func misdirection(session: String, sequence: UInt64, tableID: UInt64) -> DatabaseError?
+    {
         guard let number = sessions.withLock({ $0.target(session: session, sequence: sequence) }),
             let name = tableName(tableID)
         else { return nil }
@@ -86,7 +101,8 @@ final class WriteSequencer: Sendable {
         }
         guard isOther else { return nil }
         let other =
-            first == nil ? "a table that has since been dropped or emptied" : "another table"
+            first == nil
+            ? "a table that has since been dropped, emptied or replaced" : "another table"
         return DatabaseError(
             .failedPrecondition,
             "the batch was not written to table \"\(name)\", because sequence \(sequence) of its session was used for \(other); use a new session name or sequence number"
@@ -123,6 +139,7 @@ final class WriteSequencer: Sendable {
         return sessions.withLock { sessions in
             do throws(DatabaseError) {
                 return try sessions.outcome(session: session, sequence: origin.sequence) == nil
+                    && !sessions.mayRepeat(session: session, sequence: origin.sequence)
             } catch {
                 return false
             }
@@ -174,9 +191,11 @@ final class WriteSequencer: Sendable {
                     """))
         }
         let outcome: AppliedOutcome
+        var isRepeated = false
         do throws(DatabaseError) {
             // A session's write is known by the whole batch.
             if let session = command.session, command.part?.role != .goesOn {
+                isRepeated = mayRepeat(session: session, sequence: command.sequence)
                 outcome = try apply(command, entry, session: session)
             } else {
                 outcome = write(command, entry)
@@ -196,14 +215,29 @@ final class WriteSequencer: Sendable {
         if let part = command.part, part.role == .last || outcome.failure != nil {
             rows.dropStagedBatch { $0.streamID == command.streamID }
         }
-        // The leader refuses such a write before the log, unless the first one was still in flight.
+        // Both kinds of reuse are refused before the log, unless the cause was still in flight. The stream can't be stopped here,
+        // because other replicas may not know the cause.
+        if isRepeated, outcome.failure == nil {
+            return Self.race(
+                at: entry,
+                "the batch was written, probably for the second time, because its session was evicted at the same moment; check the table for duplicates"
+            )
+        }
         if outcome.index != entry.index, let session = command.session,
-            let error = reuse(
-                session: session, sequence: command.sequence, tableID: command.tableID)
+            misdirection(session: session, sequence: command.sequence, tableID: command.tableID)
+                != nil
         {
-            return AppliedOutcome(index: entry.index, term: entry.term, error: error)
+            return Self.race(
+                at: entry,
+                "the batch was not written, because a concurrent write has used sequence \(command.sequence) of its session for another table; check the table's rows, and use a new session name for each table"
+            )
         }
         return outcome
+    }
+
+    private static func race(at entry: RaftEntry, _ message: String) -> AppliedOutcome {
+        let error = DatabaseError(.failedPrecondition, message, reason: .sessionRace)
+        return AppliedOutcome(index: entry.index, term: entry.term, error: error)
     }
 
     /// A session's write takes effect once: a repeated one has the first one's outcome.

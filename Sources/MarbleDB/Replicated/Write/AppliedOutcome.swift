@@ -14,7 +14,7 @@ struct AppliedOutcome: Sendable, Equatable {
     private static let storedReasons: [ErrorReason] = [
         .conflict, .tableNotFound, .tableExists, .tableAltered, .schemaMismatch, .duplicateKey,
         .noPrimaryKey, .sequenceTooOld, .pinNotFound, .shardUnavailable, .objectNotFound,
-        .objectExists, .objectInUse, .positionMismatch, .tableDamaged,
+        .objectExists, .objectInUse, .positionMismatch, .tableDamaged, .sessionRace,
     ]
     /// Part of the format: in outcomes stored by releases without reasons, only this prefix marks a conflict.
     static let conflictPrefix = "not written, because table "

@@ -17,7 +17,8 @@ FAILURES = (pa.ArrowException, OSError)
 _SHARED_CLASSES: dict[type[errors.Error], str] = {
     errors.InternalError: "data_loss internal sql_engine_failed table_damaged",
     errors.OperationalError: """aborted cancelled deadline_exceeded disk_full out_of_memory out_of_range overloaded
-        resource_exhausted sequence_too_old statement_cancelled statement_timeout table_altered upgrade_required""",
+        resource_exhausted sequence_too_old session_race statement_cancelled statement_timeout table_altered
+        upgrade_required""",
     errors.ProgrammingError: """already_exists failed_precondition invalid_argument no_primary_key not_found
         object_exists object_in_use object_not_found read_only_transaction syntax_error""",
     errors.UnavailableError: "no_leader shard_unavailable unavailable witness",
