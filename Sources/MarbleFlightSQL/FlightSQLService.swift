@@ -46,7 +46,7 @@ package struct FlightSQLService: SQLTransactionControl {
             if case .metadata(let metadata) = command, case .command(let message) = descriptor {
                 return FlightInfo(metadata.schema, descriptor, FlightTicket(message))
             }
-            guard let ticket = try query(command) else {
+            guard let ticket = try await query(command) else {
                 throw FlightError(
                     .invalidArgument, "this Flight SQL message isn't valid for get_flight_info")
             }
@@ -125,7 +125,7 @@ package struct FlightSQLService: SQLTransactionControl {
             try await tickets.session.execute(ticket, on: shards, writer.write(part:))
             call.resources.planner.reportRead(ofEndpoint: shards, call.context)
         default:
-            guard let ticket = try query(command) else {
+            guard let ticket = try await query(command) else {
                 throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
             guard try await session.prepare(ticket).controlsTransaction else {
@@ -137,10 +137,10 @@ package struct FlightSQLService: SQLTransactionControl {
     }
 
     /// The statement of a query command; nil for another command.
-    private func query(_ command: FlightSQLCommand) throws -> SQLTicket? {
+    private func query(_ command: FlightSQLCommand) async throws -> SQLTicket? {
         switch command {
         case .statementQuery(let text, let transaction): ticket(text, transaction)
-        case .preparedStatementQuery(let handle): try statement(handle)
+        case .preparedStatementQuery(let handle): try await statement(handle)
         default: nil
         }
     }
@@ -152,11 +152,13 @@ package struct FlightSQLService: SQLTransactionControl {
             sql: text, transaction: transaction ?? transactions.transaction(of: caller))
     }
 
-    private func statement(_ handle: ByteBuffer) throws(FlightError) -> SQLTicket {
+    private func statement(_ handle: ByteBuffer) async throws -> SQLTicket {
         var ticket = try prepared.find(handle)
         if let name = ticket.transaction {
-            ticket.transaction = try transactions.transaction(
-                ofStatementPreparedIn: name, by: caller)
+            let current = caller.mark.driverTransaction ?? name
+            ticket.transaction = try await session.guardingRetries(of: current) {
+                try transactions.transaction(ofStatementPreparedIn: name, by: caller)
+            }
         } else {
             ticket.transaction =
                 transactions.transaction(of: caller) ?? transactions.driverTransaction(of: caller)
@@ -319,7 +321,7 @@ package struct FlightSQLService: SQLTransactionControl {
             case .statementUpdate(let text, let transaction):
                 result.signed(1, try await update(ticket(text, transaction)))
             case .preparedStatementUpdate(let handle):
-                var ticket = try statement(handle)
+                var ticket = try await statement(handle)
                 let byteCountMax = session.host.statementByteCountMax
                 ticket.parameters =
                     try await parameters(messages, byteCountMax: byteCountMax) ?? ticket.parameters

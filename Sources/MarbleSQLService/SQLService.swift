@@ -157,6 +157,7 @@ package struct SQLService: Sendable {
     /// If the transaction outlasts DDL on a temporary object, that commits only the changes of the tables that it alters.
     func commitImplicitly(_ transaction: SQLTransaction?) async throws {
         guard let transaction else { return }
+        if temporaryDefinition == nil { try await EffectMarking(sql: self).mark(transaction) }
         transaction.noteDefinition()
         if let temporaryDefinition, transaction.outlastsTemporaryDefinition {
             return try await commit(temporaryDefinition.alteredTables, of: transaction)
@@ -199,10 +200,15 @@ package struct SQLService: Sendable {
         async throws -> Result
     {
         do { return try await body() } catch {
-            guard let effect = transaction.flatMap(resources.transactions.lastingEffect),
-                case let status = host.status(of: error), status.invitesRetry
+            guard let transaction, case let status = host.status(of: error), status.invitesRetry
             else { throw error }
-            throw status.afterPartialCommit(effect)
+            if let effect = resources.transactions.lastingEffect(of: transaction) {
+                throw status.afterPartialCommit(effect)
+            }
+            if status.reason == .transactionNotFound {
+                try await EffectMarking(sql: self).checkUnmarked(transaction)
+            }
+            throw error
         }
     }
 

@@ -31,6 +31,7 @@ final class TransactionBlock {
         var started = state
         if let mode = started.start(isLast: isLast, defaults: client.settings.defaultMode) {
             transaction = try client.session.transaction(client.session.begin(mode))
+            transaction?.marker = .unneeded
             state = started
         }
         assert(state.isStarted == (transaction != nil), "A started transaction is known.")
@@ -148,7 +149,7 @@ final class TransactionBlock {
         let message =
             "\(effect), so repeat only the later statements. They failed with: \(error.message)"
         return switch error.state {
-        case .serializationFailure, .transactionRollback:
+        case .serializationFailure, .transactionRollback, .insufficientResources:
             WireError(.objectNotInPrerequisiteState, message)
         case .cannotConnectNow: WireError(.transactionResolutionUnknown, message)
         default: error

@@ -95,6 +95,7 @@ package struct IngestRun: Sendable {
             guard let joined else {
                 // The driver's transaction is to see these rows, like those that the table was created with.
                 if isTemporary { break }
+                try await mark(transaction)
                 // Even a stream that fails may have committed its first batches.
                 defer {
                     transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
@@ -117,15 +118,25 @@ package struct IngestRun: Sendable {
     private var isNamed: Bool { ingest.transaction != nil }
     private var isTemporary: Bool { QualifiedName.isTemporary(ingest.table) }
 
+    /// Precedes each write that bypasses the transaction.
+    private func mark(_ transaction: SQLTransaction?) async throws {
+        if !isTemporary { try await EffectMarking(sql: sql).mark(transaction) }
+    }
+
     /// Runs `body` as DDL, which commits only a transaction that the ingestion names.
     private func define(in transaction: SQLTransaction?, _ body: () async throws -> Int64)
         async throws -> Int64
     {
         try await DefinitionRun(sql: sql, transaction: transaction)
             .perform(TemporaryDefinition(creating: ingest.table)) { service in
+                try await mark(transaction)
                 if isNamed { try await service.commitImplicitly(transaction) }
                 let rowCount = try await body()
-                if !isTemporary {
+                if isTemporary {
+                    // An append builds on the table's rows, which in a retry would include its own.
+                    if ingest.ifThere == .append { transaction?.noteReads(of: [ingest.table]) }
+                    transaction?.note(.create, of: ingest.table, isApplied: true)
+                } else {
                     transaction?.noteLastingEffect(LastingEffects.ingestion(into: ingest.table))
                 }
                 return rowCount
@@ -208,6 +219,7 @@ package struct IngestRun: Sendable {
             let hadSchema: Bool = stream.schema != nil
             let fits: Bool = try stream.append(data)
             if !hadSchema, let schema = stream.schema, bypasses(transaction, with: schema) {
+                try await mark(transaction)
                 transaction.noteIrreversibleIngestion(into: ingest.table)
                 // Rows that were ingested earlier come first, and would conflict with new columns.
                 try await sql.commit([ingest.table], of: transaction)
@@ -223,6 +235,7 @@ package struct IngestRun: Sendable {
                     "the transaction would change more than \(byteText(DatabaseTransaction.byteCountMax)) of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
                 )
             }
+            try await mark(transaction)
             if !isTemporary { transaction.noteIrreversibleIngestion(into: ingest.table) }
             return try await load(replay)
         }

@@ -49,6 +49,10 @@ package struct SQLSession: Sendable {
         _ take: (ArrowStreamPart) async throws -> Void = { _ in }
     ) async throws -> SQLOutcome {
         let (ticket, parsed) = (statement.ticket, statement.parsed)
+        if let name = ticket.transaction {
+            try? sql.transaction(name).noteReads(
+                of: parsed.names.tables + parsed.names.views.map(\.name))
+        }
         return try await track(ticket) {
             switch parsed.change {
             case .query:
@@ -160,6 +164,13 @@ package struct SQLSession: Sendable {
         try sql.resources.transactions.begin(mode, by: caller, owners: owners, ownership)
     }
 
+    /// Runs a step of a transaction. If a part of the transaction may have taken effect, no error invites a retry.
+    package func guardingRetries<Result>(of transaction: String, _ body: () throws -> Result)
+        async throws -> Result
+    {
+        try await sql.guardingRetries(of: transaction) { try body() }
+    }
+
     /// Throws unless the transaction is open, and the caller's.
     package func transaction(_ name: String) throws -> SQLTransaction { try sql.transaction(name) }
 
@@ -200,7 +211,7 @@ package struct SQLSession: Sendable {
         // A transaction that isn't open has been rolled back, which is what the client wants.
         guard commits else { return 0 }
         guard let transaction else {
-            throw sql.resources.transactions.notOpen(name)
+            return try await guardingRetries(of: name) { throw SQLTransactions.notOpen }
         }
         return try await sql.commit(transaction)
     }

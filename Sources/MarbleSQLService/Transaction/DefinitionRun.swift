@@ -21,12 +21,14 @@ struct DefinitionRun: Sendable {
             let commitCount = transaction.commitCount
             let definitionCount = transaction.definitionCount
             func noteEffect(mayBeApplied: Bool) {
+                let hasBegun = transaction.definitionCount != definitionCount
+                if mayBeApplied, let target = definition?.target {
+                    transaction.note(target.step, of: target.name, isApplied: hasBegun)
+                }
                 if transaction.commitCount != commitCount {
                     transaction.noteLastingEffect(
                         "the transaction's earlier statements were committed")
-                } else if mayBeApplied, transaction.definitionCount != definitionCount,
-                    definition?.dependsOnOwnResult != false
-                {
+                } else if mayBeApplied, hasBegun, definition?.alteredTables.isEmpty != true {
                     transaction.noteLastingEffect(LastingEffects.definition)
                 }
             }

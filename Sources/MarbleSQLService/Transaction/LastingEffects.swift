@@ -9,10 +9,20 @@ struct LastingEffects: Sendable {
     /// The effects of the latest transactions that the node has rolled back on its own. Their clients may not know that yet.
     private var aborted: [(transaction: String, effect: String)] = []
 
+    /// The transactions whose `EffectMarker` is obsolete, because their client has ended them, or they had no effect after all.
+    /// The commit of this node's next marker removes theirs.
+    private(set) var settled: [String] = []
+
     private static let countMax: Int = 2000
 
+    mutating func settle(_ transaction: SQLTransaction) {
+        if transaction.marker == .committed { settled.append(transaction.name) }
+    }
+
+    mutating func takeSettled() -> [String] { exchange(&settled, with: []) }
+
     mutating func noteAbort(of transaction: SQLTransaction) {
-        guard let effect = transaction.lastingEffect else { return }
+        guard let effect = transaction.lastingEffect else { return settle(transaction) }
         if aborted.count == Self.countMax { aborted.removeFirst() }
         aborted.append((transaction.name, effect))
     }

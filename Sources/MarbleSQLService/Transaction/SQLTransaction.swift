@@ -14,6 +14,13 @@ package final class SQLTransaction: Sendable {
         fileprivate var version: Int
     }
 
+    /// The state of its `EffectMarker`.
+    package enum Marker: Sendable {
+        case missing, committed
+        /// The client can't name the transaction after its connection has ended.
+        case unneeded
+    }
+
     private struct State {
         var transaction: DatabaseTransaction?
         /// The catalog's version just before the snapshot was taken.
@@ -40,6 +47,8 @@ package final class SQLTransaction: Sendable {
         var changeCount: Int = 0
         var definitionCount: Int = 0
         var lastingEffect: String?
+        var temporaryInputs: TemporaryInputs = TemporaryInputs()
+        var marker: Marker = .missing
         var forbidsWrites: Bool = false
     }
 
@@ -236,8 +245,23 @@ package final class SQLTransaction: Sendable {
         state.withLockedValue { state in
             state.committedTables.min().map(SQLService.implicitCommit)
                 ?? state.irreversibleTables.min().map(LastingEffects.ingestion)
-                ?? state.lastingEffect
+                ?? (state.temporaryInputs.areOverwritten
+                    ? LastingEffects.definition : state.lastingEffect)
         }
+    }
+
+    /// Whether other nodes know that it may have a lasting effect.
+    package var marker: Marker {
+        get { state.withLockedValue { $0.marker } }
+        set { state.withLockedValue { $0.marker = newValue } }
+    }
+
+    func noteReads(of names: [String]) {
+        state.withLockedValue { $0.temporaryInputs.noteReads(of: names) }
+    }
+
+    func note(_ step: TemporaryInputs.Step, of name: String, isApplied: Bool) {
+        state.withLockedValue { $0.temporaryInputs.note(step, of: name, isApplied: isApplied) }
     }
 
     func noteLastingEffect(_ effect: String) { state.withLockedValue { $0.lastingEffect = effect } }

@@ -168,7 +168,7 @@ package final class SQLTransactions: Sendable {
     }
 
     /// The error for a transaction that has ended.
-    func notOpen(_ name: String) -> FlightError {
+    private func notOpen(_ name: String) -> FlightError {
         lastingEffect(of: name).map(Self.notOpen.afterPartialCommit) ?? Self.notOpen
     }
 
@@ -208,11 +208,17 @@ package final class SQLTransactions: Sendable {
             ?? effects.withLockedValue { $0.effect(ofAborted: name) }
     }
 
+    /// See `LastingEffects.settled`.
+    func isSettled(_ name: String) -> Bool { effects.withLockedValue { $0.settled.contains(name) } }
+
+    func takeSettled() -> [String] { effects.withLockedValue { $0.takeSettled() } }
+
     /// Removes a transaction, and returns it; nil if it isn't open.
     @discardableResult
     package func end(_ name: String) -> SQLTransaction? {
         let transaction = entries.withLockedValue { $0.removeValue(forKey: name) }?.transaction
         transaction?.close()
+        if let transaction { effects.withLockedValue { $0.settle(transaction) } }
         return transaction
     }
 }

@@ -8,11 +8,8 @@ struct TemporaryDefinition: Sendable {
     private(set) var alteredTables: [String] = []
     /// The table that it drops or replaces, and with it the transaction's changes of that table.
     private(set) var removedTable: String?
-    /// Whether it replaces a table by a query of that table.
-    private var readsRemovedTable: Bool = false
-
-    /// Whether a second run would build on the first. Any other creation or drop has the same result again, or fails.
-    var dependsOnOwnResult: Bool { !alteredTables.isEmpty || readsRemovedTable }
+    /// The table or view that the statement creates, replaces or drops.
+    private(set) var target: (name: String, step: TemporaryInputs.Step)?
 
     /// An ingestion that creates, replaces or fills a table outside the transaction. Nil unless the table is temporary.
     init?(creating table: String) {
@@ -28,9 +25,15 @@ struct TemporaryDefinition: Sendable {
         else { return nil }
         let table: String? = (try? sql.table(name))?.name
         switch change {
-        case .create, .drop:
+        case .create(let creation):
             removedTable = table
-            readsRemovedTable = sql.names.tables.contains { $0.sqlKey == table?.sqlKey }
+            target = (name, creation.ifExists == .keep ? .createIfMissing : .create)
+        case .drop:
+            removedTable = table
+            target = (name, .drop)
+        case .object(.createView(_, let ifExists)):
+            target = (name, ifExists == .keep ? .createIfMissing : .create)
+        case .object(.dropView): target = (name, .drop)
         case .object(.sequence(let sequence)):
             // CASCADE removes the defaults that use the sequence.
             guard case .drop(isCascading: true) = sequence.action else { break }

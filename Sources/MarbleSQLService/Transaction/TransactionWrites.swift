@@ -12,6 +12,12 @@ package struct TransactionWrites: Sendable {
     package func add(
         _ writes: [TableWrite], _ extras: WriteExtras, to name: String
     ) async throws -> Int64 {
+        try await sql.guardingRetries(of: name) { try await write(writes, extras, in: name) }
+    }
+
+    private func write(_ writes: [TableWrite], _ extras: WriteExtras, in name: String) async throws
+        -> Int64
+    {
         try sql.transaction(name).checkWritable()
         return try await ChangeRun(sql: sql).write(in: name) { scope in
             // Unlike SQL, the action takes only exact names.

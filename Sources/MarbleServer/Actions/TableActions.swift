@@ -194,6 +194,7 @@ struct TableActions: Sendable {
             ?? all.sorted.filter {
                 !ViewProgress.isPositionName($0.name) && !SequenceCounter.isPositionName($0.name)
                     && $0.name != ExpirySuspension.positionName
+                    && !EffectMarker.isPositionName($0.name)
                     && access.allows(.reader, table: $0.name)
             }
         return JSONWriter.object { writer in

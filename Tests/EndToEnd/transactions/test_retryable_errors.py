@@ -1,5 +1,7 @@
 """Only a transaction without an effect gets an error that invites a retry."""
 
+import random
+
 import adbc_driver_flightsql.dbapi as adbc
 import marbledb
 import psycopg
@@ -160,3 +162,78 @@ def test_transact_repeats_work_on_a_temporary_table(node, table):
     with marbledb.connect(node.endpoint) as db:
         db.transact(work)
     assert sql(node, f"select n from {table}") == [(2,)]
+
+
+def test_a_lack_of_resources_is_not_retryable_after_a_commit(table, postgres):
+    excess = f"create view {table}_large as select '{'x' * (1 << 20)}' as x"
+    for prefix, state in ("", "53000"), (f"begin; {UPDATE.format(t=table)}; commit; ", "55000"):
+        assert state_of(postgres, prefix + excess) == state
+
+
+SWAP = ["create or replace temp table a as select n + 1 as n from b", "create or replace temp table b as from a"]
+TEMPORARY_STEPS = [
+    "create or replace temp table {x} as select n + 1 as n from {y}",
+    "create or replace temp table {x} as select 7 as n",
+    "drop table {x}; create temp table {x} as select n * 2 as n from {y}",
+    "create temp table if not exists {x} as select 9 as n",
+    "update {x} set n = n + (select max(n) from {y})",
+    "select n from {x}",
+]
+
+
+@pytest.mark.parametrize("count", [3, pytest.param(60, marks=pytest.mark.slow)])
+def test_a_retryable_transaction_finds_the_same_temporary_rows_again(node, table, postgres, count):
+    def attempt(statements):
+        cursors = [postgres.execute(each) for each in ("begin", *statements, "from a, b", UPDATE.format(t=table))]
+        return [each.fetchall() for each in cursors if each.description]
+
+    draw = random.Random(count)
+
+    def step():
+        x, y = draw.sample("ab", 2)
+        return draw.choice(TEMPORARY_STEPS).format(x=x, y=y)
+
+    for statements in SWAP, *([step() for _ in range(3)] for _ in range(count)):
+        for number, name in enumerate("ab"):
+            postgres.execute(f"create or replace temp table {name} as select {number + 1} as n")
+        first = attempt(statements)
+        disturb(node, table, "write")
+        if state_of(postgres, "commit") != "55000":
+            assert attempt(statements) == first, statements
+            postgres.execute("commit")
+
+
+@pytest.mark.parametrize("position", range(3))
+def test_a_cursor_does_not_repeat_temporary_tables_that_replace_each_other(node, table, position):
+    with marbledb.connect(node.endpoint) as db:
+        db.sql("create temp table b as select 1 as n")
+        for statement in *SWAP[:position], UPDATE.format(t=table), *SWAP[position:]:
+            db.cursor().execute(statement)
+        disturb(node, table, "write")
+        with pytest.raises(marbledb.Error, match="only in part"):
+            db.commit()
+
+
+@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_every_node_knows_after_a_restart_whether_a_transaction_had_an_effect(make_cluster, size):
+    cluster = make_cluster(size=size)
+    node = cluster.nodes[-1]
+    sql(node, "create table t_items as select 5 as price")
+    reasons = {}
+    for statement in MIGRATION, HARMLESS[0], "delete from t_items where price > 0", "create view v as select 1":
+        name = begin(node)
+        sql(node, statement.format(t="t"), transaction=name)
+        reasons[name] = "failed_precondition" if statement == MIGRATION or "view" in statement else "transaction_not_found"
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        for _ in range(2):
+            connection.commit()
+            cursor.adbc_ingest("t_items", pa.table({"price": [7]}), mode="append")
+        node.kill()
+        node.start()
+        cluster.leader()
+        for each in cluster.nodes:
+            for statement in "from t_items", "commit":
+                assert {name: reason_of(each, get(sql=statement, transaction=name)) for name in reasons} == reasons
+        with pytest.raises(adbc.Error, match="only in part"):
+            connection.commit()
+    assert act(node, "positions", {})["positions"] == []

@@ -89,6 +89,11 @@ package struct NamedPositions: Sendable {
 
     package subscript(name: String) -> Position? { positions[name.exact] }
 
+    /// In no particular order.
+    func named(where isIncluded: (String) -> Bool) -> [Position] {
+        positions.values.filter { isIncluded($0.name) }
+    }
+
     /// By the bytes of their names.
     package var sorted: [Position] {
         positions.values.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }

@@ -11,7 +11,7 @@ from ._cluster import Backoff, Cluster
 from ._parameters import concatenated, many_rows
 from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
-from ._transaction import Isolation, Transaction, after_definition, begin_statement, has_lasting_effect
+from ._transaction import Isolation, TemporaryInputs, Transaction, after_definition, begin_statement, has_lasting_effect
 from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
 
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
@@ -45,6 +45,7 @@ class ImplicitTransaction:
         self._is_deferred = False
         #: Whether DDL has taken effect since the last commit or rollback, and before the node's transaction began.
         self._has_definition: bool = False
+        self._inputs: TemporaryInputs = TemporaryInputs()
 
     @property
     def is_open(self) -> bool:
@@ -69,7 +70,10 @@ class ImplicitTransaction:
 
     def run(self, statement: Statement) -> Result:
         with self._guarding_retries():
-            return self._run(statement)
+            result = self._run(statement)
+        if not self.autocommit:
+            self._has_definition |= self._inputs.note(statement, is_in_transaction=self.is_open)
+        return result
 
     def _run(self, statement: Statement) -> Result:
         kind = statement.kind
@@ -107,9 +111,9 @@ class ImplicitTransaction:
             try:
                 return self._transaction._run(statement)
             except TransactionLostError:
-                has_definition = self._has_definition
+                history = self._has_definition, self._inputs
                 self.rollback()
-                self._has_definition = has_definition
+                self._has_definition, self._inputs = history
                 if not backoff.wait():
                     raise
 
@@ -138,7 +142,7 @@ class ImplicitTransaction:
                     "a transaction is already open; commit it or roll it back", "failed_precondition"
                 )
             self._transaction, self._inserts = Transaction(self._cluster, statement.text), None
-            self._has_definition = False
+            self._has_definition, self._inputs = False, TemporaryInputs()
         elif _options_of(statement) not in ([], ["transaction"], ["work"]):
             raise NotSupportedError("COMMIT and ROLLBACK accept no options; AND CHAIN isn't supported")
         elif statement.kind is Kind.COMMIT:

@@ -1,6 +1,7 @@
 """Transactions, which exist on one node, and the loop that retries them."""
 
 import os
+import re
 import warnings
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Literal, TypeVar
@@ -27,6 +28,9 @@ from .errors import (
 )
 
 T = TypeVar("T")
+_TEMPORARY_CREATION: re.Pattern[str] = re.compile(
+    r"create (or replace )?temp(orary)? (table|view) (?P<optional>if not exists )?(\S+ \. )*(?P<name>\S+) "
+)
 Isolation = Literal["snapshot", "serializable"]
 
 
@@ -54,6 +58,28 @@ def has_lasting_effect(statement: Statement) -> bool:
     if words[0] == "drop":
         return " if exists" not in " ".join(words[:5])
     return words[1:2] not in (["temp"], ["temporary"]) and " if not exists" not in " ".join(words[:12])
+
+
+class TemporaryInputs:
+    """The names that `CREATE TEMP` has read before the node's transaction began, judged by its text."""
+
+    def __init__(self) -> None:
+        self._inputs: set[str] = set()
+        self._created: set[str] = set()
+
+    def note(self, statement: Statement, *, is_in_transaction: bool) -> bool:
+        """Returns whether the statement has replaced one of them, so that a retry would read other rows."""
+        if statement.kind is not Kind.DEFINITION:
+            return False
+        text = " ".join(each[0].lower().strip('"') for each in tokens(statement.text))
+        if not (found := _TEMPORARY_CREATION.match(text)):
+            return False
+        is_overwritten = found["name"] in self._inputs
+        if not is_in_transaction:
+            self._inputs |= set(text[found.end() - 1 :].partition(" as ")[2].split()) - self._created
+            if not found["optional"]:
+                self._created.add(found["name"])
+        return is_overwritten
 
 
 def after_definition(error: Error) -> Error:
