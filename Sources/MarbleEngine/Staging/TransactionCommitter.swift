@@ -37,7 +37,10 @@ package struct TransactionCommitter: Sendable {
             if commit.reads.index != given.reads.index || !commit.staged.isEmpty {
                 try await node.barrier.linearize()
             }
-            guard ReadRefresh(commit, in: node.database) != nil else { throw error }
+            guard
+                ReadRefresh(commit, in: node.database) != nil
+                    || RankRebase(commit, in: node.database) != nil
+            else { throw error }
         }
         let held: WriteGate.ReservationID? = try await router.reserve(
             commit.reads.widened, for: .seconds(1) + (node.runtime.now - start) * 4)
@@ -47,9 +50,18 @@ package struct TransactionCommitter: Sendable {
         }
     }
 
-    private func refreshed(_ commit: Commit) async throws -> Commit {
-        guard let refresh = ReadRefresh(commit, in: node.database) else { return commit }
-        try await node.barrier.linearize()
+    private func refreshed(_ given: Commit) async throws -> Commit {
+        let hasGap = ReadRefresh(given, in: node.database) != nil
+        if hasGap || RankRebase(given, in: node.database) != nil {
+            try await node.barrier.linearize()
+        }
+        var commit = given
+        if let rebase = RankRebase(given, in: node.database) {
+            commit = try await node.runtime.makeWorker(name: "marble-stage").run {
+                try rebase.rebasedCommit()
+            }
+        }
+        guard hasGap, let refresh = ReadRefresh(commit, in: node.database) else { return commit }
         return try await refresh.commit(at: ReadView(node).state(of: nil))
     }
 }

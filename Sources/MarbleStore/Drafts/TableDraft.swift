@@ -111,6 +111,22 @@ package struct TableDraft: Sendable {
         }
     }
 
+    /// Those of `removedRanks` that survive some expiries, by their ranks after those expiries.
+    package func removedRanks(after expiries: [RowExpiry]) throws(StoreError) -> [Int: RowRanks] {
+        var later = self
+        for expiry in expiries {
+            for number in origins.indices {
+                for (place, chunk) in try later.origins[number].rows.survivors(of: expiry) {
+                    later.origins[number].rows.chunks[place] = chunk
+                }
+            }
+            for (place, chunk) in try later.base.survivors(of: expiry) {
+                later.base.chunks[place] = chunk
+            }
+        }
+        return later.removedRanks
+    }
+
     /// The snapshot's rows that are gone, by shard.
     package var removedRanks: [Int: RowRanks] {
         var (ranks, rest): ([Int: RowRanks], ArraySlice<RowChunk?>) = ([:], base.chunks[...])

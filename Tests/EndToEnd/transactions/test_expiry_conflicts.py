@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from rig.client import act
+from rig.commits import SMALL_ENTRIES
 from rig.processes import wait_until
 from rig.sql import REFUSED, begin, changes, sql
 
@@ -60,6 +61,32 @@ def test_only_a_change_of_an_expired_row_conflicts(cluster, table, seed):
 @pytest.mark.slow
 def test_only_a_change_of_an_expired_row_conflicts_in_a_distributed_table(distributed_cluster, table):
     check_random_transactions(distributed_cluster.nodes, table, 3, "partitioned by (*)")
+
+
+@pytest.mark.parametrize(("size", "layout"), [(1, ""), *(pytest.param(n, "partitioned by (*)", marks=pytest.mark.slow) for n in (1, 5))])
+def test_a_large_change_conflicts_only_with_the_expiry_of_its_own_rows(make_cluster, size, layout):
+    cluster, random = make_cluster(size=size, flags=SMALL_ENTRIES), Random(SEED)
+    node, cases = (cluster.followers() or cluster.nodes)[-1], []
+    # Of the rows in random order, kind 0 expires, kind 1 is recent, and kind 2 has no time.
+    changed = ["delete from {} where kind = 1", "update {} set id = -id where kind > 0", "delete from {} where kind < 2"]
+    for number, change in enumerate(changed):
+        table = f"t{number}"
+        sql(node, f"create table {table} (id bigint, kind int, taken {random.choice(TYPES)}) {layout}")
+        kind = f"(hash(range + {random.randrange(10**6)}) % 3)::int"
+        sql(node, f"insert into {table} select range, {kind}, [date '2020-01-01', date '2200-01-01'][{kind} + 1] from range(12000)")
+        transaction = begin(node)
+        sql(node, change.format(table), transaction=transaction)
+        rest = f"select id from {table} where kind > 0 order by id"
+        cases.append((table, transaction, rest, sql(node, rest, transaction=transaction)))
+        sql(node, f"alter table {table} set {RETENTION}")
+    for table, transaction, rest, expected in cases:
+        wait_until(lambda table=table: not sql(node, f"from {table} where kind = 0 limit 1"), 60, "the old rows expire")
+        if table == "t2":
+            with pytest.raises(REFUSED, match="rows that this one changes have expired"):
+                sql(node, "commit", transaction=transaction)
+        else:
+            sql(node, "commit", transaction=transaction)
+            assert sql(node, rest) == expected
 
 
 def test_deletes_of_different_rows_do_not_conflict_under_retention(cluster, table):

@@ -34,6 +34,8 @@ package struct ReadSet: Sendable {
         var stagedKeys: [UInt64]?
         /// Whether rows are deleted by their ranks, which any other removal of rows invalidates.
         var usesRanks: Bool = false
+        /// The ranks account for the expiries up to this entry; 0 if they are those of the snapshot (see `RankRebase`).
+        var rankIndex: RaftIndex = 0
 
         /// On the leader: a later index than the snapshot's, up to which the table has been validated.
         var validatedIndex: RaftIndex = 0
@@ -41,7 +43,9 @@ package struct ReadSet: Sendable {
         var isStaged: Bool { stagedKeys != nil || usesRanks }
         var hasRows: Bool { isWhole || !conditions.isEmpty || !keys.isEmpty || isStaged }
 
-        mutating func widen() { self = TableReads(id: id, isWhole: true, usesRanks: usesRanks) }
+        mutating func widen() {
+            self = TableReads(id: id, isWhole: true, usesRanks: usesRanks, rankIndex: rankIndex)
+        }
 
         mutating func add(keys batch: ArrowRecordBatch) {
             guard !isWhole, batch.rowCount > 0 else { return }

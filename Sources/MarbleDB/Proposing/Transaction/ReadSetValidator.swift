@@ -171,7 +171,11 @@ struct ReadSetValidator: Sendable {
             {
                 throw reads.conflict(in: name, "its options, indexes or partitioning were changed")
             }
-            if test.usesRanks, database.changeFeed.lastRemoval(from: tableReads.id) > index {
+            if test.usesRanks,
+                database.changeFeed.lastRemoval(from: tableReads.id) > index
+                    || database.changeFeed.cutoffs(of: tableReads.id).lastIndex
+                        > max(index, tableReads.rankIndex)
+            {
                 throw reads.conflict(
                     in: name,
                     "it has no primary key, and other rows may have been deleted or have expired while this change deleted rows"
@@ -221,9 +225,7 @@ struct ReadSetValidator: Sendable {
         if deletes.contains(where: {
             table.fits(rows: $0) && cutoffs.select(anyOf: $0, after: index)
         }) {
-            throw reads.conflict(
-                in: table.name, "it has no primary key, and rows that this one changes have expired"
-            )
+            throw reads.expiryConflict(in: table.name)
         }
         if table.options.retention != nil, index < cutoffs.begin {
             throw reads.conflict(
@@ -240,6 +242,10 @@ extension ReadSet {
         in table: String, _ cause: String = "it was dropped, replaced, truncated or altered"
     ) -> DatabaseError {
         .conflict("\"\(table)\" has changed since index \(index): \(cause). Retry the transaction")
+    }
+
+    func expiryConflict(in table: String) -> DatabaseError {
+        conflict(in: table, "it has no primary key, and rows that this one changes have expired")
     }
 }
 

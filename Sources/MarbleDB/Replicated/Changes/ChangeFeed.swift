@@ -217,7 +217,7 @@ final class ChangeFeed: Sendable {
     /// The index of the last `noteRecovery`; 0 if there was none since the node's last start from a snapshot.
     var lastRecovery: RaftIndex { state.withLock { $0.lastRecovery } }
 
-    /// An entry after which no rows of a table were removed.
+    /// An entry after which only expiries have removed rows of a table.
     func lastRemoval(from tableID: UInt64) -> RaftIndex {
         state.withLock { max($0.histories[tableID]?.lastRemoval ?? $0.begin, $0.lastLoss) }
     }

@@ -92,7 +92,7 @@ struct ChangeHistory {
     private(set) var byteCount = 0
     /// The index of the last expiry; 0 if there was none.
     var lastExpiry: RaftIndex = 0
-    /// No later entry has deleted rows, or let them expire.
+    /// No later entry has deleted or reordered rows, other than by an expiry.
     var lastRemoval: RaftIndex
     var cutoffs: ExpiryCutoffs
 
@@ -105,9 +105,7 @@ struct ChangeHistory {
 
     mutating func append(_ change: Record) {
         byteCount += change.byteCount
-        if case .single(let single) = change.content,
-            single.operation == .delete || single.operation == .expire
-        {
+        if case .single(let single) = change.content, single.operation == .delete {
             lastRemoval = single.index
         }
         changes.append(change)

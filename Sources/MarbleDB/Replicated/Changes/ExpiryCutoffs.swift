@@ -18,10 +18,16 @@ struct ExpiryCutoffs: Sendable {
         expiries.append((index, expiry))
     }
 
+    /// The entry of the last known expiry; 0 if there is none.
+    var lastIndex: RaftIndex { expiries.last?.index ?? 0 }
+
+    /// Of the rows that existed at an entry, these select those that have expired since.
+    func expiries(after index: RaftIndex) -> [RowExpiry] {
+        expiries.filter { $0.index > index }.map(\.expiry)
+    }
+
     /// Whether a known expiry after an entry has selected one of some rows, which have the table's columns.
     func select(anyOf rows: ArrowRecordBatch, after index: RaftIndex) -> Bool {
-        expiries.contains {
-            $0.index > index && $0.expiry.selects(anyOf: rows.columns[$0.expiry.column])
-        }
+        expiries(after: index).contains { $0.selects(anyOf: rows.columns[$0.column]) }
     }
 }

@@ -29,7 +29,7 @@ package struct Commit: Sendable {
     package var objectChange: ObjectChange?
     package var positions: [PositionChange] = []
     /// The changes that are too large for `writes`, once they are in staging tables.
-    package private(set) var staged: [StagedRowsReference] = []
+    package internal(set) var staged: [StagedRowsReference] = []
     /// The same before that. Neither they nor the snapshot leave the node.
     package var drafts: [DraftChanges] = []
     /// What `reads` were read from; nil if they can't be checked again.
@@ -94,7 +94,8 @@ extension Commit {
             writer.flag(!table.keys.isEmpty)
             if !table.keys.isEmpty { try writer.rows(table.joinedKeys()) }
             guard isStaged else { continue }
-            writer.flag(table.usesRanks)
+            // No expiry is the log's first entry, so its index differs from a flag.
+            writer.number(table.usesRanks ? max(table.rankIndex, 1) : 0)
             writer.flag(table.stagedKeys != nil)
             if let ids = table.stagedKeys { writer.numbers(ids) }
         }
@@ -140,7 +141,9 @@ extension Commit {
             }
             if try reader.flag() { table.add(keys: try reader.rows()) }
             if isStaged {
-                table.usesRanks = try reader.flag()
+                let ranks = try reader.number()
+                table.usesRanks = ranks > 0
+                if ranks > 1 { table.rankIndex = ranks }
                 if try reader.flag() { table.stagedKeys = try reader.numbers() }
             }
             reads.tables[name] = table
