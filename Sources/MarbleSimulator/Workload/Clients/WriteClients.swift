@@ -116,7 +116,7 @@ final class WriteClients: @unchecked Sendable {
 }
 
 extension WorkloadContext {
-    /// Advances or removes a position as a node has it, which may be outdated.
+    /// Advances or removes a position as a node has it, which may be outdated. Some changes also pause a table's expiry.
     func positionChanges(on node: SimulatedCluster.Node, _ draws: inout WorkloadDraws) async
         -> [PositionChange]
     {
@@ -125,9 +125,18 @@ extension WorkloadContext {
         else { return [] }
         let name: String = draws.pick(["first", "second"])
         let expected: String? = draws.oneIn(8) ? nil : known[name]?.value
+        let id = draws.oneIn(8) ? nil : makeID()
+        let change = PositionChange(name: name, expected: expected, value: id.map { "\($0)" })
+        guard let id, id.isMultiple(of: 3) else { return [change] }
+        // A lease ends by itself, and one that is too long has no effect, so rows still expire by the end of a run.
+        let table = WorkloadPlan.tables[id % WorkloadPlan.tables.count]
+        let seconds: [Int64] = [-1, 1, 2, 4, 86400]
+        let end = CommitTime(
+            microseconds: cluster.wallTime.microseconds + seconds[id % seconds.count] * 1_000_000)
         return [
+            change,
             PositionChange(
-                name: name, expected: expected, value: draws.oneIn(8) ? nil : "\(makeID())")
+                name: table, expected: known[table]?.value, value: ExpiryLease.value(until: end)),
         ]
     }
 }
