@@ -11,7 +11,9 @@ final class Delivery: @unchecked Sendable {
     private let writer: any SinkWriter
     private let holds: HoldCalls
     private let progress: SourceProgress
-    private var hold: SinkHold
+    private var hold: SinkHold {
+        didSet { if hold.warning != oldValue.warning { logHoldWarning() } }
+    }
     /// Where another stream would begin.
     private(set) var start: SinkStart
     /// The checkpoint of the last snapshot, from the moment that its commit is attempted.
@@ -41,6 +43,7 @@ final class Delivery: @unchecked Sendable {
 
     /// Returns only if the request doesn't follow.
     func run(needsPrevious: Bool) async throws {
+        logHoldWarning()
         while true {
             var changes = ChangeRequest(table: hold.table, after: start.index)
             (changes.sink, changes.follows) = ((request.name, request.key), request.follows)
@@ -54,6 +57,10 @@ final class Delivery: @unchecked Sendable {
                 "\(viewWarning). The destination has those rows; run the sink again after the repair"
             )
         }
+    }
+
+    private func logHoldWarning() {
+        if let warning = hold.warning { progress.log("warning: \(warning)") }
     }
 
     private func deliver(_ changes: ChangeRequest) async throws -> SinkFeed.End {

@@ -18,6 +18,8 @@ struct SinkHold: Decodable, Sendable {
     var deletes: Bool?
     /// What the sink of a view has declared.
     var appends: Bool?
+    /// Why the destination may lack rows.
+    var warning: String?
 }
 
 /// Calls the action `hold_changes`.

@@ -146,7 +146,7 @@ package struct CatalogService: Sendable {
         }
         // A concurrent command may have removed or replaced the hold since.
         switch (command.step, database.catalog.hold(named: command.name)) {
-        case (.remove, _), (.overtake, _): return nil
+        case (.remove, _), (.overtake, _), (.noteExpiry, _): return nil
         case (.create, let hold?): return hold
         case (.advance(let id, _, _), let hold?) where hold.id == id: return hold
         case (.declare(let id, _), let hold?) where hold.id == id: return hold

@@ -19,6 +19,8 @@ struct Proposal: Sendable {
     var reads: ReadSet?
     /// The commit's own reservation, which keeps its turn.
     var reservation: WriteGate.ReservationID?
+    /// What that reservation keeps reserved after a prompt verdict, until the caller releases it.
+    var keptReads: ReadSet?
 
     init(_ payloads: [ByteBuffer], firstToken: UInt64 = 0, preparedAt: RaftIndex = 0) {
         (self.payloads, self.firstToken, self.preparedAt) = (payloads, firstToken, preparedAt)

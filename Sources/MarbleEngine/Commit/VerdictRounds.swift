@@ -138,6 +138,7 @@ final class VerdictRounds: Sendable {
             precondition(ready.count + blocked.count <= 1, "a round never divides a request")
             if !blocked.isEmpty { try? await node.runtime.sleep(for: Self.retryPause) }
             next = ready.first ?? blocked.first
+            next?.proposal.keptReads = nil
         }
     }
 
@@ -175,7 +176,8 @@ final class VerdictRounds: Sendable {
         async -> (ready: [Request], blocked: [Request])
     {
         let reservation = own ?? node.runtime.newReservationID()
-        defer { gate.release(reservation) }
+        var isKept = false
+        defer { if !isKept { gate.release(reservation) } }
         do {
             guard node.raft.isLeader else { throw RaftError.notLeading }
             let hashes: [[UInt64]] = requests.compactMap(\.keyHashes)
@@ -187,7 +189,11 @@ final class VerdictRounds: Sendable {
             for request in requests { request.fail(refusal ?? error as? RaftError ?? .notLeading) }
             return ([], [])
         }
-        return await decide(requests, reservation)
+        let left = await decide(requests, reservation)
+        isKept =
+            own != nil && left.ready.isEmpty && left.blocked.isEmpty
+            && requests.allSatisfy { $0.proposal.keptReads != nil }
+        return left
     }
 
     /// What a round reserves if it can't reserve keys.
@@ -200,6 +206,7 @@ final class VerdictRounds: Sendable {
         for request in requests {
             reserved.formUnion(request.tables)
             if let reads = request.reads { reserved.formUnion(reads) }
+            if let reads = request.proposal.keptReads { reserved.formUnion(reads) }
         }
         return reserved
     }

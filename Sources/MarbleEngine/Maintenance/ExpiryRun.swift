@@ -7,48 +7,134 @@ internal import MarbleReplication
 
 /// Commits a planned expiry if rows are due, once the archived views have seen them (`docs/internals/sinks.md`).
 struct ExpiryRun: Sendable {
-    let plan: PlannedExpiry
-    let pipeline: CommitPipeline
-    let refreshes: ViewService
+    struct Outcome {
+        /// The views for which the expiry has to wait; none if it is done.
+        var awaited: [ArchivedView] = []
+        /// How long writes were held back.
+        var pauseDuration: Duration = .zero
+    }
 
-    /// The longest that writes of expired rows are held back while views catch up.
-    private static let pauseMax: Duration = .seconds(5)
+    private let plan: PlannedExpiry
+    private let pipeline: CommitPipeline
+    private let refreshes: ViewService
+    private let views: [ArchivedView]
+    /// By the IDs of `views`.
+    private let exposures: [String: ExpiryExposure]
+
     private static let scanTimeMax: Duration = .seconds(2)
+    /// After waiting so long, expiry proceeds without isolation, and the sinks get a warning.
+    private static let isolationWaitMax: Duration = .seconds(30)
 
     private var node: NodeContext { pipeline.node }
 
-    /// Returns the names of the views for which the expiry has to wait; none if it is done.
-    func perform() async throws -> [String] {
-        guard await hasDueRows() else { return [] }
-        let lagging = plan.views.filter(plan.requiresRefresh).map(\.view.id)
-        if lagging.isEmpty, try await commit().isEmpty { return [] }
+    init(plan: PlannedExpiry, pipeline: CommitPipeline, refreshes: ViewService) {
+        self.plan = plan
+        self.pipeline = pipeline
+        self.refreshes = refreshes
+        views = plan.views
+        exposures = Dictionary(
+            uniqueKeysWithValues: views.map {
+                ($0.view.id, refreshes.exposure(of: $0.view, to: plan.tableName))
+            })
+    }
 
-        let awaited = plan.views.filter { !$0.yields }
-        let started = node.runtime.now
+    func perform() async throws -> Outcome {
+        guard await hasDueRows() else { return Outcome() }
+        let hasTwins = views.contains { exposure(of: $0).twins != .never }
+        let lagging = views.filter { plan.requiresRefresh(of: $0, exposure: exposure(of: $0)) }
+        if lagging.isEmpty, !hasTwins, try await commit().isEmpty { return Outcome() }
+
+        let awaited = views.filter { !$0.yields }
         // The healthy views are spared a refresh until the failed ones have been repaired.
-        var failed = await refresh(awaited.filter(hasFailed), within: nil)
-        if failed.isEmpty { failed = await refresh(awaited, within: nil) }
-        guard failed.isEmpty else { return failed.map(\.view.name) }
-        let isQuick = node.runtime.now - started < Self.pauseMax
+        var failed = await refresh(awaited.filter(hasFailed), within: \.waitMax)
+        if failed.isEmpty { failed = await refresh(awaited, within: \.waitMax) }
+        guard failed.isEmpty else { return Outcome(awaited: failed) }
 
-        for own in await refresh(plan.views.filter(\.yields), within: ArchivedView.grace) {
-            let index = lagging.contains(own.view.id) ? nil : try await checkedIndex(of: own)
+        failed = await refresh(views.filter(\.yields), within: \.waitMax)
+        for own in failed {
+            let index = lagging.contains(own) ? nil : try await checkedIndex(of: own)
             if index == nil { try await stopSinks(of: [own]) }
         }
-        var behind = try await commit()
-        guard !behind.isEmpty, isQuick || behind.allSatisfy(\.yields) else {
-            return behind.map(\.view.name)
+        let behind =
+            try await hasTwins ? checkedIndexes().filter { $0.index == nil }.map(\.view) : commit()
+        guard hasTwins || !behind.isEmpty else { return Outcome() }
+
+        // Under steady writes, a view catches up only if they pause. A trial shows for which views a pause is long enough.
+        let slow = await failed + refresh(views.filter { !failed.contains($0) }, within: \.pauseMax)
+        let obstacles = slow.filter { behind.contains($0) && !$0.yields || insistsOnIsolation($0) }
+        guard obstacles.isEmpty else { return Outcome(awaited: obstacles) }
+        return try await commitInPause(receivesDueRows: !behind.isEmpty, slow: slow, failed: failed)
+    }
+
+    /// Pauses writes while the views catch up, the expiry commits, and those that can have twins receive it.
+    private func commitInPause(
+        receivesDueRows: Bool, slow: [ArchivedView], failed: [ArchivedView]
+    ) async throws -> Outcome {
+        let isolation = ExpiryIsolation(
+            table: plan.tableName, pipeline: pipeline, term: try await pipeline.establishedTerm())
+        let exposed = plan.views.filter { exposure(of: $0).twins != .never }
+        let opened = exposed.filter { receivesDueRows || exposure(of: $0).twins == .ofAnyWrite }
+        try await isolation.record(.open, in: opened.flatMap(\.holds))
+
+        var reads = plan.reads(after: node.database.lastApplied)
+        var limit = views.map(\.pauseMax).min() ?? .zero
+        for own in views where !slow.contains(own) {
+            reads.formUnion(
+                plan.reads(of: exposure(of: own).twins, in: own.view, after: reads.index))
+            limit = max(limit, own.pauseMax)
+        }
+        let pause = try await WritePause(reads, for: limit * 2, in: pipeline)
+        defer { pause.end() }
+        let late = await slow + refresh(views.filter { !slow.contains($0) }, within: \.pauseMax)
+        var behind = late.filter(insistsOnIsolation)
+        do {
+            if behind.isEmpty { behind = try await commitStoppingSinks(in: pause) }
+        } catch  where [.conflict, .tableAltered].contains(EngineError(answering: error).reason) {
+            // After any other error the expiry may have committed, so it stays open.
+            pause.end()
+            try await isolation.record(.isolated, in: opened.flatMap(\.holds))
+            throw error
         }
 
-        // While rows arrive already expired, a view catches up only if their writes pause.
-        let reservation = try await pipeline.reserve(
-            plan.reads(after: node.database.lastApplied), for: Self.pauseMax)
-        defer { pipeline.gate.release(reservation) }
-        if isQuick { _ = await refresh(awaited, within: Self.pauseMax) }
-        behind = try await commit(under: reservation)
-        guard !behind.isEmpty, behind.allSatisfy(\.yields) else { return behind.map(\.view.name) }
-        try await stopSinks(of: behind)
-        return try await commit(under: reservation).map(\.view.name)
+        var netted: [ArchivedView] = []
+        if behind.isEmpty {
+            let ready = exposed.filter {
+                views.contains($0) && !failed.contains($0)
+                    && (exposure(of: $0).twins == .ofDueRows || !late.contains($0))
+            }
+            let unrefreshed = await refresh(ready, within: \.waitMax)
+            netted = exposed.filter {
+                !ready.contains($0) || unrefreshed.contains($0) || !isIsolated($0, by: pause)
+            }
+        }
+        let duration = pause.end().duration
+        try await isolation.record(.netted, in: netted.flatMap(\.holds))
+        try await isolation.record(
+            .isolated, in: opened.filter { !netted.contains($0) }.flatMap(\.holds))
+        return Outcome(awaited: behind, pauseDuration: duration)
+    }
+
+    private func exposure(of archived: ArchivedView) -> ExpiryExposure {
+        exposures[archived.view.id] ?? refreshes.exposure(of: archived.view, to: plan.tableName)
+    }
+
+    /// Whether expiry waits for another attempt if a view can't catch up within a pause.
+    private func insistsOnIsolation(_ archived: ArchivedView) -> Bool {
+        !archived.yields && exposure(of: archived).twins == .ofAnyWrite
+            && refreshes.expiryWait(of: plan.tableName) ?? .zero < Self.isolationWaitMax
+    }
+
+    /// Ends the pause, and returns whether a view has received the expiry without any twin that was written later.
+    private func isIsolated(_ archived: ArchivedView, by pause: WritePause) -> Bool {
+        let catalog = node.database.catalog
+        let chain = catalog.views.withUpstream([archived.view])
+        let twins = exposure(of: archived).twins
+        let lastSnapshot = chain.map { catalog.progress(of: $0)?.position.index ?? .max }.max() ?? 0
+        let endIndex = pause.end().index
+        // No pause holds back the rows that enter a view as time passes.
+        if twins == .ofAnyWrite, chain.contains(where: \.isVolatile) { return false }
+        return lastSnapshot <= endIndex
+            || plan.hasNoWrites(of: twins, in: archived.view, after: pause.startIndex)
     }
 
     /// A shard that doesn't answer must not delay the expiry of the others, so its rows count as due.
@@ -63,27 +149,47 @@ struct ExpiryRun: Sendable {
         return isEmpty != true
     }
 
+    /// Like `commit`, but views that yield lose their sinks if only they are in the way.
+    private func commitStoppingSinks(in pause: WritePause) async throws -> [ArchivedView] {
+        let behind = try await commit(in: pause)
+        guard !behind.isEmpty, behind.allSatisfy(\.yields) else { return behind }
+        try await stopSinks(of: behind)
+        return try await commit(in: pause)
+    }
+
     /// Commits the expiry, or returns the views that may lack a row which it would remove.
-    private func commit(under reservation: WriteGate.ReservationID? = nil) async throws
-        -> [ArchivedView]
-    {
+    private func commit(in pause: WritePause? = nil) async throws -> [ArchivedView] {
         let proposer = Proposer(pipeline, term: try await pipeline.establishedTerm())
         let applied = node.database.lastApplied
-        var checked: [(view: ArchivedView, index: RaftIndex?)] = []
-        for view in plan.views { checked.append((view, try await checkedIndex(of: view))) }
+        let checked = try await checkedIndexes()
+        // A view that has got a sink during this run has not been prepared for the expiry.
+        let added = checked.map(\.view).filter { !views.contains($0) && !$0.yields }
+        guard added.isEmpty else { throw DatabaseError.outdatedDefinition }
         let behind = checked.filter { $0.index == nil }.map(\.view)
         guard behind.isEmpty else { return behind }
         let index = checked.compactMap(\.index).min()
         var proposal = Proposal([plan.command], preparedAt: plan.preparedAt)
-        (proposal.reads, proposal.reservation) = (index.map(plan.reads), reservation)
-        do { try await proposer.commit(proposal) } catch
+        proposal.reads = index.map(plan.reads(after:))
+        do {
+            if let pause {
+                try await pause.commit(proposal, by: proposer)
+            } else {
+                try await proposer.commit(proposal)
+            }
+        } catch
             where EngineError(answering: error).reason == .conflict
         {
             // A write that has arrived during the last attempt is no reason to stop a sink.
-            if reservation != nil, index ?? applied >= applied { throw error }
+            if pause != nil, index ?? applied >= applied { throw error }
             return checked.filter { $0.index == index }.map(\.view)
         }
         return []
+    }
+
+    private func checkedIndexes() async throws -> [(view: ArchivedView, index: RaftIndex?)] {
+        var checked: [(view: ArchivedView, index: RaftIndex?)] = []
+        for view in plan.views { checked.append((view, try await checkedIndex(of: view))) }
+        return checked
     }
 
     /// An entry up to which a view has seen all rows that are due; nil if it may lack one.
@@ -91,7 +197,7 @@ struct ExpiryRun: Sendable {
         while let backlog = plan.backlog(of: view) {
             guard let merge = backlog.merge else { return backlog.start }
             do {
-                let isClear = try await holds(within: view.yields ? ArchivedView.grace : nil) {
+                let isClear = try await holds(within: view.waitMax) {
                     try await !writesDueRow(merge)
                 }
                 guard isClear else { return nil }
@@ -124,9 +230,12 @@ struct ExpiryRun: Sendable {
     }
 
     /// Returns the views that weren't refreshed.
-    private func refresh(_ views: [ArchivedView], within limit: Duration?) async -> [ArchivedView] {
+    private func refresh(_ views: [ArchivedView], within limitOf: (ArchivedView) -> Duration?) async
+        -> [ArchivedView]
+    {
         await withTaskGroup(of: ArchivedView?.self) { tasks in
             for own in views {
+                let limit = limitOf(own)
                 tasks.addTask {
                     let isRefreshed = try? await holds(within: limit) {
                         try await refreshes.refresh(own.view)

@@ -1,5 +1,6 @@
 internal import Logging
 internal import MarbleDB
+internal import MarbleReplication
 internal import Synchronization
 
 /// Runs one planned expiry per table in the background, so that a slow view delays no other table.
@@ -9,8 +10,6 @@ final class ExpiryRuns: Sendable {
         var running: Set<String> = []
         /// The runs that have ended without their expiry.
         var unfinished: Set<String> = []
-        /// The waits that have been logged.
-        var waiting: Set<String> = []
     }
 
     private let pipeline: CommitPipeline
@@ -35,35 +34,65 @@ final class ExpiryRuns: Sendable {
         pipeline.node.runtime.spawn { [self] in
             let runtime = pipeline.node.runtime
             let started = runtime.now
-            let isDone = await run(plan)
-            // Futile refreshes take at most a fifth of the time.
-            let pause = max(Self.retryPauseMin, (runtime.now - started) * 4)
-            if !isDone { try? await runtime.sleep(for: pause) }
+            let outcome = await run(plan)
+            let isDone = outcome?.awaited.isEmpty == true
+            // Futile refreshes, and pauses of writes, take at most a fifth of the time.
+            let rest =
+                isDone
+                ? (outcome?.pauseDuration ?? .zero) * 4
+                : max(Self.retryPauseMin, (runtime.now - started) * 4)
+            if rest > .zero { try? await runtime.sleep(for: rest) }
             state.withLock { state in
                 state.running.remove(table)
-                if isDone { state.waiting.remove(table) } else { state.unfinished.insert(table) }
+                if !isDone { state.unfinished.insert(table) }
             }
         }
     }
 
-    private func run(_ plan: PlannedExpiry) async -> Bool {
+    /// Ends the waits of those unfinished expiries that the planner has not resumed.
+    func endWaits(of tables: Set<String>) {
+        for table in tables.subtracting(state.withLock { $0.running }) {
+            refreshes.noteExpiryWait(of: table, for: [])
+        }
+    }
+
+    /// Warns the sinks of the expiries that a failure has left open. It must not overlap with `start`.
+    func closeInterrupted() async throws {
+        let node = pipeline.node
+        guard node.raft.isLeader, node.database.membersHave(.checkedExpiry),
+            !node.database.catalog.holdsWithOpenExpiries.isEmpty
+        else { return }
+        let term = try await pipeline.establishedTerm()
+        let running = state.withLock { $0.running }
+        for hold in node.database.catalog.holdsWithOpenExpiries {
+            for table in hold.openExpiries where !running.contains(table) {
+                try await ExpiryIsolation(table: table, pipeline: pipeline, term: term).record(
+                    .netted, in: [hold])
+            }
+        }
+    }
+
+    /// Returns nil after an error.
+    private func run(_ plan: PlannedExpiry) async -> ExpiryRun.Outcome? {
         let (logger, table) = (pipeline.node.logger, plan.tableName)
         do {
-            let views = try await ExpiryRun(plan: plan, pipeline: pipeline, refreshes: refreshes)
+            let outcome = try await ExpiryRun(plan: plan, pipeline: pipeline, refreshes: refreshes)
                 .perform()
-            if !views.isEmpty, state.withLock({ $0.waiting.insert(table).inserted }) {
+            let views = outcome.awaited.map(\.view.name)
+            defer { refreshes.noteExpiryWait(of: table, for: views) }
+            if !views.isEmpty, refreshes.expiryWait(of: table) == nil {
                 logger.warning(
-                    "expiry waits for materialized views whose sinks would miss rows; repair the views, or remove their sinks",
+                    "expiry waits for materialized views whose sinks would miss rows; repair or speed up the views, or remove their sinks",
                     metadata: [
                         "table": "\(table)", "views": "\(views.sorted().joined(separator: ", "))",
                     ])
             }
-            return views.isEmpty
+            return outcome
         } catch {
             logger.debug(
                 "an expiry has failed, and is repeated",
                 metadata: ["table": "\(table)", "error": "\(error)"])
-            return false
+            return nil
         }
     }
 }

@@ -37,7 +37,11 @@ struct Maintenance: Sendable {
         _ planner: inout UpkeepPlanner, _ clock: ClockCheck, uptime: Duration,
         on worker: any BlockingWorker
     ) async throws {
-        for table in expiries.takeUnfinished() { planner.retry(table: table) }
+        // A failure here must not keep expiry from freeing disk space.
+        try? await expiries.closeInterrupted()
+        let unfinished = expiries.takeUnfinished()
+        defer { expiries.endWaits(of: unfinished) }
+        for table in unfinished { planner.retry(table: table) }
         let earlier = planner
         func plan(at time: CommitTime) async throws -> ([ByteBuffer], UpkeepPlanner) {
             try await worker.run {

@@ -6,6 +6,10 @@ internal import Synchronization
 
 /// Runs the refreshes of materialized views on this node: those that are due, and those that a client waits for.
 package final class ViewService: Sendable {
+    /// Determines how the expiry of a table affects a view.
+    package typealias ExposureAnalysis =
+        @Sendable (MaterializedView, String, SharedCatalog) -> ExpiryExposure
+
     /// A client that waits for a round.
     private struct Request {
         /// The ID of the client's view.
@@ -28,6 +32,9 @@ package final class ViewService: Sendable {
         var requests: [Request] = []
         /// The end of an interval for which a timer is set.
         var timerEnd: Instant?
+        var analysis: ExposureAnalysis?
+        /// By table: the names of the views for which its expiry waits, and since when.
+        var expiryWaits: [String: (views: [String], start: Instant)] = [:]
     }
 
     private let node: NodeContext
@@ -47,9 +54,14 @@ package final class ViewService: Sendable {
             State(scheduler: ViewScheduler(node: node.id, catalog: node.database.catalog)))
     }
 
-    package func start(_ evaluator: any ViewEvaluator, in jobs: PeriodicJobs) {
+    package func start(
+        _ evaluator: any ViewEvaluator, analysis: ExposureAnalysis? = nil, in jobs: PeriodicJobs
+    ) {
         guard !node.raft.isWitness else { return }
-        state.withLock { $0.evaluator = evaluator }
+        state.withLock {
+            $0.evaluator = evaluator
+            $0.analysis = analysis
+        }
         jobs.start(
             "refreshing views", every: self.state.withLock { $0.scheduler.interval }, with: ()
         ) { _ in
@@ -228,6 +240,23 @@ package final class ViewService: Sendable {
         return result
     }
 
+    func exposure(of view: MaterializedView, to table: String) -> ExpiryExposure {
+        state.withLock { $0.analysis }?(view, table, catalog) ?? ExpiryExposure()
+    }
+
+    /// Records for which views the expiry of a table waits, so that their statuses show it. No views end the wait.
+    func noteExpiryWait(of table: String, for views: [String]) {
+        state.withLock { state in
+            let start = state.expiryWaits[table]?.start ?? node.runtime.now
+            state.expiryWaits[table] = views.isEmpty ? nil : (views, start)
+        }
+    }
+
+    /// How long the expiry of a table has waited for views; nil if it doesn't wait.
+    func expiryWait(of table: String) -> Duration? {
+        state.withLock { $0.expiryWaits[table]?.start }.map { node.runtime.now - $0 }
+    }
+
     /// By name. It never waits.
     package var statuses: [ViewStatus] {
         let scheduler = state.withLock { $0.scheduler }
@@ -273,8 +302,12 @@ package final class ViewService: Sendable {
             of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero)
         // Expiry refreshes a healthy view for its sinks, without waiting for its interval.
         let isHealthy = status.state != .failed && !status.hasFailedUpstream
-        let excess =
+        let backlog =
             (status.lag ?? .zero) - (isHealthy ? view.interval + status.upstreamInterval : .zero)
+        let waitStart = state.withLock { state in
+            state.expiryWaits.values.filter { $0.views.contains(view.name) }.map(\.start).min()
+        }
+        let excess = max(backlog, waitStart.map { node.runtime.now - $0 } ?? .zero)
         status.expiryOverdueTime = max(
             effects.overdueTime, catalog.overdueTime(forSinksOf: view, lag: excess))
         status.conflictsWithRetention = effects.isConflicting

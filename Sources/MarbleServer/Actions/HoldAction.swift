@@ -28,6 +28,11 @@ struct HoldAction: Sendable {
             writer.member("delivered", hold.delivered)
             writer.member("offered", hold.offered)
             if let appends = hold.appends { writer.member("appends", appends) }
+            if hold.hasNettedExpiry(at: .now) {
+                writer.member(
+                    "warning",
+                    "the sink \(ChangeHold.nettedExpirySymptom); \(ChangeHold.nettedExpiryRemedy)")
+            }
             // A sink advances its hold at each commit, which must stay cheap.
             if case .advance? = step { return }
             let expected = ViewForecast.changes(of: hold.table, in: engine.node.database.catalog)

@@ -120,7 +120,7 @@ final class NodeServices: Sendable {
         (try? router.raft())?.shards?.prepareJoin = { [setup = engine.shardSetup] in
             await setup.prepareJoin(to: $0)
         }
-        engine.views.start(viewEvaluator, in: engine.jobs)
+        engine.views.start(viewEvaluator, analysis: ExpiryAnalysis.exposure, in: engine.jobs)
         postgres.start()
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)

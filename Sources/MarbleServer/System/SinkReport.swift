@@ -9,6 +9,7 @@ struct SinkReport: Sendable {
             case lost, interrupted, behind
             case nearLimit = "near_limit"
             case failedView = "failed_view"
+            case nettedExpiry = "netted_expiry"
         }
 
         let kind: Kind
@@ -52,7 +53,8 @@ struct SinkReport: Sendable {
 
     var problems: [Problem] {
         guard let intact else { return [loss] }
-        return [interruption, viewFailure, delay, Self.shortage(of: intact)].compactMap { $0 }
+        return [interruption, viewFailure, nettedExpiry, delay, Self.shortage(of: intact)]
+            .compactMap { $0 }
     }
 
     private var loss: Problem {
@@ -98,6 +100,13 @@ struct SinkReport: Sendable {
             remedy:
                 "repair the failed view, whose error is in the system flight materialized_views; the sink then catches up"
         )
+    }
+
+    private var nettedExpiry: Problem? {
+        guard held?.hold.hasNettedExpiry(at: now) == true else { return nil }
+        return Problem(
+            kind: .nettedExpiry, isCritical: false, message: ChangeHold.nettedExpirySymptom,
+            remedy: ChangeHold.nettedExpiryRemedy)
     }
 
     private var delay: Problem? {

@@ -21,6 +21,16 @@ extension ViewPlan {
         return revises.last ?? false
     }
 
+    /// Whether a row of the view can depend on several rows of its sources.
+    package var combinesRows: Bool {
+        operators.contains { own in
+            switch own.kind {
+            case .source, .constant, .clock, .project, .union: false
+            case .join, .aggregate, .window: true
+            }
+        }
+    }
+
     /// Whether rows leave a filter as time passes.
     package var dropsAgedRows: Bool {
         operators.contains { own in

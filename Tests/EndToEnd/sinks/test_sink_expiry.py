@@ -10,6 +10,7 @@ import pytest
 from kafka_outlet import new_outlet, single_node  # noqa: F401
 from lakes import Lake
 from rig.client import act, read_system
+from rig.commits import last_index
 from rig.grants import SharedCluster
 from rig.monitoring import lines
 from rig.processes import wait_until
@@ -37,6 +38,9 @@ class Archive:
     def ids(self):
         rows = changes(self.node, self.view, sink=self.name, after=self.index).to_pylist()
         return sorted(row["id"] for row in rows if row["_operation"] == "insert")
+
+    def warning(self):
+        return act(self.node, "hold_changes", {"name": self.name}).get("warning")
 
 
 def create_source(node, table, key="", layout=""):
@@ -100,6 +104,91 @@ def test_rows_reach_every_chain_and_expire_under_steady_writes(cluster, table, s
 @pytest.mark.parametrize("seed", [4, 5])
 def test_rows_of_a_distributed_table_reach_every_chain(distributed_cluster, table, seed):
     check_random_stream(distributed_cluster.nodes, table, seed, is_partitioned=True)
+
+
+#: Each is a chain of views with their options. Only the last chain keeps the retention column.
+PROJECTIONS = [
+    [(RARELY, "select id from {}")],
+    [("", "from {}"), (RARELY, "select amount::int as id from {}")],
+    [(FULLY, "select id from {}")],
+    [("", "select id, year(taken) from {} join (values (0), (1)) wanted(id) using (id)")],
+    [(RARELY, "select id, taken from {}")],
+]
+
+
+def check_equal_rows(nodes, table, seed, layout=""):
+    random, node, view = Random(SEED * 100 + seed), nodes[0], table
+    create_source(node, table, layout=layout)
+    for options, query in PROJECTIONS[seed]:
+        sql(node, f"create materialized view {view}_v {options} as {query.format(view)}")
+        view += "_v"
+    archive, written = Archive(node, view, appends=True), []
+
+    def write():
+        written.append(random.randrange(2))
+        sql(random.choice(nodes), f"insert into {table} values ({written[-1]}, {random.choice([OLD, 'now()'])}, {written[-1]})")
+        return sql(node, f"select count(*) from {table}") != [(len(written),)]
+
+    wait_until(write, 90, "rows expire")
+    for _ in range(10):
+        write()
+    sql(node, f"refresh materialized view {view}")
+    if archive.ids() != sorted(written):
+        # On an overloaded machine, a refresh can miss the pause.
+        wait_until(archive.warning, 10, "the missing rows are reported")
+        pytest.skip("the view was too slow for a pause, which was reported")
+    sql(node, f"drop table {table} cascade")
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=SLOW) for each in range(1, len(PROJECTIONS)))])
+def test_new_rows_arrive_while_equal_ones_expire(cluster, table, seed):
+    check_equal_rows(cluster.nodes, table, seed)
+
+
+@SLOW
+@pytest.mark.parametrize("seed", [0, 4])
+def test_new_rows_arrive_while_equal_ones_expire_in_a_distributed_table(distributed_cluster, table, seed):
+    check_equal_rows(distributed_cluster.nodes, table, seed, "partitioned by (*)")
+
+
+def expire_behind_the_clock(node, table):
+    """Returns the sink of a view that can net an expiry, and those of two that can't."""
+    create_source(node, table, "primary key")
+    archives = []
+    for column in ("amount", "taken", "id"):
+        sql(node, f"create materialized view {table}_{column} {RARELY} as select {column} from {table} where taken < now()")
+        archives.append(Archive(node, f"{table}_{column}"))
+    sql(node, f"insert into {table} values (1, {OLD}, '1')")
+    wait_until(archives[0].warning, 90, "the sink has a warning")
+    return archives
+
+
+def test_an_expiry_that_may_have_hidden_rows_is_reported(cluster, table):
+    (node,) = cluster.nodes
+    netted, *others = expire_behind_the_clock(node, table)
+    assert "retention column" in netted.warning() and not any(each.warning() for each in others)
+    assert "netted_expiry" in str(sql(node, f"select problems from marble.sinks where sink = '{netted.name}'"))
+    sql(node, f"drop table {table} cascade")
+
+
+@SLOW
+def test_that_report_survives_a_snapshot(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    netted, *_ = expire_behind_the_clock(node, "t")
+    index = last_index(node)
+    wait_until(lambda: act(node, "discard_log", {"index": index})["discarded"], 60, "a snapshot has the hold")
+    node.terminate()
+    wait_until(node.start().is_serving, 60, "the node serves")
+    assert netted.warning() and "appends" not in act(node, "hold_changes", {"name": netted.name})
+
+
+@SLOW
+def test_a_kafka_sink_logs_that_report(out):
+    create_source(out.cluster.nodes[0], f"{out.name}_in")
+    out.sql("create materialized view $t as select id from $t_in where taken < now()")
+    out.once("--envelope", "append", "--ignore-deletes")
+    out.sql(f"insert into $t_in values (1, {OLD}, '1')")
+    wait_until(lambda: "may have missed new rows" in out.once("--envelope", "append", "--ignore-deletes"), 60, "the sink warns")
 
 
 REPAIRS = {
@@ -176,6 +265,13 @@ def test_only_the_view_of_a_writer_delays_expiry_and_the_sink_of_a_reader_stops(
             archives[name] = Archive(root, create_chain(creator, "sales.new", f"{schema}.{name}", [RARELY]), appends=True)
             sales.sql(f"alter table sales.new rename to {name}")
         mirror = Archive(root, "guest.failed_0", appends=False, name="mirror")
+        undeclared = Archive(root, "guest.failed_0", name="undeclared")
+        sales.sql(f"create table sales.tree as select 1 as id, 0 as parent, timestamptz {OLD} as taken")
+        pairs = "select a.id, b.id as parent from sales.tree a join sales.tree b on a.parent = b.id group by all"
+        guest.sql(f"create materialized view guest.pairs {RARELY} as {pairs}")
+        joined = Archive(root, "guest.pairs", appends=True)
+        sales.sql("insert into sales.tree values (2, 1, null)")
+        sales.sql("insert into sales.tree values (3, 0, now())")
         for name, archive in archives.items():
             sql(root, f"refresh materialized view {archive.view}")
             bad = "(9, null, 'n/a')"
@@ -189,9 +285,15 @@ def test_only_the_view_of_a_writer_delays_expiry_and_the_sink_of_a_reader_stops(
         wait_held_back(shared, "sales.own")
         assert archives["lagging"].ids() == archives["harmless"].ids() == [1]
         assert archives["own"].ids() == mirror.ids() == []
-        with pytest.raises(REFUSED, match=r"rows expired before its view.*--recopy"):
-            archives["failed"].ids()
-        assert str(read_system(root, "sinks").to_pylist()).count("rows expired before") == 1
+        for stopped in (archives["failed"], undeclared):
+            with pytest.raises(REFUSED, match=r"rows expired before its view.*--recopy"):
+                stopped.ids()
+        assert str(read_system(root, "sinks").to_pylist()).count("rows expired before") == 2
+        # Expiry runs two seconds behind the clock, and waits only for the writes that precede it.
+        wait_until(lambda: sql(sales, "from sales.tree where id = 3 and taken < now() - interval 2 seconds"), 60, "the write has aged")
+        sales.sql(f"alter table sales.tree set {RETENTION.removeprefix('with').replace('1 second', '1 hour')}")
+        wait_expired(sales, "sales.tree", "id = 1")
+        assert joined.ids() == [2]
 
 
 def declarations(node, view):

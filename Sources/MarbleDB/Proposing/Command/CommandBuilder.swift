@@ -261,7 +261,7 @@ package final class CommandBuilder: Sendable {
     package func holdCommand(_ command: HoldCommand) throws(DatabaseError) -> ByteBuffer {
         try features.require(command: .holdChanges, for: "a sink")
         switch command.step {
-        case .declare, .overtake: try features.require(.checkedExpiry)
+        case .declare, .overtake, .noteExpiry: try features.require(.checkedExpiry)
         case .create, .advance, .remove: break
         }
         try command.check()

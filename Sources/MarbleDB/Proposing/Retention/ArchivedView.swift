@@ -2,15 +2,23 @@ import MarbleRaft
 
 /// A materialized view whose sink keeps every row, so the view must see the rows of a base table before they expire
 /// (`docs/internals/sinks.md`).
-package struct ArchivedView: Sendable {
+package struct ArchivedView: Sendable, Equatable {
     package let view: MaterializedView
     /// The holds of those sinks.
     package let holds: [ChangeHold]
     /// Whether its creator could only read the table. Expiry then stops the sinks instead of waiting.
     package let yields: Bool
 
-    /// The longest that expiry waits for the refresh of a view that yields.
-    package static let grace: Duration = RollupRetention.grace
+    /// The longest that writes pause for one of its refreshes.
+    package let pauseMax: Duration
+
+    /// The longest that expiry waits for one of its refreshes; nil without a limit.
+    package var waitMax: Duration? { yields ? RollupRetention.grace : nil }
+
+    /// A view stays the same while its holds advance.
+    package static func == (left: ArchivedView, right: ArchivedView) -> Bool {
+        left.view.id == right.view.id
+    }
 }
 
 extension Catalog {
@@ -25,11 +33,17 @@ extension Catalog {
             views.baseTables(of: view).contains(where: { $0.table == table })
         else { return nil }
         let yields = view.writableRelations?.contains(table) == false
-        // A sink that hasn't declared its kind may append, which is reason enough to wait, but not to stop it.
+        // A sink that hasn't declared its kind may append.
         let appending = holds.sorted.filter {
-            $0.table == view.table && $0.loss == nil && $0.appends ?? !yields
+            $0.table == view.table && $0.loss == nil && $0.appends != false
         }
-        return appending.isEmpty ? nil : ArchivedView(view: view, holds: appending, yields: yields)
+        guard !appending.isEmpty else { return nil }
+        let writesAll = views.withUpstream([view]).flatMap(\.sources).allSatisfy {
+            views.owner(of: $0.table) != nil || view.writableRelations?.contains($0.table) != false
+        }
+        return ArchivedView(
+            view: view, holds: appending, yields: yields,
+            pauseMax: writesAll && !yields ? .seconds(1) : .milliseconds(250))
     }
 
     /// The entry up to which a view has all writes to a base table: `.max` if it lacks none, and 0 if that is unknown.
@@ -58,6 +72,9 @@ extension Catalog {
 }
 
 extension SharedCatalog {
+    /// By name. See `ChangeHold.openExpiries`.
+    package var holdsWithOpenExpiries: [ChangeHold] { withLock { $0.holds }.withOpenExpiries }
+
     /// How much longer than retention guarantees an archived view keeps the rows of its base tables, if it lags by a duration.
     package func overdueTime(forSinksOf view: MaterializedView, lag: Duration) -> Duration {
         let catalog = current

@@ -55,14 +55,40 @@ package struct PlannedExpiry: Sendable {
         return reads
     }
 
+    /// Conflicts with each write after an entry that can give a view the twin of an expiring row.
+    package func reads(
+        of twins: ExpiryExposure.Twins, in view: MaterializedView, after index: RaftIndex
+    ) -> ReadSet {
+        let catalog = database.catalog.current
+        var reads = reads(after: index)
+        guard twins == .ofAnyWrite else { return reads }
+        for source in catalog.views.withUpstream([view]).flatMap(\.sources)
+        where catalog.views.owner(of: source.table) == nil {
+            reads.tables[source.table] = catalog.byName[source.table].map {
+                ReadSet.TableReads(id: $0.writeID, isWhole: true)
+            }
+        }
+        return reads
+    }
+
+    /// Whether no such write has been applied after an entry, as far as this node can tell.
+    package func hasNoWrites(
+        of twins: ExpiryExposure.Twins, in view: MaterializedView, after index: RaftIndex
+    ) -> Bool {
+        let reads = reads(of: twins, in: view, after: index)
+        // A condition can't be tested against the rows on other nodes.
+        return (try? database.checkApplied(against: table.isDistributed ? reads.widened : reads))
+            != nil
+    }
+
     /// Whether a view may need rows that are due although it has seen them: to combine them with writes that it lacks, or
     /// because they enter it as time passes.
-    package func requiresRefresh(of archived: ArchivedView) -> Bool {
+    package func requiresRefresh(of archived: ArchivedView, exposure: ExpiryExposure) -> Bool {
         let catalog = database.catalog.current
         let chain = catalog.views.withUpstream([archived.view])
         if chain.contains(where: \.readsClock) { return true }
-        // A sink shouldn't stop for the mere lag of a view with one source.
-        if archived.yields, chain.allSatisfy({ $0.sources.count == 1 && !$0.isVolatile }) {
+        // A sink shouldn't stop for the mere lag of a view that evaluates each row by itself.
+        if archived.yields, !exposure.combinesRows {
             return false
         }
         return catalog.watermark(of: [archived.view]) ?? time < time

@@ -363,6 +363,11 @@ package final class WriteGate: Sendable {
         for grant in grants { grant() }
     }
 
+    /// Whether a reservation holds back writes.
+    package func isActive(_ id: ReservationID) -> Bool {
+        state.withLock { $0.reservations.contains { $0.id == id && $0.isActive } }
+    }
+
     /// Reserves the keys of some writes, if that needs no waiting.
     ///
     /// - Returns: the positions of the writes that would have to wait. Nothing is reserved unless there are none.

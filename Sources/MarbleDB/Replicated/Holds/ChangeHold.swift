@@ -43,6 +43,23 @@ package struct ChangeHold: Sendable, Equatable {
     package internal(set) var loss: Loss?
     /// Whether the destination keeps the rows that leave its view; nil unless the sink of a view has declared that.
     package internal(set) var appends: Bool?
+    /// The tables with an expiry that the leader has yet to confirm as isolated (`docs/internals/sinks.md`).
+    package internal(set) var openExpiries: [String] = []
+    /// When the view last may have netted an expiry against new, equal rows.
+    var nettedExpiryTime: CommitTime?
+
+    /// Follows the name of a sink for which `hasNettedExpiry` is true.
+    package static let nettedExpirySymptom: String =
+        "may have missed new rows within the last day, because its view may have received equal rows and their table's expiry in one refresh"
+    package static let nettedExpiryRemedy: String =
+        "compare the destination with the view, and deliver an incremental view that includes the table's retention column or primary key"
+
+    /// Whether a netted expiry is recent enough to be reported.
+    package func hasNettedExpiry(at now: CommitTime) -> Bool {
+        nettedExpiryTime.map { $0 > now.rewound(by: .seconds(86400)) } ?? false
+    }
+
+    var hasExpiryState: Bool { !openExpiries.isEmpty || nettedExpiryTime != nil }
 
     /// The changes after this entry are retained.
     var releasedIndex: RaftIndex { max(begin, delivered) }
@@ -85,6 +102,11 @@ struct HoldRegistry: Sendable {
         byName.values.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
+    var withOpenExpiries: [ChangeHold] {
+        byName.values.contains { !$0.openExpiries.isEmpty }
+            ? sorted.filter { !$0.openExpiries.isEmpty } : []
+    }
+
     private func holds(of table: String) -> [ChangeHold] {
         namesByTable[table]?.compactMap { byName[$0] } ?? []
     }
@@ -107,6 +129,8 @@ struct HoldRegistry: Sendable {
 
     // MARK: Snapshots
 
+    private static let undeclaredCode: UInt8 = 2
+
     var records: [ByteBuffer] {
         sorted.map { hold in
             var record = ByteBuffer()
@@ -117,6 +141,10 @@ struct HoldRegistry: Sendable {
                 hold.begin, hold.time.microseconds, hold.deliveryTime.microseconds, hold.delivered,
                 hold.offered, hold.loss?.rawValue ?? 0, endianness: .little)
             if let appends = hold.appends { record.writeInteger(UInt8(appends ? 1 : 0)) }
+            guard hold.hasExpiryState else { return record }
+            if hold.appends == nil { record.writeInteger(Self.undeclaredCode) }
+            record.writeInteger(hold.nettedExpiryTime?.microseconds ?? .min, endianness: .little)
+            for table in hold.openExpiries { record.writeText(table) }
             return record
         }
     }
@@ -133,9 +161,12 @@ struct HoldRegistry: Sendable {
             delivered: record.integer(UInt64.self), offered: record.integer(UInt64.self))
         let code = try record.integer(UInt8.self)
         hold.loss = ChangeHold.Loss(rawValue: code)
-        let appends = record.byteCount > 0 ? try record.integer(UInt8.self) : nil
-        hold.appends = appends.map { $0 == 1 }
-        guard catalog.holds[hold.name] == nil, record.byteCount == 0, appends ?? 0 <= 1,
+        let appends = record.byteCount > 0 ? try record.integer(UInt8.self) : undeclaredCode
+        if appends != undeclaredCode { hold.appends = appends == 1 }
+        let netted = record.byteCount > 0 ? try record.integer(Int64.self) : Int64.min
+        if netted != .min { hold.nettedExpiryTime = CommitTime(microseconds: netted) }
+        while record.byteCount > 0 { hold.openExpiries.append(try record.text()) }
+        guard catalog.holds[hold.name] == nil, appends <= undeclaredCode,
             code == 0 ? catalog.journals[hold.table] != nil : hold.loss != nil
         else { throw SnapshotRecord.damaged("the hold of sink \"\(hold.name)\" is invalid") }
         catalog.holds[hold.name] = hold

@@ -2,7 +2,7 @@ import MarbleArrow
 package import MarbleRaft
 import NIOCore
 
-/// Creates, changes or removes the hold of a sink. Each step is idempotent.
+/// Creates, changes or removes the hold of a sink. Each step that a client can request is idempotent.
 package struct HoldCommand: Sendable {
     package enum Step: Sendable {
         /// An existing hold keeps its ID.
@@ -13,6 +13,18 @@ package struct HoldCommand: Sendable {
         case declare(id: String, appends: Bool)
         /// The leader stops the sink before rows expire that its view hasn't seen.
         case overtake(id: String)
+        /// The leader records how the expiry of a table reaches the sink's view.
+        case noteExpiry(id: String, table: String, ExpiryPhase)
+    }
+
+    /// The numbers are part of the log's format.
+    package enum ExpiryPhase: UInt8, Sendable, CaseIterable {
+        /// The expiry is about to be proposed.
+        case open = 0
+        /// It has shared no refresh with writes that it could hide, or has not been proposed.
+        case isolated = 1
+        /// It may have shared a refresh with such writes.
+        case netted = 2
     }
 
     package let name: String
@@ -24,7 +36,8 @@ package struct HoldCommand: Sendable {
     func check() throws(DatabaseError) {
         var texts = [("name", name.isEmpty ? name : ChangeHold.grantName(of: name))]
         switch step {
-        case .create(let id, let table): texts += [("id", id), ("table", table)]
+        case .create(let id, let table), .noteExpiry(let id, let table, _):
+            texts += [("id", id), ("table", table)]
         case .advance(let id, _, _), .declare(let id, _), .overtake(let id):
             texts.append(("id", id))
         case .remove: break
@@ -70,6 +83,11 @@ package struct HoldCommand: Sendable {
         case .overtake(let id):
             body.writeInteger(UInt8(4))
             body.writeText(id)
+        case .noteExpiry(let id, let table, let phase):
+            body.writeInteger(UInt8(5))
+            body.writeText(id)
+            body.writeText(table)
+            body.writeInteger(phase.rawValue)
         }
         return body
     }
@@ -102,6 +120,11 @@ package struct HoldCommand: Sendable {
         case 4:
             guard let id = text() else { return nil }
             step = .overtake(id: id)
+        case 5:
+            guard let id = text(), let table = text(),
+                let phase = body.readInteger(as: UInt8.self).flatMap(ExpiryPhase.init(rawValue:))
+            else { return nil }
+            step = .noteExpiry(id: id, table: table, phase)
         default: return nil
         }
         guard body.readableBytes == 0 else { return nil }

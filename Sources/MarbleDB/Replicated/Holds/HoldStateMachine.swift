@@ -38,6 +38,16 @@ struct HoldStateMachine: Sendable {
             catalog.withLock { $0.holds[existing.name]?.loss = .overtaken }
             journals.endIfUnused(of: existing.table)
             journals.storage.distribution.noteCopies(in: catalog.current)
+        case .noteExpiry(let id, let table, let phase):
+            guard var hold = existing, hold.id.exact == id.exact else { return }
+            // An earlier expiry that is still open was interrupted.
+            let isOpen = hold.openExpiries.contains { $0.exact == table.exact }
+            if phase == .netted || phase == .open && isOpen {
+                hold.nettedExpiryTime = journals.writer.entryTime
+            }
+            hold.openExpiries.removeAll { $0.exact == table.exact }
+            if phase == .open { hold.openExpiries.append(table) }
+            catalog.withLock { [hold] in $0.holds[hold.name] = hold }
         case .remove:
             guard let existing else { return }
             catalog.withLock { $0.holds[existing.name] = nil }

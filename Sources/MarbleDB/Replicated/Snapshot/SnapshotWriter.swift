@@ -91,7 +91,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
             importsIncrement, tails.isEmpty ? 0 : SnapshotFormat.tailsIncrement,
             holds.count == 0 ? 0 : SnapshotFormat.holdsIncrement,
             storesSessionTargets ? SnapshotFormat.targetsIncrement : 0,
-            holds.sorted.contains { $0.appends != nil || $0.loss == .overtaken }
+            holds.sorted.contains {
+                $0.appends != nil || $0.loss == .overtaken || $0.hasExpiryState
+            }
                 ? SnapshotFormat.holdKindsIncrement : 0,
         ]
         let baseVersion: UInt32 =

@@ -10,6 +10,7 @@ struct HoldClient {
         let table = draws.pick(WorkloadPlan.tables + context.views.map(\.name))
         let (id, removes) = ("\(context.makeID())", draws.number(below: 8) == 0)
         let kind = draws.number(below: 12)
+        let phase = draws.pick(HoldCommand.ExpiryPhase.allCases)
         // Only the leader accepts the command.
         for node in context.cluster.nodes {
             let answer = await node.perform(timeout: WorkloadContext.timeout) { engine in
@@ -19,6 +20,8 @@ struct HoldClient {
                     case let hold? where hold.loss == nil && kind == 0: .overtake(id: hold.id)
                     case let hold? where hold.loss == nil && kind <= 3:
                         .declare(id: hold.id, appends: kind > 1)
+                    case let hold? where hold.loss == nil && kind == 4:
+                        .noteExpiry(id: hold.id, table: table, phase)
                     case let hold? where hold.loss == nil && !removes:
                         .advance(
                             id: hold.id, delivered: hold.offered, offered: engine.node.appliedIndex)

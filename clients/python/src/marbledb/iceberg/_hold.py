@@ -20,11 +20,14 @@ class Hold:
     updates: bool = False
     #: The same for deletes.
     deletes: bool = False
+    #: Why the target may lack rows.
+    warning: str | None = None
 
 
 def _parsed(found: dict[str, Any]) -> Hold:
     updates, deletes = found.get("updates", False), found.get("deletes", False)
-    return Hold(found["id"], found["table"], found["delivered"], found["offered"], updates, deletes)
+    warning = found.get("warning")
+    return Hold(found["id"], found["table"], found["delivered"], found["offered"], updates, deletes, warning)
 
 
 class Holds:

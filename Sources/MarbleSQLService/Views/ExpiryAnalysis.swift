@@ -1,0 +1,35 @@
+internal import MarbleArrow
+package import MarbleDB
+internal import MarbleSQLProcess
+internal import MarbleViews
+
+/// Derives from the plans of a chain of views how the expiry of a table affects the last one.
+package enum ExpiryAnalysis {
+    package static func exposure(
+        of view: MaterializedView, to table: String, in catalog: SharedCatalog
+    )
+        -> ExpiryExposure
+    {
+        var exposure = ExpiryExposure()
+        guard let column = (try? catalog.outline(of: table))?.options.retention?.column else {
+            return exposure
+        }
+        exposure.combinesRows = false
+        // These are the copies of the retention column, in each table and view that the expiry reaches.
+        var copies = [table: [column]]
+        for own in catalog.views.withUpstream([view])
+        where own.freeze == nil && own.sources.contains(where: { copies[$0.table] != nil }) {
+            let plan = (try? ViewProgram(own))?.plan
+            if plan?.combinesRows != false { exposure.combinesRows = true }
+            let positions = plan.flatMap { CopiedColumns.positions(in: $0, sources: copies) } ?? []
+            let fields = (try? catalog.outline(of: own.table))?.schema.fields ?? []
+            copies[own.table] = fields.indices.filter(positions.contains).map { fields[$0].name }
+        }
+        if ViewKeys.key(of: view, in: catalog) != nil {
+            exposure.twins = .never
+        } else if copies[view.table]?.isEmpty == false {
+            exposure.twins = .ofDueRows
+        }
+        return exposure
+    }
+}
