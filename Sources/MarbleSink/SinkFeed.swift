@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleClient
 internal import MarbleFlight
 internal import MarbleIngest
+internal import NIOCore
 internal import Synchronization
 
 /// Reads one change stream ahead of the destination, until its buffer is full.
@@ -15,6 +16,8 @@ final class SinkFeed: Sendable {
         case idle
         case end(End)
     }
+
+    private struct Summary: Decodable { var rewrites: Set<UInt64>? }
 
     private struct State {
         var layout: SinkLayout?
@@ -77,8 +80,13 @@ final class SinkFeed: Sendable {
                 state.withLock { [layout] in $0.layout = layout }
             }
             guard let layout else { throw SinkLayout.malformed }
-            let (rows, index) = (try batch.map { try SinkRows($0, layout: layout) }, cursor.index)
-            state.withLock { [warning = cursor.notices.first] in
+            var rows = try batch.map { try SinkRows($0, layout: layout) }
+            if layout.key == nil,
+                let summary: Summary = PositionJSON.value(of: String(buffer: message.appMetadata))
+            {
+                rows?.rewrites = summary.rewrites ?? []
+            }
+            state.withLock { [rows, index = cursor.index, warning = cursor.notices.first] in
                 $0.buffer.add(rows, index: index)
                 // A stream that ends may not reach the rows of a repair.
                 if request.follows || warning != nil { $0.viewWarning = warning }

@@ -19,6 +19,8 @@ package struct SinkRows: Sendable {
     package let commitTimes: ArrowArray
     /// A struct with the rows that updates replaced, if the destination requires it.
     package let previous: ArrowArray?
+    /// The commits whose inserts may be existing rows with new values, because they replaced all rows of a table without a key.
+    package internal(set) var rewrites: Set<UInt64> = []
 
     /// Separates the table's columns from those that the stream adds.
     package init(_ batch: ArrowRecordBatch, layout: SinkLayout) throws {
@@ -47,6 +49,7 @@ package struct SinkRows: Sendable {
     package init(_ whole: SinkRows, _ range: Range<Int>) {
         let (offset, length) = (range.lowerBound, range.count)
         rows = whole.rows.slice(offset: offset, length: length)
+        rewrites = whole.rewrites
         operations = Array(whole.operations[range])
         indexes = whole.indexes.slice(offset: offset, length: length)
         commitTimes = whole.commitTimes.slice(offset: offset, length: length)

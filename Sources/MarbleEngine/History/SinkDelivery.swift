@@ -67,9 +67,15 @@ struct SinkDelivery: Delivery {
     private mutating func drain(through end: RaftIndex) async throws {
         var reported = reportedIndex
         try await changes.drain(after: reportedIndex ?? held.subscription.startIndex, through: end)
-        { [sink] in
-            reported = $0.index
-            try await sink.write(StreamMessage(batch: $0.rows, appMetadata: Self.summary($0.index)))
+        { [sink] batch, rewrites in
+            reported = batch.index
+            let summary = JSONWriter.object { writer in
+                writer.member("index", batch.index)
+                guard !rewrites.isEmpty else { return }
+                writer.key("rewrites")
+                writer.array(rewrites) { $0.value($1) }
+            }
+            try await sink.write(StreamMessage(batch: batch.rows, appMetadata: summary))
         }
         (index, reportedIndex) = (end, reported)
         try Task.checkCancellation()

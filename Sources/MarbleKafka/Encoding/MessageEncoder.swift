@@ -53,7 +53,10 @@ struct MessageEncoder {
         }
         (keyColumns, valueColumns) = (layout.key, Array(fields.indices))
         appendRules =
-            envelope == .append ? AppendRules(ignoresDeletes: options.ignoresDeletes) : nil
+            envelope == .append
+            ? AppendRules(
+                ignoresDeletes: options.ignoresDeletes, appendsRewrites: options.appendsRewrites)
+            : nil
         debezium =
             envelope == .debezium
             ? DebeziumEnvelope(

@@ -5,6 +5,7 @@ internal import MarbleSink
 /// Which changes stop a sink with the envelope `append`.
 struct AppendRules {
     let ignoresDeletes: Bool
+    let appendsRewrites: Bool
 
     private static let otherEnvelope: String =
         "specify --envelope upsert or debezium, and --key if the table has none"
@@ -19,12 +20,23 @@ struct AppendRules {
         let refused: Int? = rows.operations.firstIndex {
             $0 == .update || ($0 == .delete && !ignoresDeletes)
         }
-        guard let row = refused else { return }
+        guard let row = refused else { return try checkRewrites(rows) }
         let index: UInt64 = rows.indexes.uint64(at: row)
         guard rows.operations[row] == .delete else { throw Self.inexpressibleUpdate(index: index) }
         throw IngestError(
             "the commit at index \(index) deletes a row, which appends can't express. A view also deletes rows when they expire in its source. Add --ignore-deletes to keep their messages and continue; or \(Self.otherEnvelope), and \(TargetTopic.remedy)"
         )
+    }
+
+    private func checkRewrites(_ rows: SinkRows) throws {
+        guard !appendsRewrites, !rows.rewrites.isEmpty else { return }
+        for row in 0..<rows.count where rows.operations[row] == .insert {
+            let index = rows.indexes.uint64(at: row)
+            guard rows.rewrites.contains(index) else { continue }
+            throw IngestError(
+                "the commit at index \(index) replaces rows in a migration, copy or rebuild, and without a key, changed rows can't be told from new ones. To deliver each row once, \(TargetTopic.remedy); to append all those rows to this topic, run it once with --append-rewrites"
+            )
+        }
     }
 
     /// What the operator should know at the start.

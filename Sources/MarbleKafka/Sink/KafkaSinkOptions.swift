@@ -16,6 +16,8 @@ package struct KafkaSinkOptions: Sendable {
     package var appendsToExisting: Bool = false
     /// Whether appends pass over deletes, as they do over expiry.
     package var ignoresDeletes: Bool = false
+    /// Whether appends accept the rows of `SinkRows.rewrites` as new ones.
+    package var appendsRewrites: Bool = false
 
     package init(name: String, brokers: String, topic: String) {
         (self.name, self.brokers, self.topic) = (name, brokers, topic)

@@ -18,7 +18,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     /// Whether the next transaction begins with tombstones for the topic's keys.
     private var deletesKeys: Bool = false
     private var backfill: Backfill?
-    private var rewrite: ColumnRewrite?
     private var transactionStart: ContinuousClock.Instant?
     private var hasTimedOut: Bool = false
     private var lastCheck: ContinuousClock.Instant = .now
@@ -86,7 +85,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
             deletesKeys =
                 try resumed == nil && replacesMessages(envelope, recopies: start == .recopy)
             backfill = nil
-            rewrite = nil
             prepared = try MessageEncoder(layout, envelope, options, register: registry?.register)
             if let resumed {
                 try resume(resumed, layout)
@@ -114,9 +112,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         producer.reports.marks = record.marks
         try checkTopic()
         try target.checkSample(of: producer.reports.marks)
-        if options.ignoresDeletes, layout.key == nil, !old.isExtended(by: fields) {
-            rewrite = ColumnRewrite(index: record.checkpoint.index + 1)
-        }
         guard old.envelope == .append, old.columnCount < fields.count, old.isExtended(by: fields)
         else { return }
         backfill = Backfill(
@@ -174,7 +169,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
                 try encoder.encode(part, into: buffer, whenFull: send)
             }
             for part in rows {
-                try rewrite?.check(part)
                 if backfill == nil { try encode(part) } else { try backfill?.filter(part, encode) }
             }
             try send()
@@ -188,7 +182,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     func commit(_ checkpoint: SinkCheckpoint) async throws {
         try await run { [self] in
             try backfill.take()?.check()
-            rewrite = nil
             try producer.flush()
             guard !producer.reports.hasRewound else { throw target.lostMessages }
             let next = ProgressRecord(

@@ -33,6 +33,12 @@ struct KafkaSinkCommand: AsyncParsableCommand {
     @Flag(help: "With --envelope append, skip deletes instead of stopping.")
     var ignoreDeletes: Bool = false
 
+    @Flag(
+        help:
+            "With --ignore-deletes and no key, append the rows that a migration, copy or rebuild changes, instead of stopping."
+    )
+    var appendRewrites: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "The compacted topic for the sink's progress, and its transactional ID (default: marble-sink.TOPIC.NAME).",
@@ -58,6 +64,9 @@ struct KafkaSinkCommand: AsyncParsableCommand {
                 "\"\(name)\" is not a topic's name; specify \(flag) with up to 249 letters, digits, dots, underscores and hyphens"
             )
         }
+        guard ignoreDeletes || !appendRewrites else {
+            throw ValidationError("--append-rewrites requires --ignore-deletes")
+        }
         guard progressTopic != topic else {
             throw ValidationError("--progress-topic must differ from --topic")
         }
@@ -74,6 +83,7 @@ struct KafkaSinkCommand: AsyncParsableCommand {
         options.propertiesPath = properties
         options.appendsToExisting = appendToExisting
         options.ignoresDeletes = ignoreDeletes
+        options.appendsRewrites = appendRewrites
         options.progressTopic = progressTopic ?? options.progressTopic
         return options
     }

@@ -17,6 +17,7 @@ from marbledb.iceberg._sink import Sink
 from marbledb.iceberg._target import Target
 from pyiceberg.table.update import RemoveSnapshotRefUpdate
 from pyiceberg.transforms import BucketTransform, DayTransform
+from rewrites import CASES, REFRESH, view
 from rig.processes import free_ports, wait_until
 from rig.security import SecureCluster
 
@@ -455,3 +456,24 @@ def test_memory_does_not_grow_with_the_table(cluster, db, lake, table):
         sink.wait_state("following", 600)
         assert sink.process.peak_resident_bytes() < 256 << 20
     assert lake.load(table).scan().count() == 1_000_000
+
+
+@pytest.mark.quick_cases("files-incremental view replaced")
+@pytest.mark.parametrize("case", CASES)
+def test_a_rewrite_appends_rows_again_only_on_request(deliver, lake, table, case):
+    definitions, statements, stops = CASES[case]
+    deliver(*definitions, ignores_deletes=True)
+    with pytest.raises(SinkError, match="--append-rewrites") if stops else nullcontext():
+        deliver(*statements, ignores_deletes=True)
+    assert values(lake, table, "id") == [(1,), (2,)]
+    deliver(ignores_deletes=True, appends_rewrites=True)
+    assert len(lake.rows(table)) == (4 if stops else 2)
+
+
+@pytest.mark.slow
+def test_a_rebuild_that_only_adds_rows_and_drops_expired_ones_is_no_rewrite(deliver, db, lake, table):
+    deliver("create table $t_in as select 1 as id, date '2001-01-01' as day", view(), ignores_deletes=True)
+    db.sql(f"alter table {table}_in set (retention = '1 day', retention_column = 'day')")
+    wait_until(lambda: len(db.read(f"{table}_in")) == 0, 60, "the row expires")
+    deliver("truncate $t_in", "insert into $t_in values (2, '2999-01-01')", REFRESH, ignores_deletes=True)
+    assert values(lake, table, "id") == [(1,), (2,)]

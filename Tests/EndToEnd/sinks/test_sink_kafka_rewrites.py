@@ -1,20 +1,44 @@
-"""An appending sink that ignores deletes repeats no row when the columns of a table without a key change."""
+"""An appending sink that ignores deletes repeats no row when all rows of a table or view without a key are replaced."""
 
 import pytest
 from kafka_outlet import new_outlet, single_node  # noqa: F401
+from rewrites import BASE, CASES, REFRESH, TABLE, view
+
+ALL_CASES = CASES | {"renamed column": (TABLE, ["alter table $t rename n to m"], True)}
 
 
-@pytest.mark.parametrize(
-    ("action", "stops"),
-    [
-        ("rename n to m", True),
-        pytest.param("alter n type varchar using n + 1", True, marks=pytest.mark.slow),
-        pytest.param("drop n", False, marks=pytest.mark.slow),
-    ],
-)
-def test_a_change_of_columns_appends_no_row_again(out, action, stops):
-    out.sql("create table $t (id int, n int)", "insert into $t values (1, 5)")
-    out.once("--ignore-deletes")
-    out.sql(f"alter table $t {action}", "insert into $t (id) values (2)")
-    out.once("--ignore-deletes", code=int(stops))
-    assert sorted(each["id"] for each in out.values()) == ([1] if stops else [1, 2])
+def deliver(out, *options, code=0):
+    """Returns the IDs in the topic."""
+    out.once("--ignore-deletes", *options, code=code)
+    return sorted(each["id"] for each in out.values())
+
+
+@pytest.mark.quick_cases("using")
+@pytest.mark.parametrize("case", ALL_CASES)
+def test_a_rewrite_appends_no_row_again(out, case):
+    definitions, statements, stops = ALL_CASES[case]
+    out.sql(*definitions)
+    deliver(out)
+    out.sql(*statements)
+    assert deliver(out, code=int(stops)) == [1, 2]
+    assert ("--append-rewrites" in out.commands[-1].output()) == stops
+
+
+@pytest.mark.slow
+def test_both_remedies_let_the_sink_continue(out):
+    out.sql(*TABLE)
+    deliver(out)
+    out.sql("create or replace table $t as select 3 as id, 7 as n")
+    assert deliver(out, code=1) == deliver(out, code=1) == [1, 2]
+    assert deliver(out, "--append-rewrites") == [1, 2, 3]
+    out.sql("alter table $t alter n type int using -n")
+    out.topic = out.kafka.create_topic()
+    assert deliver(out, "--recopy") == [3]
+
+
+@pytest.mark.slow
+def test_an_ordinary_full_refresh_is_no_rewrite(out):
+    out.sql(*BASE, view(refresh="full"))
+    deliver(out)
+    out.sql("delete from $t_in where id = 1", "insert into $t_in values (3, 7)", REFRESH)
+    assert deliver(out) == [1, 2, 3]

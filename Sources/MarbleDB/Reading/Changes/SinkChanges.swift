@@ -14,7 +14,9 @@ package struct SinkChanges {
     private let isKeyUnique: Bool
     private let subscription: ChangeSubscription
     private let storage: DraftStorage
+    private let catalog: SharedCatalog
     private var netting: ChangeNetting
+    private var detector: RewriteDetector
 
     private static let keyMetadataKey: String = "marble.key"
 
@@ -41,6 +43,10 @@ package struct SinkChanges {
         metadata[Self.keyMetadataKey] = key?.jsonText
         schema = ArrowSchema(subscription.schema.fields, metadata: metadata)
         storage = database.drafting
+        catalog = database.catalog
+        detector = RewriteDetector(
+            after: min(
+                subscription.startIndex, catalog.current.byName[subscription.table]?.id ?? .max))
         netting = ChangeNetting(
             of: columns.fields, key: try key.map { try HeldChanges.positions(of: $0, in: columns) },
             includesPrevious: subscription.selection.options.includesPrevious, storage: storage)
@@ -86,6 +92,13 @@ package struct SinkChanges {
 
     /// Adds rows of `HeldChanges.changes(after:)`.
     package mutating func add(_ stored: ArrowRecordBatch) throws {
+        if key == nil {
+            try detector.note(journal: stored) { [subscription, catalog] in
+                .init(
+                    of: subscription.table, columns: subscription.selection.selected,
+                    in: catalog.current)
+            }
+        }
         try netting.add(Self.changes(in: stored, schema: netting.schema))
     }
 
@@ -99,17 +112,20 @@ package struct SinkChanges {
     }
 
     /// Sends the commits up to an entry. A batch either ends with a commit and has a later index, or has only rows of one
-    /// incomplete commit and repeats the index.
+    /// incomplete commit and repeats the index. `send` also receives the findings of `RewriteDetector`.
     package mutating func drain(
         after start: RaftIndex, through end: RaftIndex,
-        _ send: (ChangeSubscription.Batch) async throws -> Void
+        _ send: (ChangeSubscription.Batch, _ rewrites: [RaftIndex]) async throws -> Void
     ) async throws {
         let subscription = subscription
         var keys = liveKeys.take()
         defer { liveKeys = keys }
+        var detector = detector
+        defer { self.detector = detector }
         var (last, complete): (ArrowRecordBatch?, RaftIndex) = (nil, start)
         try await netting.drain(through: end) { changes in
             try keys?.apply(changes)
+            detector.note(net: changes)
             let marked = try subscription.selection.rows(ofNet: changes)
             for batch in try subscription.cut([marked], from: 0, through: 0) {
                 guard let rows = exchange(&last, with: batch.rows) else { continue }
@@ -119,10 +135,11 @@ package struct SinkChanges {
                 if count > 0 { complete = next - 1 }
                 for part in [0..<count, count..<rows.rowCount] where !part.isEmpty {
                     let slice = rows.slice(offset: part.lowerBound, length: part.count)
-                    try await send(.init(rows: slice, index: complete))
+                    try await send(.init(rows: slice, index: complete), detector.rewrites)
                 }
             }
         }
-        if let last { try await send(.init(rows: last, index: end)) }
+        if let last { try await send(.init(rows: last, index: end), detector.rewrites) }
+        detector.forget(through: end)
     }
 }

@@ -151,6 +151,15 @@ class AppendingKafkaSink(KafkaSink):
         problem = difference(found, required, optional=subtract(history, required))
         require(not problem, f"{self.label} {problem}")
 
+    def _recover(self):
+        if self.disruptions & self.stops_after or "--append-rewrites" not in self.command.output():
+            return super()._recover()
+        # No values have changed, so a rebuild or a copy has only combined deletes with new rows.
+        self.pipeline.record.log(f"{self.name} is run with --append-rewrites")
+        self._launch("--append-rewrites", "--once")
+        self.command.wait_exit(0, PATIENCE_SECONDS)
+        return None
+
     def _recopy(self):
         oracle = self.pipeline.oracle
         self._before_copy = self._comparable(subtract(oracle.history(self.relation), oracle.rows(self.relation)))

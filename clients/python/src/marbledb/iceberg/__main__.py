@@ -63,6 +63,11 @@ def _parse() -> argparse.Namespace:
     add("--recopy", action="store_true", help="Continue from a new snapshot. Only upsert deletes the target's rows.")
     add("--append-to-existing", action="store_true", help="Let a new sink append all rows to a target that has rows.")
     add("--ignore-deletes", action="store_true", help="With --mode append, skip deletes instead of stopping.")
+    add(
+        "--append-rewrites",
+        action="store_true",
+        help="With --ignore-deletes and no key, append the rows that a migration, copy or rebuild changes.",
+    )
     add("--once", action="store_true", help="Deliver what is committed, and exit.")
     add("--remove", action="store_true", help="Remove the sink, release its retained changes, and exit.")
     add("--endpoint", action="append", help="Nodes as HOST:PORT, separated by commas (default: localhost:5001).")
@@ -84,6 +89,8 @@ def _parse() -> argparse.Namespace:
     options.mode = options.mode or ("append" if options.key is None else "upsert")
     if options.append_to_existing and options.mode == "upsert":
         parser.error("--append-to-existing requires --mode append or --mode changes")
+    if options.append_rewrites and not options.ignore_deletes:
+        parser.error("--append-rewrites requires --ignore-deletes")
     if options.ignore_deletes and options.mode != "append":
         parser.error("--ignore-deletes requires --mode append")
     return options
@@ -139,6 +146,7 @@ def _run(options: argparse.Namespace) -> None:
         follows=not options.once,
         appends_to_existing=options.append_to_existing,
         ignores_deletes=options.ignore_deletes,
+        appends_rewrites=options.append_rewrites,
     )
     # Reports and signals must not wait for a slow destination.
     work = ThreadPoolExecutor(1).submit(Sink(request, cluster, progress).run)

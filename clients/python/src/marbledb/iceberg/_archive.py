@@ -9,7 +9,7 @@ import pyarrow.compute as pc
 
 from ._columns import map_primitives
 from ._hold import Hold
-from ._request import SinkError
+from ._request import Request, SinkError
 
 
 def _comparable(field: pa.Field) -> pa.DataType:
@@ -49,6 +49,22 @@ def inexpressible(index: int, is_delete: bool = False) -> SinkError:
     return SinkError(
         f"the commit at index {index} {verb} rows, which --mode append cannot express. {remedy} --mode changes "
         "or --mode upsert with --recopy and another --target, or only --recopy to keep the old rows and add the new ones"
+    )
+
+
+def first_refusal(rows: pa.RecordBatch, request: Request, rewrites: list[int]) -> tuple[int, SinkError] | None:
+    """The first commit among the rows that an archive cannot accept, and the error that reports it."""
+    if refused := having(rows, *(["update"] if request.ignores_deletes else ["update", "delete"])):
+        index = refused["_index"][0].as_py()
+        return index, inexpressible(index, is_delete=refused["_operation"][0].as_py() == "delete")
+    if request.appends_rewrites or not rewrites:
+        return None
+    if not (found := set(rewrites).intersection(rows["_index"].unique().to_pylist())):
+        return None
+    return min(found), SinkError(
+        f"the commit at index {min(found)} replaces rows in a migration, copy or rebuild, and without a key, changed "
+        "rows can't be told from new ones. To deliver each row once, run the command once with --recopy and another "
+        "--target; to append all those rows to this target, run it once with --append-rewrites"
     )
 
 

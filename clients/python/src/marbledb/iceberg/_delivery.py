@@ -8,7 +8,7 @@ import pyarrow as pa
 
 from .._cluster import Cluster
 from ..errors import Error, UnavailableError
-from ._archive import ArchivedRows, Backfill, append_warnings, having, inexpressible
+from ._archive import ArchivedRows, Backfill, append_warnings, first_refusal, having
 from ._checkpoint import Checkpoint
 from ._columns import LOG_COLUMNS, stored_schema
 from ._feed import Feed, count_through
@@ -201,12 +201,12 @@ class Delivery:
         self._note_change(rows)
         self._progress.row_count += len(rows)
         changes = ["update"] if self._request.ignores_deletes else ["update", "delete"]
-        if self._request.mode == "append" and (refused := having(rows, *changes)):
-            index = refused["_index"][0].as_py()
+        if self._request.mode == "append" and (refusal := first_refusal(rows, self._request, self._last_feed.rewrites)):
+            index, error = refusal
             if written < index:
                 self._target.write(having(rows.slice(0, count_through(rows, index - 1)), "insert"))
                 self._commit_if_new(index - 1)
-            raise inexpressible(index, is_delete=refused["_operation"][0].as_py() == "delete")
+            raise error
         self._target.write(having(rows, "insert", *changes))
 
     def _note_change(self, rows: pa.RecordBatch) -> None:

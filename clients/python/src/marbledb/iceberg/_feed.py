@@ -34,6 +34,8 @@ class Feed:
         self.columns_changed = False
         #: Why the view's rows are outdated; None if they aren't.
         self.view_warning: str | None = None
+        #: The current commits whose inserts may be existing rows with new values.
+        self.rewrites: list[int] = []
         self._follows: bool = ticket["follow"]
 
     def __iter__(self) -> Iterator[pa.RecordBatch | int]:
@@ -57,6 +59,7 @@ class Feed:
             # A stream that ends may not reach the rows of a repair.
             if warning or self._follows:
                 self.view_warning = warning
+            self.rewrites = progress.get("rewrites", [])
             self.columns_changed = "columns_changed" in progress
             reached = progress.get("columns_changed", progress.get("index"))
             if reached is not None and reached >= last_row_index:

@@ -23,6 +23,8 @@ class Request:
     appends_to_existing: bool = False
     #: Whether appends pass over deletes, as they do over expiry.
     ignores_deletes: bool = False
+    #: Whether appends accept the rows that a migration, copy or rebuild has changed as new ones.
+    appends_rewrites: bool = False
 
 
 class SinkError(Exception):
