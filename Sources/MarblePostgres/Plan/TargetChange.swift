@@ -70,6 +70,9 @@ struct TargetChange {
         return nil
     }
 
+    /// The next of the changes that a view may refuse.
+    var nextUnderViews: Difference? { localChange() == nil ? changeUnderViews() : nil }
+
     private func localChange() -> Difference? {
         if target.options["version_column"] != nil {
             return Difference(
@@ -104,7 +107,18 @@ struct TargetChange {
             }
             if !viewsMayFollow(binding, becoming: own) { return conversion(of: [binding]) }
         }
-        return conversion(of: used)
+        return conversion(of: used.filter(changesKind)) ?? conversion(of: used)
+    }
+
+    /// Whether a column becomes another kind of type, such as a float instead of an integer, which a view's functions may not accept.
+    private func changesKind(_ binding: TableRecord.Binding) -> Bool {
+        guard let own = column(binding), let position = target.position(of: binding.name) else {
+            return false
+        }
+        switch (target.types[position], table.type(of: own)) {
+        case (.decimal?, .decimal), (.float?, .double), (_, .integer), (_, .bigint): return false
+        default: return true
+        }
     }
 
     private func viewsMayFollow(

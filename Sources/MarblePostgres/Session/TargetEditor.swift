@@ -25,20 +25,37 @@ final class TargetEditor {
     /// Gives a table a matching target, or throws a `TableFailure`. A target that then needs a copy is no longer followed.
     func prepare(_ entry: TablePlan.Entry) async throws -> TargetTable {
         try await TableFailure.attributing(to: entry) {
-            var record = try await claim(entry)
-            while true {
-                guard let target = try await target(entry.name) else { throw OutdatedPlan() }
-                let change = TargetChange(record, table: entry.table, target: target)
-                try await ledger.store(change.record)
-                guard let difference = change.next else { return target }
-                // The source's own change would hide an earlier stray write, which this commit detects.
-                if change.record.isFollowed { try await ledger.finish(ledger.begin()) }
-                record = try await resolve(difference, of: entry)
-                definitions = try await cluster.definitions()
-                // A statement without an effect would otherwise be repeated forever.
-                if record == change.record, try await self.target(entry.name) == target {
-                    throw Self.failure(difference, of: entry, refusal: nil)
-                }
+            var entry = entry
+            // A view's refusal must also precede a new name of the table.
+            if let record = entry.record, entry.ownsTarget, exists(record.name),
+                mayRename(record, to: entry.name)
+            {
+                var unrenamed = entry
+                unrenamed.name = record.name
+                entry.record = try await alter(record, for: unrenamed, by: \.nextUnderViews).record
+            }
+            return try await alter(claim(entry), for: entry, by: \.next).target
+        }
+    }
+
+    /// Resolves differences until `next` finds none.
+    private func alter(
+        _ record: TableRecord, for entry: TablePlan.Entry,
+        by next: (TargetChange) -> TargetChange.Difference?
+    ) async throws -> (record: TableRecord, target: TargetTable) {
+        var record = record
+        while true {
+            guard let target = try await target(entry.name) else { throw OutdatedPlan() }
+            let change = TargetChange(record, table: entry.table, target: target)
+            try await ledger.store(change.record)
+            guard let difference = next(change) else { return (change.record, target) }
+            // The source's own change would hide an earlier stray write, which this commit detects.
+            if change.record.isFollowed { try await ledger.finish(ledger.begin()) }
+            record = try await resolve(difference, of: entry)
+            definitions = try await cluster.definitions()
+            // A statement without an effect would otherwise be repeated forever.
+            if record == change.record, try await self.target(entry.name) == target {
+                throw failure(difference, of: entry, refusal: nil)
             }
         }
     }
@@ -82,13 +99,16 @@ final class TargetEditor {
         return record
     }
 
+    /// A first copy into another `--schema` leaves the earlier tables alone.
+    private func mayRename(_ record: TableRecord, to name: TableName) -> Bool {
+        !exists(name) && (ledger.checkpoint.lsn != nil || name.schema == record.name.schema)
+    }
+
     /// Returns nil if the table needs another target instead.
     private func rename(_ record: TableRecord, to name: TableName) async throws -> TableRecord? {
         var next = record
         if exists(record.name) {
-            // A first copy into another `--schema` leaves the earlier tables alone.
-            guard !exists(name), ledger.checkpoint.lsn != nil || name.schema == record.name.schema
-            else { return nil }
+            guard mayRename(record, to: name) else { return nil }
             next.nextName = name
             try await ledger.store(next)
             try await createSchema(name.schema)
@@ -173,19 +193,24 @@ final class TargetEditor {
             try await ledger.store(attempt.record, altered: entry.name)
             return attempt.record
         }
-        throw Self.failure(difference, of: entry, refusal: refusal)
+        throw failure(difference, of: entry, refusal: refusal)
     }
 
-    private static func failure(
+    private func failure(
         _ difference: TargetChange.Difference, of entry: TablePlan.Entry, refusal: FlightError?
     ) -> IngestError {
+        let hasSinks = !definitions.usage(of: entry.name.stored).holds.isEmpty
+        let caution =
+            hasSinks
+            ? "Its appending sinks may receive all rows again, so stop them, and later give them new destinations with --recopy. "
+            : ""
         let remedy =
             if refusal?.reason == .objectInUse {
                 "Drop or replace what depends on it, and the source copies the table"
             } else if refusal?.code == .permissionDenied {
                 "Give the source the role admin for the table"
             } else {
-                "Run this in MarbleDB, and the source copies the table: \(difference.remedy);"
+                "\(caution)Run this in MarbleDB, and the source copies the table: \(difference.remedy);"
             }
         let detail = refusal.map { " (\($0.message))" } ?? ""
         return IngestError(

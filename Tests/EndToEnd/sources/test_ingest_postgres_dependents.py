@@ -143,3 +143,14 @@ def test_a_view_that_the_source_may_not_read_protects_the_target_too(server, tmp
         with cluster:
             pipeline.sql(f"create schema {pipeline.name}")
             check_recovery(pipeline, check_refused_migrations(pipeline, 1, "main"), "main")
+
+
+@pytest.mark.parametrize("refused", ["alter b type float8", pytest.param("drop b", marks=slow)])
+def test_a_refusal_precedes_a_new_name_and_wider_integers(pipeline, refused):
+    pipeline.follow("create table t (id int primary key, a int, b int); insert into t values (1, 2, 3)")
+    define(pipeline, columns="a, b & 1 as odd")
+    migrate(pipeline, f"alter table t alter a type bigint, {refused}; alter table t rename to u")
+    pipeline.problem("incompatible")
+    assert pipeline.rows("t", "typeof(a), typeof(b)") == [("INTEGER", "INTEGER")]
+    define(pipeline, columns="a")
+    pipeline.wait_rows(table="u")
