@@ -31,7 +31,7 @@ package struct TableDefinition: Decodable, Sendable {
     package let name: String
     package let key: [String]
     package let options: [String: String]?
-    let usage: TargetUsage?
+    package let usage: TargetUsage?
     let partitionKey: [String]?
 
     private enum CodingKeys: String, CodingKey {
@@ -162,16 +162,27 @@ package final class IngestTarget: Sendable {
     /// Of all tables that the source may read.
     package func definitions() async throws -> [TableDefinition] {
         struct Answer: Decodable { var tables: [TableDefinition] }
-        var json: ByteBuffer
+        let json =
+            if let found = try await tablesWithUsage() { found } else {
+                try await client.result(of: "tables", ByteBuffer())
+            }
+        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).tables
+    }
+
+    /// Whether the node is known to run a release that reports no `TargetUsage`.
+    func lacksUsage() async -> Bool {
+        do { return try await tablesWithUsage() == nil } catch { return false }
+    }
+
+    /// Nil for releases before 0.6.0, which refuse the key.
+    private func tablesWithUsage() async throws -> ByteBuffer? {
         do {
-            json = try await client.result(
+            return try await client.result(
                 of: "tables", JSONWriter.object { $0.member("usage", true) })
         } catch {
-            // Releases before 0.6.0 refuse the key.
             guard error.code == .invalidArgument else { throw error }
-            json = try await client.result(of: "tables", ByteBuffer())
+            return nil
         }
-        return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).tables
     }
 
     package func usage(of table: String) async throws -> TargetUsage {

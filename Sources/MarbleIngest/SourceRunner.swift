@@ -71,6 +71,11 @@ package struct SourceRunner: Sendable {
             IngestTarget(client), IngestTarget(client)
         )
         let reporter: Task<Void, Never> = Task { await progress.keepReporting(to: reports) }
+        if await target.lacksUsage() {
+            progress.notice(
+                "warning: the node runs a release before 0.6.0, so this command can't detect loops, swapped tables, or rows that a sink would repeat after expiry or a migration; upgrade the nodes"
+            )
+        }
         var failure: IngestError?
         do { try await source.follow(into: target, progress: progress) } catch {
             failure = IngestError(classifying: error)

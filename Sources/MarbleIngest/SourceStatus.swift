@@ -15,6 +15,10 @@ package struct SourceStatus: Codable, Sendable, Equatable {
             case waiting
             /// Nearly all recent messages were rejected.
             case rejecting
+            /// A sink returns the source's rows to it, or another source discards them.
+            case conflict
+            /// An appending sink of a table may lack or repeat rows that are beyond its retention.
+            case inexactSinks = "inexact_sinks"
         }
 
         package var kind: Kind
@@ -78,6 +82,13 @@ package struct SourceStatus: Codable, Sendable, Equatable {
     package static let reportInterval: Duration = .seconds(5)
 
     package init(kind: String, state: State) { (self.kind, self.state) = (kind, state) }
+
+    /// Replaces the problems of one kind with at most one problem.
+    package mutating func replaceProblems(of kind: Problem.Kind, with problem: Problem?) {
+        var all = (problems ?? []).filter { $0.kind != kind }
+        if let problem { all.append(problem) }
+        problems = all.isEmpty ? nil : all
+    }
 }
 
 /// The values of a source's positions.

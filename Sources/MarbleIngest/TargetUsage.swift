@@ -5,6 +5,7 @@ package struct TargetUsage: Decodable, Sendable {
         case readerNames = "reader_names"
         case holds
         case expiryCutoffMicroseconds = "expiry_cutoff_us"
+        case retentionMicroseconds = "retention_us"
     }
 
     /// The columns that materialized views use.
@@ -15,6 +16,8 @@ package struct TargetUsage: Decodable, Sendable {
     package var holds: Set<String> = []
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoffMicroseconds: Int64?
+    /// The retention period; nil without retention.
+    package var retentionMicroseconds: Int64?
 }
 
 extension [TableDefinition] {
@@ -25,6 +28,11 @@ extension [TableDefinition] {
         }
         return found.partitionKey != nil
             || found.options?.keys.contains { $0 != "sql_types" } == true
+    }
+
+    /// Nil if the table has no retention.
+    package func retentionColumn(of table: String) -> String? {
+        first { $0.name.utf8.elementsEqual(table.utf8) }?.options?["retention_column"]
     }
 
     /// Empty if the table doesn't exist, or if the node runs a release before 0.6.0.

@@ -5,17 +5,29 @@ struct ConnectorConflicts {
     let options: KafkaOptions
     /// The Kafka cluster's ID.
     let cluster: String?
-    /// A new source is refused, and an existing one only warns.
-    let isNew: Bool
+    /// A new source is refused. An existing one reports a problem, because a view's filter may end its loop on purpose.
+    var isNew: Bool
+    /// When the present period of `watchTime` began.
+    var periodStart: ContinuousClock.Instant = .now
 
-    /// How long a new source repeats the check, because a sink that starts at the same time has not reported yet.
-    static let watchTime: Duration = .seconds(30)
+    /// How long a source counts as new, because a sink that starts at the same time has not reported yet. Later checks have this interval.
+    private static let watchTime: Duration = .seconds(30)
 
     func check(in target: IngestTarget, progress: SourceProgress) async throws {
-        guard let message = try await conflict(in: ConnectorMap(in: target)) else { return }
-        guard !isNew else { throw IngestError(message) }
-        progress.notice("warning: \(message)")
-        progress.update { $0.error = message }
+        let message = try await conflict(in: ConnectorMap(in: target))
+        if let message, isNew { throw IngestError(message) }
+        let problem = message.map { SourceStatus.Problem(.conflict, table: options.table, $0) }
+        progress.update { $0.replaceProblems(of: .conflict, with: problem) }
+    }
+
+    /// Repeats the check if that is due.
+    mutating func checkAgain(in target: IngestTarget, progress: SourceProgress) async throws {
+        let hasElapsed = .now - periodStart >= Self.watchTime
+        if hasElapsed {
+            isNew = false
+            periodStart = .now
+        }
+        if isNew || hasElapsed { try await check(in: target, progress: progress) }
     }
 
     private func conflict(in map: ConnectorMap) async throws -> String? {

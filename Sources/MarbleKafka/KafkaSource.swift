@@ -63,9 +63,11 @@ package final class KafkaSource: IngestSource {
         }
         progress.update {
             $0.position = stored?.summary
-            $0.problems =
-                stored?.rejections?.isRejecting == true
-                ? $0.problems ?? [RejectionWindow.problem(options, reason: nil)] : nil
+            let problem =
+                $0.problems?.first { $0.kind == .rejecting }
+                ?? RejectionWindow.problem(options, reason: nil)
+            $0.replaceProblems(
+                of: .rejecting, with: stored?.rejections?.isRejecting == true ? problem : nil)
         }
         progress.isActive = stored != nil && !options.replays
         let consumer: KafkaConsumer = try KafkaConsumer(
@@ -208,7 +210,7 @@ package final class KafkaSource: IngestSource {
         var batch: MessageBatch = MessageBatch()
         var linker = TombstoneLinker()
         var verification = TopicVerification(resuming: stored)
-        let watchEnd = surveyed + ConnectorConflicts.watchTime
+        var conflicts = conflicts
         while let ends = try monitor.ends() {
             // Once its queue is full, librdkafka pauses for up to a second, unless a request wakes its threads.
             if batch.isFull { monitor.refresh() }
@@ -230,9 +232,7 @@ package final class KafkaSource: IngestSource {
                 try await writer.settle()
                 guard try await target.position(options.positionName).value == writer.position.value
                 else { throw Overtaken() }
-                if conflicts.isNew, surveyed < watchEnd {
-                    try await conflicts.check(in: target, progress: progress)
-                }
+                try await conflicts.checkAgain(in: target, progress: progress)
             }
             let backlog: UInt64 = writer.checkpoint.backlog(ends: ends)
             let age: Double? = (writer.lastTimestamp ?? batch.messages.first?.timestamp).map {

@@ -30,7 +30,10 @@ struct SourceProblemTests {
         let stored = StoredStatus.of(status)
         #expect(try PositionJSON.text(of: stored).utf8.count < 64 << 10)
         #expect(
-            stored.problemCounts == ["stopped_table": 5000, "waiting": 5000, "rejecting": 5000])
+            stored.problemCounts == [
+                "stopped_table": 5000, "waiting": 5000, "rejecting": 5000, "conflict": 5000,
+                "inexact_sinks": 5000,
+            ])
         #expect(Set(stored.problems?.map(\.kind) ?? []) == Set(Problem.Kind.allCases))
     }
 

@@ -110,12 +110,17 @@ final class BatchWriter {
         }
         // A separate update logs even a problem that ends within the batch.
         if let reason = commit.excess {
-            progress.update { $0.problems = [RejectionWindow.problem(options, reason: reason)] }
+            progress.update {
+                $0.replaceProblems(
+                    of: .rejecting, with: RejectionWindow.problem(options, reason: reason))
+            }
         }
         progress.update {
             $0.rows += UInt64(commit.messageCount)
             $0.rejectedRows += UInt64(commit.rejections.count)
-            if checkpoint.rejections?.isRejecting != true { $0.problems = nil }
+            if checkpoint.rejections?.isRejecting != true {
+                $0.replaceProblems(of: .rejecting, with: nil)
+            }
         }
     }
 

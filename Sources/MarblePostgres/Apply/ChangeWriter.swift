@@ -92,16 +92,7 @@ struct ChangeWriter {
 
     private func query(of columns: [Int], for rows: [TableChanges.Row]) -> String {
         func name(_ column: Int) -> String { "stored.\(table.fields[column].name.identifier)" }
-        let keys: [String] = rows.enumerated().map { number, row in
-            let values: [String] = zip(table.key, row.base ?? []).compactMap { column, cell in
-                if case .text(let text) = cell { table.types[column]?.literal(text) } else { nil }
-            }
-            return "(\(number), \(values.joined(separator: ", ")))"
-        }
-        let conditions: [String] = table.key.enumerated().map {
-            "\(name($1)) = sought.col\($0 + 1)"
-        }
         return
-            "SELECT sought.col0, \(columns.map(name).joined(separator: ", ")) FROM \(table.name.sql) AS stored JOIN (VALUES \(keys.joined(separator: ", "))) AS sought ON \(conditions.joined(separator: " AND "))"
+            "SELECT sought.col0, \(columns.map(name).joined(separator: ", ")) FROM \(table.lookup(of: rows.map { $0.base ?? [] }, by: table.key))"
     }
 }

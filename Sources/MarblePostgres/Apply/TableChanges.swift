@@ -4,6 +4,8 @@ struct TableChanges {
         var cells: [Cell]
         /// The key of the stored row that has the unchanged values; nil if there are none.
         var base: [Cell]?
+        /// The key, or without a key the whole row, from which updates have led to this row; nil if it began with an insert.
+        var origin: [Cell]?
     }
 
     /// Rows have the target's columns. No row is both removed and written.
@@ -82,10 +84,12 @@ struct TableChanges {
         guard !target.key.isEmpty else {
             guard let old, !row.cells.contains(.unchanged) else { throw Mismatch() }
             try delete(old)
+            row.origin = before
             return net.written.append(row)
         }
         let newKey: [Cell] = try key(of: row.cells)
         let oldKey: [Cell] = old == nil ? newKey : try key(of: before)
+        row.origin = if let place = places[oldKey] { latest[place].row?.origin } else { oldKey }
         if row.cells.contains(.unchanged) {
             row.base = oldKey
             if let place = places[oldKey] {
@@ -109,7 +113,17 @@ struct TableChanges {
                 counts[row] = count - 1
                 return true
             }
-            net.written = net.written.filter { !consume($0.cells) }
+            var superseded: [[Cell]: [Row]] = [:]
+            for var row in exchange(&net.written, with: []) {
+                if let origin = row.origin, let earlier = superseded[origin]?.popLast() {
+                    row.origin = earlier.origin
+                }
+                if consume(row.cells) {
+                    superseded[row.cells, default: []].append(row)
+                } else {
+                    net.written.append(row)
+                }
+            }
             net.removed = net.removed.filter(consume)
         }
         if let place = movedPlace.take() { latest.append(latest.remove(at: place)) }

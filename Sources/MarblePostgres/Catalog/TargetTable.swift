@@ -49,6 +49,21 @@ struct TargetTable: Equatable, Sendable {
 
     func position(of column: String) -> Int? { schema.index(of: column) }
 
+    /// A join that finds the rows with given values in some columns, as `stored`. `sought.col0` is the place of a row's values.
+    func lookup(of values: [[Cell]], by columns: [Int]) -> String {
+        let rows = values.enumerated().map { number, cells in
+            let literals: [String] = zip(columns, cells).compactMap { column, cell in
+                if case .text(let text) = cell { types[column]?.literal(text) } else { nil }
+            }
+            return "(\(number), \(literals.joined(separator: ", ")))"
+        }
+        let conditions = columns.enumerated().map {
+            "stored.\(fields[$1].name.identifier) = sought.col\($0 + 1)"
+        }
+        return
+            "\(name.sql) AS stored JOIN (VALUES \(rows.joined(separator: ", "))) AS sought ON \(conditions.joined(separator: " AND "))"
+    }
+
     static func creation(of name: TableName, for table: PublishedTable) -> String {
         let columns: [String] = table.columns.map {
             "\($0.name.identifier) \(table.type(of: $0).sql)"

@@ -41,6 +41,10 @@ struct TableRecord: Codable, Equatable, Sendable {
     var leftIndex: UInt64?
     /// Nil while the table is followed, and before its first copy.
     var interruption: Interruption?
+    /// Nil if the target has never had retention.
+    var retention: RetentionHistory?
+    /// When each `SinkCaveat` last occurred, in seconds since 1970.
+    var caveats: [String: Int64]?
 
     // Release 0.4.0 stored these instead of the shape. Only `EarlierRecord` interprets them.
     var columns: Digest?
@@ -55,7 +59,8 @@ struct TableRecord: Codable, Equatable, Sendable {
     var unfollowed: TableRecord {
         TableRecord(
             name: name, oid: oid, bindings: bindings, nextName: nextName, formerNames: formerNames,
-            isBorrowed: isBorrowed, leftIndex: leftIndex, interruption: interruption)
+            isBorrowed: isBorrowed, leftIndex: leftIndex, interruption: interruption,
+            retention: retention, caveats: caveats)
     }
 
     /// Passes the target on to an upstream table. Another table's columns are matched by name.

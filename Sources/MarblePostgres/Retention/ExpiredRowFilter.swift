@@ -2,7 +2,7 @@ internal import MarbleArrow
 
 /// Decides which rows a repeated copy omits, because the target has had them and they have expired. A sink would deliver them again.
 ///
-/// A row that is due to expire stays if the target still has it, or if it was written after the table was last followed.
+/// A row that is due to expire stays if the target still has it, or if it was inserted after the table was last followed.
 struct ExpiredRowFilter {
     let target: TargetTable
     let cutoff: RetentionCutoff
@@ -17,7 +17,14 @@ struct ExpiredRowFilter {
     private var kept: [(columns: [String], counts: [Int: Int])] = []
     /// The target's columns that identify an inserted row, and their places in the stream's rows.
     private var layout: [(position: Int, place: Int)] = []
-    private var inserted: [[Cell]] = []
+    /// The rows that aren't decoded yet. An update also has the row with its earlier `storedColumns`.
+    private var inserted: [(row: [Cell], origin: [Cell]?)] = []
+    /// The hashes of the `storedColumns` that the stream has introduced.
+    private var introduced: Set<Int> = []
+    /// By the same hash, the updated rows that haven't been found in the stream or the target, with their entries in `kept`.
+    private var unknownOrigins: [Int: [(group: Int, hash: Int)]] = [:]
+    /// Whether the stream has updated a row that may have expired.
+    private(set) var hasExpiredUpdates: Bool = false
 
     private static let insertedCountMax: Int = 1024
 
@@ -29,7 +36,8 @@ struct ExpiredRowFilter {
         self.target = target.reading(TableShape(table))
         self.cutoff = cutoff
         oid = stop.oid
-        interruption = RetentionCutoff(of: target, microseconds: stop.microseconds)
+        interruption = RetentionCutoff(
+            of: target, column: cutoff.column, microseconds: stop.microseconds)
         knowsInserts =
             stop.lsn == start && stop.oid == table.oid
             && stop.membership == TableShape(table).membership
@@ -56,14 +64,35 @@ struct ExpiredRowFilter {
             }
         case .insert(oid, let cells): note(written: cells)
         case .update(oid, let old, let new):
-            note(written: zip(new, old ?? new).map { $0 == .unchanged ? $1 : $0 })
+            note(
+                written: zip(new, old ?? new).map { $0 == .unchanged ? $1 : $0 },
+                replacing: old ?? new)
         default: break
+        }
+    }
+
+    /// Ends the stream, and returns whether `find` must receive all rows of the target.
+    mutating func endStream() -> Bool {
+        keepInserted()
+        introduced = []
+        return !unknownOrigins.isEmpty
+    }
+
+    /// Notes the updated rows that the target still has.
+    mutating func find(stored rows: ArrowRecordBatch) {
+        for hash in Self.hashes(of: rows, by: storedColumns) { unknownOrigins[hash] = nil }
+    }
+
+    /// Follows `find`. The other updated rows had expired, so their updates don't keep them.
+    mutating func omitExpiredUpdates() {
+        for entries in exchange(&unknownOrigins, with: [:]).values {
+            hasExpiredUpdates = true
+            for entry in entries { kept[entry.group].counts[entry.hash]? -= 1 }
         }
     }
 
     /// Returns the copied rows that stay.
     mutating func filter(_ rows: ArrowRecordBatch) throws -> ArrowRecordBatch {
-        keepInserted()
         var isOmitted = cutoff.selection(of: rows)
         for group in kept.indices.reversed() {
             let columns = kept[group].columns.compactMap { rows.column($0) }
@@ -87,10 +116,16 @@ struct ExpiredRowFilter {
         knowsInserts && kept.allSatisfy { $0.counts.values.allSatisfy { $0 == 0 } }
     }
 
-    private mutating func note(written cells: [Cell]) {
+    private mutating func note(written cells: [Cell], replacing old: [Cell]? = nil) {
         let row = layout.map { cells.indices.contains($0.place) ? cells[$0.place] : .unchanged }
         guard !row.contains(.unchanged) else { return knowsInserts = false }
-        inserted.append(row)
+        let origin = old.map { [names = storedColumns] old in
+            zip(layout, row).map { column, cell in
+                names.contains(target.fields[column.position].name)
+                    && old[column.place] != .unchanged ? old[column.place] : cell
+            }
+        }
+        inserted.append((row, origin))
         if inserted.count >= Self.insertedCountMax { keepInserted() }
     }
 
@@ -102,23 +137,54 @@ struct ExpiredRowFilter {
         let names = layout.map { target.fields[$0.position].name }
         guard requiredColumns.allSatisfy(names.contains) else { return knowsInserts = false }
         do {
-            let decoder = RowDecoder(target, columns: layout.map(\.position))
-            for row in cells { try decoder.append(row) }
-            let rows = try decoder.batch()
+            let rows = try decode(cells.map(\.row))
             let isDue = cutoff.selection(of: rows)
             try keep(rows.filter { isDue[$0] }, by: target.key.isEmpty ? names : storedColumns)
+            try trace(
+                rows, to: decode(cells.map { $0.origin ?? $0.row }),
+                isUpdate: cells.map { $0.origin != nil })
         } catch {
             // A later migration has given a column a type that its earlier values don't fit.
             knowsInserts = false
         }
     }
 
+    /// Notes from which rows the updates among some rows began. `keep` must just have received the due rows.
+    private mutating func trace(
+        _ rows: ArrowRecordBatch, to origins: ArrowRecordBatch, isUpdate: [Bool]
+    ) {
+        let new = Self.hashes(of: rows, by: storedColumns)
+        let old = Self.hashes(of: origins, by: storedColumns)
+        let keptHashes = Self.hashes(of: rows, by: kept.last?.columns ?? [])
+        let isDue = cutoff.selection(of: rows)
+        let wasDue = cutoff.selection(of: origins)
+        for row in new.indices {
+            if isUpdate[row], !introduced.contains(old[row]) {
+                unknownOrigins[old[row], default: []] +=
+                    isDue[row] ? [(kept.count - 1, keptHashes[row])] : []
+            }
+            // Without a key, a late row with the same time can pass for the expired one.
+            if isUpdate[row], target.key.isEmpty, wasDue[row] { hasExpiredUpdates = true }
+            if !isUpdate[row] || new[row] != old[row] { introduced.insert(new[row]) }
+        }
+    }
+
+    private func decode(_ rows: [[Cell]]) throws -> ArrowRecordBatch {
+        let decoder = RowDecoder(target, columns: layout.map(\.position))
+        for row in rows { try decoder.append(row) }
+        return try decoder.batch()
+    }
+
+    private static func hashes(of rows: ArrowRecordBatch, by names: [String]) -> [Int] {
+        let columns = names.compactMap { rows.column($0) }
+        return (0..<rows.rowCount).map { RowHash.of($0, in: columns) }
+    }
+
     private mutating func keep(_ rows: ArrowRecordBatch, by names: [String]) {
         guard rows.rowCount > 0 else { return }
         if kept.last?.columns != names { kept.append((names, [:])) }
-        let columns = names.compactMap { rows.column($0) }
-        for row in 0..<rows.rowCount {
-            kept[kept.count - 1].counts[RowHash.of(row, in: columns), default: 0] += 1
+        for hash in Self.hashes(of: rows, by: names) {
+            kept[kept.count - 1].counts[hash, default: 0] += 1
         }
     }
 }

@@ -9,6 +9,8 @@ final class ExpiringCopies {
     private var filters: [UInt32: ExpiredRowFilter] = [:]
     /// How many rows each target had before its filter read it.
     private var rowCounts: [TableName: Int64] = [:]
+    /// The targets whose copies restore the rows that expired under an earlier retention.
+    private var restored: [TableName] = []
 
     /// The records of the targets whose next copy omits the expired rows.
     static func records(in ledger: SourceLedger) async throws -> [TableRecord] {
@@ -17,7 +19,8 @@ final class ExpiringCopies {
         let definitions = try await ledger.cluster.definitions()
         return interrupted.filter {
             let usage = definitions.usage(of: $0.name.stored)
-            return usage.expiryCutoffMicroseconds != nil && !usage.holds.isEmpty
+            return (usage.expiryCutoffMicroseconds != nil || $0.retention?.horizon != nil)
+                && !usage.holds.isEmpty
         }
     }
 
@@ -32,8 +35,7 @@ final class ExpiringCopies {
             let usage = try await cluster.usage(of: record.name.stored)
             guard let target = targets[record.oid], let stop = record.interruption,
                 let table = plan.tables.first(where: { $0.oid == record.oid }),
-                let cutoff = RetentionCutoff(
-                    of: target, microseconds: usage.expiryCutoffMicroseconds)
+                let cutoff = chooseCutoff(of: target, usage, horizon: record.retention?.horizon)
             else { continue }
             var filter = ExpiredRowFilter(
                 target, of: table, cutoff: cutoff, after: stop, streamingFrom: ledger.checkpoint.lsn
@@ -46,6 +48,31 @@ final class ExpiringCopies {
             }
             filters[record.oid] = filter
         }
+    }
+
+    /// The rows that expired under an earlier retention stay absent, unless the operator has specified `--recopy`.
+    private func chooseCutoff(
+        of target: TargetTable, _ usage: TargetUsage, horizon: RetentionHistory.Limit?
+    ) -> RetentionCutoff? {
+        let current = RetentionCutoff(of: target, microseconds: usage.expiryCutoffMicroseconds)
+        guard let horizon else { return current }
+        // A column that no longer exists may have been renamed.
+        let column = target.position(of: horizon.column) == nil ? current?.column : horizon.column
+        let isSameColumn = current == nil || current?.column == column
+        if isSameColumn, horizon.microseconds <= usage.expiryCutoffMicroseconds ?? .min {
+            return current
+        }
+        guard isSameColumn, ledger.checkpoint.lsn != nil,
+            let earlier = RetentionCutoff(
+                of: target, column: column, microseconds: horizon.microseconds)
+        else {
+            restored.append(target.name)
+            return current
+        }
+        ledger.progress.notice(
+            "copies of table \(target.name.sql) omit the rows that expired under its earlier retention; --recopy restores them, but appending sinks then repeat them"
+        )
+        return earlier
     }
 
     /// Reads the stream's inserts that a snapshot includes, without advancing the slot.
@@ -72,6 +99,18 @@ final class ExpiringCopies {
             try await stream.confirm(start)
             _ = try await stream.advance()
         }
+        for oid in Array(filters.keys) { try await omitExpiredUpdates(of: oid) }
+    }
+
+    private func omitExpiredUpdates(of oid: UInt32) async throws {
+        guard filters[oid]?.endStream() == true, var filter = filters.removeValue(forKey: oid)
+        else { return }
+        let columns = filter.storedColumns.map(\.identifier).joined(separator: ", ")
+        try await cluster.scan("SELECT \(columns) FROM \(filter.target.name.sql)") {
+            filter.find(stored: $0)
+        }
+        filter.omitExpiredUpdates()
+        filters[oid] = filter
     }
 
     func filter(_ rows: ArrowRecordBatch, of oid: UInt32) throws -> ArrowRecordBatch {
@@ -89,6 +128,17 @@ final class ExpiringCopies {
         }
     }
 
+    /// Precedes the commit of the copies, so that a crash can't lose the reports.
+    func noteCaveats() {
+        for name in restored { ledger.note(.restored, of: name) }
+        for filter in filters.values {
+            if filter.hasExpiredUpdates { ledger.note(.updated, of: filter.target.name) }
+            if filter.omittedCount > 0, !filter.isExact {
+                ledger.note(.omitted, of: filter.target.name)
+            }
+        }
+    }
+
     func report() {
         for filter in filters.values where filter.omittedCount > 0 {
             var message =
@@ -96,7 +146,6 @@ final class ExpiringCopies {
             if !filter.isExact {
                 message +=
                     "; the sinks lack any of them that were inserted with an old time while the table was not followed"
-                ledger.progress.update { $0.error = message }
             }
             ledger.progress.log(message)
         }

@@ -10,8 +10,10 @@ struct RetentionCutoff {
     private static let microsecondsPerDay: Int64 = 86_400_000_000
 
     /// Nil without a time, or if the target has no retention.
-    init?(of target: TargetTable, microseconds: Int64?) {
-        guard let microseconds, let column = target.options["retention_column"],
+    ///
+    /// - Parameter column: replaces the retention column of the target's options.
+    init?(of target: TargetTable, column: String? = nil, microseconds: Int64?) {
+        guard let microseconds, let column = column ?? target.options["retention_column"],
             let position = target.position(of: column), let type = target.types[position]
         else { return nil }
         self.column = column

@@ -56,11 +56,15 @@ struct CatchUp {
         let shapes = Dictionary(entries.map { ($0.name, TableShape($0.table)) }) { first, _ in first
         }
         try await expiring.checkNoExpiry()
+        expiring.noteCaveats()
         try await ledger.finish(
             writer.commit, at: max(position, ledger.checkpoint.lsn ?? position), age: .now - began,
             records: ledger.records.map {
                 var record = $0.unfollowed
                 record.shape = shapes[record.name]
+                if ledger.checkpoint.lsn == nil, record.isFollowed {
+                    record.retention?.horizon = nil
+                }
                 return record
             })
     }

@@ -10,6 +10,8 @@ final class SourceLedger {
     private var expiring: [String: String] = [:]
     /// The targets that another client has changed since their last copy.
     private var disturbed: Set<String> = []
+    /// This session's additions to `TableRecord.caveats`.
+    private var caveats: [TableName: [String: Int64]] = [:]
 
     init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
         (self.state, self.checkpoint, self.progress) = (state, checkpoint, progress)
@@ -62,7 +64,9 @@ final class SourceLedger {
         }
         let (index, written) = (state.index, commit.writtenTables)
         let isTransaction = cluster.transaction != nil
-        try await state.store(next, records: owning(commit.filledTables, in: records), in: commit) {
+        try await state.store(
+            next, records: addingCaveats(to: owning(commit.filledTables, in: records)), in: commit
+        ) {
             let condition = UnchangedTables(guarded.map(\.stored), since: index)
             guard isTransaction else { return try await commit.finish(if: condition) }
             try await finishTransaction(
@@ -89,6 +93,29 @@ final class SourceLedger {
             }
         }
         if try await unfollow(changed: changed) { throw OutdatedPlan() }
+    }
+
+    /// Stores an event with the next commit. Its time is rounded, so that frequent events rarely change the records.
+    func note(_ caveat: SinkCaveat, of table: TableName) {
+        caveats[table, default: [:]][caveat.rawValue] =
+            Int64(Date().timeIntervalSince1970 / 600) * 600
+    }
+
+    /// The problems that report the recent events.
+    var caveatProblems: [SourceStatus.Problem] {
+        let now = Int64(Date().timeIntervalSince1970)
+        return records.flatMap { SinkCaveat.problems(of: $0, atSeconds: now) }
+    }
+
+    /// Nil stands for the stored records.
+    private func addingCaveats(to records: [TableRecord]?) -> [TableRecord]? {
+        guard !caveats.isEmpty else { return records }
+        return (records ?? self.records).map { record in
+            guard let added = caveats[record.name] else { return record }
+            var record = record
+            record.caveats = added.merging(record.caveats ?? [:], uniquingKeysWith: max)
+            return record
+        }
     }
 
     /// The source owns a borrowed table from its first row on. Nil stands for the stored records.

@@ -38,6 +38,7 @@ final class SourceSession {
         try await Resumption(link: link, ledger: ledger).run()
         while true {
             do {
+                try await RetentionSurvey(ledger: ledger).run()
                 let plan = try await survey()
                 if try await completeSwap(in: plan) { continue }
                 try await updateQueue(for: plan)
@@ -98,6 +99,7 @@ final class SourceSession {
         progress.update {
             let problems =
                 ($0.problems ?? []).filter { $0.table == nil } + queue.problems(in: plan, at: .now)
+                + ledger.caveatProblems
             $0.problems = problems.isEmpty ? nil : problems
         }
     }
@@ -112,7 +114,8 @@ final class SourceSession {
     /// Returns once the tables must catch up with the catalog.
     private func follow(_ plan: TablePlan, from start: LSN) async throws {
         try await ledger.noteLeaving(of: plan.departed)
-        let writer = BatchWriter(commit: ledger.begin(), isolatesTables: false)
+        let writer = BatchWriter(
+            commit: ledger.begin(), updates: ExpiredUpdates(ledger), isolatesTables: false)
         var selection = ChangeStream.Selection(ignored: Set(plan.tables.map(\.oid)))
         let editor = try await TargetEditor(ledger)
         for entry in plan.followed {
@@ -169,6 +172,7 @@ final class SourceSession {
 
     /// Returns whether the stream can continue. A stopped table interrupts the stream only once its target matches.
     private func poll() async throws -> Bool {
+        try await RetentionSurvey(ledger: ledger).run()
         let plan = try await survey()
         guard plan.isSettled else { return false }
         try await ledger.store(plan.records)
@@ -225,7 +229,7 @@ final class SourceSession {
                 target.reading(shape), layout: StreamLayout(shape, in: target))
         }
         let writer = BatchWriter(
-            commit: ledger.begin(),
+            commit: ledger.begin(), updates: ExpiredUpdates(ledger),
             isolatesTables: isRepeating || targets.keys.contains(where: queue.isStopped))
         let start = ContinuousClock.now
         do {

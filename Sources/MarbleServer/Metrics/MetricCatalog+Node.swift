@@ -270,7 +270,9 @@ extension MetricCatalog {
         gauge(
             "source_problems", by: "source", "kind",
             meaning: "Number of a source's current problems.",
-            details: "As last reported. The kinds are `stopped_table`, `waiting` and `rejecting`"),
+            details:
+                "As last reported. The kinds are `stopped_table`, `waiting`, `rejecting`, `conflict` and `inexact_sinks`"
+        ),
         gauge(
             "source_lag_seconds", by: "source",
             meaning:

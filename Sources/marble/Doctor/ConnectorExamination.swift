@@ -129,6 +129,15 @@ struct ConnectorExamination {
             return .problem(
                 subject, "\(name) rejects nearly all messages: \(message)",
                 "fix the cause, and load the rejected messages with --replay")
+        case .conflict:
+            return .problem(
+                subject, "\(name) conflicts with another source or sink: \(message)",
+                "apply the remedy in this message; until then, rows can be repeated or overwritten")
+        case .inexactSinks:
+            return .warning(
+                subject, "\(name) reports for the sinks of \(table ?? "a table"): \(message)",
+                "compare the destinations of appending sinks with PostgreSQL; this warning ends a day after the last such event"
+            )
         }
     }
 

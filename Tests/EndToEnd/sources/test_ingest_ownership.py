@@ -2,6 +2,7 @@
 
 import pytest
 from postgres_pipeline import TABLE, shared_pipeline, single_node  # noqa: F401
+from rig.commands import try_marble
 from rig.ingest import Ingest
 from rig.kafka import Kafka
 from rig.sink import Sink
@@ -157,3 +158,19 @@ def test_the_command_that_would_close_a_loop_through_a_topic_is_refused(pipeline
         earlier.wait_state("following")
         with connect(other_kind, pipeline, kafka, topic, other_table) as later:
             assert "loop" in later.wait_exit(1)
+
+
+@slow
+def test_a_loop_that_a_replaced_view_closes_is_a_problem_of_the_source(pipeline, kafka):
+    table, topic = create_alerts(pipeline), kafka.create_topic()
+    definition = f"create or replace materialized view {pipeline.target('m')} as select n from "
+    pipeline.sql(f"create table {pipeline.target('other')} (n int)")
+    pipeline.sql(definition + pipeline.target("other"))
+    with connect(Sink, pipeline, kafka, topic, "m", "--once") as sink:
+        sink.wait_exit(0)
+    with connect(Ingest, pipeline, kafka, topic, table) as source:
+        source.wait_state("following")
+    pipeline.sql(definition + pipeline.target(table))
+    with connect(Ingest, pipeline, kafka, topic, table) as source:
+        source.wait_until(lambda: source.status().get("problemCounts") == {"conflict": 1}, "the loop is reported")
+        assert "in a loop" in try_marble("doctor", "--endpoint", pipeline.cluster.endpoints).stdout

@@ -3,10 +3,12 @@
 import json
 import random
 import time
+from contextlib import nullcontext
 
 import pytest
 from postgres_pipeline import shared_pipeline, single_node  # noqa: F401
 from rig.client import act
+from rig.commands import try_marble
 from rig.commits import repeating
 from rig.kafka import Kafka
 from rig.processes import wait_until
@@ -87,6 +89,8 @@ def test_a_copy_neither_repeats_expired_rows_nor_loses_late_ones(pipeline, kafka
     pipeline.command.stop()
     pipeline.start("--recopy")
     archive.check()
+    pipeline.problem("omitted rows", kind="inexact_sinks")
+    assert "omitted rows" in try_marble("doctor", "--endpoint", pipeline.cluster.endpoints).stdout
     assert "beyond the retention" in pipeline.verify()
     assert act(pipeline.node, "positions", {"names": [f"{pipeline.schema}.t"]})["positions"] == []
 
@@ -125,3 +129,64 @@ def test_only_a_current_lease_pauses_expiry(pipeline):
         pipeline.sql(f"alter table {pipeline.target(table)} set (retention = '1 minute', retention_column = 'day')")
     wait_until(lambda: pipeline.rows("ended") == pipeline.rows("excessive") == [], 60, "the other tables have expired")
     assert len(pipeline.rows("held")) == 1
+
+
+@pytest.mark.quick_cases("primary key-streamed")
+@pytest.mark.parametrize("way", ["streamed", "copied"])
+@pytest.mark.parametrize("key", ["primary key", ""])
+def test_an_update_restores_no_expired_row_and_is_reported(pipeline, kafka, key, way):
+    chance = random.Random(f"{key} {way}")
+    archive = Archive(pipeline, kafka, key, "date", False, "1 minute")
+    archive.insert(-5, -6, -7, 5)
+    archive.expire()
+    with pipeline.stopped() if way == "copied" else nullcontext():
+        update = "update t set n = coalesce(n, 0) + 1 where id = {}".format
+        for _ in range(3):
+            pipeline.upstream(";".join(map(update, chance.choices([1, 2, 3], k=3))))
+        pipeline.upstream(f"insert into t values (100, current_date - 9); {update(100)}; {update(100)}")
+        if way == "copied":
+            pipeline.upstream("alter table t alter n type int using n + 0")
+    archive.check()
+    pipeline.problem("were updated", kind="inexact_sinks")
+
+
+@slow
+@pytest.mark.parametrize("key", ["primary key", ""])
+def test_a_row_that_an_update_moves_into_the_retention_returns_with_a_lasting_report(pipeline, kafka, key):
+    archive = Archive(pipeline, kafka, key, "timestamptz", False, "1 minute")
+    archive.insert(-5)
+    archive.expire()
+    pipeline.upstream("update t set placed = current_date + 5")
+    pipeline.check(columns="id")
+    pipeline.command.kill()
+    command = pipeline.start()
+    command.wait_until(lambda: "both versions" in command.output(), "the report survives a crash")
+
+
+@pytest.mark.parametrize("change", ["set (retention = '30 days')", pytest.param("reset (retention)", marks=slow)])
+def test_only_a_requested_copy_restores_the_rows_of_a_longer_retention(pipeline, kafka, change):
+    archive = Archive(pipeline, kafka, "primary key", "timestamptz", False, "1 minute")
+    archive.insert(-5, 5)
+    archive.expire()
+    pipeline.sql(f"alter table {pipeline.target('t')} {change}")
+    archive.insert(-6)
+    pipeline.upstream("alter table t alter n type int using n + 0")
+    archive.check()
+    pipeline.command.stop()
+    pipeline.start("--recopy")
+    pipeline.check(columns="id")
+    pipeline.problem("twice", kind="inexact_sinks")
+
+
+@slow
+def test_a_rollup_counts_an_updated_expired_row_once(pipeline):
+    pipeline.follow("create table t (id int primary key, placed timestamptz, n int); insert into t values (1, '2001-01-01', 0)")
+    table, rollup = pipeline.target("t"), pipeline.target("m")
+    query = f"select time_bucket(interval 1 hour, placed) as start, count(*) as n from {table} group by all"
+    pipeline.sql(f"create materialized view {rollup} with (freeze_after = '1 hour') as {query}")
+    pipeline.sql(f"alter table {table} set (retention = '1 day', retention_column = 'placed')")
+    wait_until(lambda: pipeline.rows() == [], 60, "the row has expired")
+    pipeline.upstream("update t set n = 1")
+    pipeline.catch_up()
+    pipeline.sql(f"refresh materialized view {rollup}")
+    assert pipeline.rows("m", "n") == [(1,)]

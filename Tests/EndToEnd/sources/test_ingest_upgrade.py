@@ -43,3 +43,13 @@ def test_a_kafka_source_continues_from_its_offsets(make_cluster, earlier, monkey
             assert pipe.rows(f"sum(c{stage})") == [(7,)]
             pipe.assert_rejected(*[(b"junk", "invalid JSON")] * (stage + 1))
             pipe.command.kill()
+
+
+def test_a_source_says_once_which_checks_an_earlier_node_prevents(make_cluster, server, earlier):
+    cluster = make_cluster(size=1, start=False)
+    cluster.nodes[0].program = earlier
+    cluster.start()
+    with postgres_pipeline.Pipeline(cluster, server) as pipeline:
+        pipeline.follow(postgres_pipeline.TABLE)
+        pipeline.check()
+        assert pipeline.command.output().count("a release before 0.6.0") == (name(earlier) == "1befa78")

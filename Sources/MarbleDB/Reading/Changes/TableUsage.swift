@@ -8,6 +8,8 @@ package struct TableUsage: Sendable {
     package var holds: Set<String> = []
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoff: CommitTime?
+    /// The retention period; nil without retention.
+    package var retentionMicroseconds: Int64?
 }
 
 extension SharedCatalog {
@@ -29,6 +31,8 @@ extension SharedCatalog {
         for table in catalog.all {
             guard let period = table.options.retention?.period else { continue }
             usages[table.name, default: TableUsage()].expiryCutoff = now.rewound(by: period)
+            usages[table.name]?.retentionMicroseconds = Int64(
+                clamping: period.attoseconds / 1_000_000_000_000)
         }
         return usages
     }

@@ -1,0 +1,27 @@
+internal import MarbleIngest
+
+/// An event after which an appending sink of a target may lack or repeat rows. The table's record stores its last occurrence.
+enum SinkCaveat: String, CaseIterable {
+    case omitted, updated, restored
+
+    /// Nothing repairs the destination, so the report ends with time.
+    private static let reportSeconds: Int64 = 86_400
+
+    /// The problems that report a table's recent events, at a time since 1970.
+    static func problems(of record: TableRecord, atSeconds now: Int64) -> [SourceStatus.Problem] {
+        allCases.filter { record.caveats?[$0.rawValue] ?? .min > now - reportSeconds }.map {
+            .init(.inexactSinks, table: record.name.stored, $0.message)
+        }
+    }
+
+    private var message: String {
+        switch self {
+        case .omitted:
+            "a copy has omitted rows beyond the retention, and appending sinks lack any of them that were inserted with an old time while the table was not followed"
+        case .updated:
+            "rows that had expired, or were about to, were updated in PostgreSQL. Appending sinks lack such an update if the row stayed expired, and have both versions if it returned"
+        case .restored:
+            "a copy has restored any rows that had expired under an earlier retention, so appending sinks may have received them twice"
+        }
+    }
+}
