@@ -532,7 +532,6 @@ def test_a_founder_that_never_comes_is_replaced(make_cluster):
     missing.process.wait_for_line("was removed")
 
 
-@pytest.mark.slow
 def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_cluster):
     cluster = make_cluster(size=5, flags=FAST, start=False)
     *first, late, missing = cluster.nodes
@@ -546,7 +545,6 @@ def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_clus
     wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "case",
     [

@@ -160,7 +160,6 @@ def test_a_node_catches_up_though_the_leaders_disk_has_damaged_what_it_needs(mak
     wait_for_rows(away)
 
 
-@pytest.mark.slow
 def test_a_damaged_file_comes_from_members_that_joined_after_the_start(make_cluster):
     cluster = make_cluster(size=1, flags=FLAGS)
     (first,) = cluster.nodes

@@ -245,7 +245,6 @@ def test_endpoints_of_different_clusters_are_rejected(node, make_cluster, tmp_pa
     assert "specify nodes of one cluster" in output
 
 
-@pytest.mark.quick_cases("True")
 @pytest.mark.parametrize("has_archive", [False, True])
 def test_a_backup_is_not_continued_by_the_log_of_a_rolled_back_cluster(
     make_cluster, tmp_path, has_archive

@@ -138,7 +138,6 @@ def write_until_released(node, model):
     return indexes
 
 
-@pytest.mark.slow
 def test_a_lease_on_one_node_retains_the_pieces_on_all_and_lost_pieces_are_a_gap(make_cluster, tmp_path):
     first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
     back_up(directory, first)

@@ -431,7 +431,6 @@ def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_clu
     assert stored_ids(cluster.nodes[0]) == IDS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("voter_count", "lost", "too_few"), [(2, "2", "3"), pytest.param(3, "2,3", "2,4", marks=pytest.mark.slow)]
 )

@@ -353,7 +353,6 @@ def test_only_statements_that_need_an_unavailable_shard_fail(make_cluster):
     assert sql(node, f"select amount from {table} where id = {kept}") == [(-1,)]
 
 
-@pytest.mark.slow
 def test_a_transaction_fails_with_the_cause_if_its_conflicts_are_unknown_after_a_move(make_cluster):
     cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
     placement.distribute(cluster, 2)

@@ -167,7 +167,6 @@ def test_balances_reflect_exactly_the_committed_transfers(nodes, table, turns):
     assert_rows(nodes, table, [row(*each) for each in balances.items()])
 
 
-@pytest.mark.slow
 def test_one_of_several_large_batches_with_a_common_key_is_inserted(nodes, table, turns):
     def client(number, node, turn):
         first = 10_000 * turn + 1500 * number + 1

@@ -95,7 +95,6 @@ def test_listed_row_counts_include_remote_shards(nodes):
     assert [each["rows"] for each in act(nodes[0], "tables")["tables"] if each["name"] == "t9"] == [ROWS]
 
 
-@pytest.mark.slow
 def test_a_count_fails_if_the_holder_is_lost_before_it_has_described_the_table(make_cluster):
     cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
     (holder,) = placement.join(cluster)
