@@ -199,6 +199,7 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
     assert "cannot be replayed" not in listed
 
 
+@pytest.mark.slow
 def test_the_time_before_an_archive_began_is_told(make_cluster, tmp_path):
     node, directory = make_cluster(size=1, cluster_id="late").nodes[0], tmp_path / "backups"
     create_table(node, "events", EVENTS)

@@ -79,6 +79,7 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
     )
 
 
+@pytest.mark.slow
 def test_one_frozen_node_is_shown_and_the_others_are_ready(make_cluster):
     cluster = make_cluster(flags=FAST)
     frozen, other = cluster.followers()

@@ -55,8 +55,8 @@ def test_a_cluster_moves_to_other_hosts_and_ports_but_no_node_starts_with_a_list
 @pytest.mark.parametrize(
     ("lost", "lone_starts"),
     [
-        ("everything after a copy", 2),
-        pytest.param("everything after a copy", 0, marks=pytest.mark.slow),
+        ("everything after a copy", 0),
+        pytest.param("everything after a copy", 2, marks=pytest.mark.slow),
         pytest.param("log", 0, marks=pytest.mark.slow),
         pytest.param("log", 2, marks=pytest.mark.slow),
     ],

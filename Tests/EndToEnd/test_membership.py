@@ -88,6 +88,7 @@ def test_a_member_that_the_log_cannot_catch_up_or_that_was_wiped_gets_a_snapshot
     assert by_id(read(wiped, "rows", consistency="stale")).equals(expected)
 
 
+@pytest.mark.slow
 def test_a_wiped_node_catches_up_and_never_votes(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 30)

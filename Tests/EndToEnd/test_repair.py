@@ -234,6 +234,7 @@ def test_a_running_node_replaces_a_file_that_is_cut_short_or_that_a_peer_finds_d
     wait_for_rows(node)
 
 
+@pytest.mark.slow
 def test_a_node_whose_log_is_removed_under_it_restarts_and_regains_its_vote(make_cluster):
     node = make_cluster(flags=FLAGS).followers()[0]
     (path,) = node.data_directory.glob("log/*.segment")

@@ -246,6 +246,7 @@ def test_status_names_the_flags_that_a_node_asks_for(cluster, tmp_path):
         assert "header" not in done.stderr and "connect with TLS" not in done.stderr
 
 
+@pytest.mark.slow
 def test_a_user_logs_in(cluster, table):
     done = marble(
         "password", "ann", "--role", "writer", "--file", cluster.list, input="correct horse\n"

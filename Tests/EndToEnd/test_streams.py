@@ -54,7 +54,8 @@ def test_nothing_behind_a_refused_batch_is_written(cluster, table):
     assert ids_of(cluster.nodes[0], table) == expected
 
 
-@pytest.mark.parametrize(("turns", "count", "length"), [(1, 3, 1500), pytest.param(3, 6, 3000, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("turns", "count", "length"), [(1, 3, 1500), (3, 6, 3000)])
 def test_nothing_behind_a_refused_batch_is_written_when_the_leader_changes(make_cluster, turns, count, length):
     cluster = make_cluster(flags=FAST)
     write(cluster.nodes[0], "rows", pa.record_batch([pa.array([-1])], schema=IDS))
@@ -183,7 +184,8 @@ def kill_at(node, index, writer):
     node.kill()
 
 
-@pytest.mark.parametrize(("turns", "size"), [(1, 17), pytest.param(3, 40, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("turns", "size"), [(1, 17), (3, 40)])
 def test_a_large_batch_survives_its_leader_whole_or_not_at_all(make_cluster, turns, size):
     cluster = make_cluster(flags=[*FAST, "--snapshot-distance", "20"])
     create_table(cluster.nodes[0], "rows", blobs(1).schema, ["id"])

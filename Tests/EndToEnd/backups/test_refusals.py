@@ -98,6 +98,7 @@ def test_a_store_with_an_untrusted_certificate_is_not_retried(plain, stranger, s
         store.shutdown()
 
 
+@pytest.mark.quick_cases("writer")
 @pytest.mark.parametrize("role", ["reader", "writer"])
 def test_a_refused_backup_leaves_a_new_location_as_it_was(secure, tmp_path, role):
     (tmp_path / "key").write_bytes(base64.b64encode(os.urandom(32)))

@@ -89,6 +89,7 @@ def leaders_until(node, is_done):
     return set(itertools.dropwhile(lambda each: each is None, leaders))
 
 
+@pytest.mark.slow
 def test_a_long_transfer_to_a_running_and_a_restarted_follower_causes_no_election(make_wan_cluster):
     cluster = start(make_wan_cluster, Link(round_trip_ms=100, megabits=10))
     leader, (behind, running), term = cluster.leader(), cluster.followers(), cluster.term()

@@ -166,6 +166,7 @@ def test_doctor_warns_of_socket_buffers_that_limit_a_link(distant):
     assert "between nodes 2 and 3" in found[0]
 
 
+@pytest.mark.slow
 def test_doctor_warns_of_an_election_timeout_that_is_too_short(make_wan_cluster):
     cluster = make_wan_cluster(Link(300), start=False, flags=["--election-timeout-ms", "1100"])
     cluster.network.shape(NEAR, 1, 2)

@@ -18,6 +18,7 @@ def leads(node):
     return status_of(node, timeout=60)["groups"][0]["role"] == "leader"
 
 
+@pytest.mark.slow
 def test_a_leader_with_a_hung_disk_makes_way(make_cluster):
     cluster, disks = start(make_cluster, PLAIN, flags=FLAGS)
     hung = cluster.leader()
