@@ -10,6 +10,13 @@ from selenium import webdriver
 ARGUMENTS = ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu"]
 # The names of other sites lead to the tests' own servers.
 ARGUMENTS += ["--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server"]
+# These features start renderer processes for each navigation and for the toolbar, which doubles the browser's CPU time.
+DISABLED_FEATURES = [
+    *("BackForwardCache", "ProactivelySwapBrowsingInstance", "RenderDocument", "SpareRendererForSitePerProcess"),
+    *("InitialWebUI", "PreloadTopChromeWebUI", "WebUIReloadButton"),
+    *("WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup"),
+]
+ARGUMENTS += [f"--disable-features={','.join(DISABLED_FEATURES)}", "--disable-software-rasterizer"]
 
 
 @pytest.fixture(scope="module")
