@@ -8,6 +8,7 @@ import urllib.parse
 import urllib.request
 
 import pytest
+import yaml
 from data import events
 from rig.client import act, read_system, write
 from rig.monitoring import fetch, metrics_of, value
@@ -148,12 +149,27 @@ ALERTS = ROOT / "deploy" / "prometheus" / "marble.rules.yml"
 DASHBOARD = ROOT / "deploy" / "grafana" / "marble.json"
 
 
+def rules_for(case, groups):
+    """Omits the rules that cannot fire without their metrics, because promtool evaluates every rule at every step."""
+    inputs = {each["series"].partition("{")[0] for each in case["input_series"]}
+    inputs |= {"absent", "absent_over_time", "vector", "ALERTS"}
+    return [
+        {**group, "rules": [rule for rule in group["rules"] if inputs & set(re.findall(r"\w+", rule["expr"]))]}
+        for group in groups
+    ]
+
+
 @needs_prometheus
 @pytest.mark.parametrize("name", ["alerts.yml", "alerts_hourly.yml"])
 def test_alerts_fire_when_something_is_wrong(tmp_path, name):
-    cases = (ROOT / "Tests" / "EndToEnd" / name).read_text()
-    (tmp_path / "cases.yml").write_text(cases.replace("ALERTS]", f"{ALERTS}]", 1))
-    command = ["promtool", "test", "rules", "cases.yml"]
+    cases = yaml.safe_load((ROOT / "Tests" / "EndToEnd" / name).read_text())
+    groups = yaml.safe_load(ALERTS.read_text())["groups"]
+    command = ["promtool", "test", "rules"]
+    for number, case in enumerate(cases["tests"]):
+        rules_file, case_file = f"rules{number}.yml", f"case{number}.yml"
+        (tmp_path / rules_file).write_text(yaml.safe_dump({"groups": rules_for(case, groups)}))
+        (tmp_path / case_file).write_text(yaml.safe_dump({**cases, "rule_files": [rules_file], "tests": [case]}))
+        command.append(case_file)
     options = {"cwd": tmp_path, "capture_output": True, "text": True, "timeout": 60}
     done = subprocess.run(command, check=False, **options)
     assert done.returncode == 0, done.stdout + done.stderr
