@@ -165,13 +165,14 @@ CONTINUATIONS = {
 }
 
 
-@pytest.mark.parametrize("continues_restored", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("is_exhaustive", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     "archive",
     [pytest.param(each, marks=pytest.mark.slow if each.name in UNRELEASED else []) for each in RELEASED],
     ids=lambda each: each.name.split(".")[0],
 )
-def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive, continues_restored):
+def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive, is_exhaustive):
+    """Unless it is exhaustive, it runs SQL on only one of the released nodes, and continues only on one restored node."""
     released = tmp_path / "released"
     sparse_files.extract(archive, released)
     expected = json.loads((released / "expected.json").read_text())
@@ -181,14 +182,14 @@ def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive, conti
     for node in cluster.nodes:
         (released / f"node-{node.number}").rename(node.data_directory)
     cluster.start()
-    for node in cluster.nodes:
+    for node in cluster.nodes if is_exhaustive or check is check_tables else cluster.nodes[-1:]:
         check(node, expected)
     write(cluster.nodes[0], "new", events(0, 3))
     assert read(cluster.nodes[2], "new").num_rows == 3
 
     marble = [binary("marble")]
     subprocess.run([*marble, "backup", tmp_path / "backups", "--endpoint", cluster.nodes[1].endpoint], check=True)
-    for continuation in continuations:
+    for continuation in continuations if is_exhaustive else []:
         continuation(cluster.nodes[-1])
     cluster.stop()
     for backups in [tmp_path / "backups", *released.glob("backup")]:
@@ -196,5 +197,6 @@ def test_a_released_directory_opens_whole(make_cluster, tmp_path, archive, conti
         to = ["--data-dir", restored.nodes[0].data_directory, "--cluster-id", "restored"]
         subprocess.run([*marble, "restore", backups, *to], check=True)
         check(restored.start().nodes[0], expected)
-        for continuation in continuations if continues_restored else []:
+        for continuation in continuations if is_exhaustive or backups == tmp_path / "backups" else []:
             continuation(restored.nodes[0])
+        restored.stop()
