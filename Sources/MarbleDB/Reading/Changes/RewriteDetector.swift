@@ -43,9 +43,10 @@ struct RewriteDetector {
         for (operation, run) in try JournalColumns.runs(in: stored) where operation == .former {
             for row in run where indexes.uint64(at: row) > lastIndex {
                 let index = indexes.uint64(at: row)
-                let elapsed = exchange(&lastIndex, with: index)...index
+                let previous = exchange(&lastIndex, with: index)
                 let origin = lineage()
-                if origin.redefinitions?.contains(where: elapsed.contains) != false {
+                // A redefinition after this commit counts too, because it hides any earlier one.
+                if origin.redefinitions?.contains(where: { $0 > previous }) != false {
                     replacements[index] = Replacement(retention: origin.retention)
                 }
             }
