@@ -9,6 +9,7 @@
 #include "partial_aggregates.hpp"
 #include "result_stream.hpp"
 #include "statements.hpp"
+#include "truncation_guard.hpp"
 
 namespace marble {
 namespace {
@@ -90,6 +91,9 @@ bool Install(void *connection, void *function, const marble_scan_callbacks *give
   try {
     callbacks = *given;
     OptimizerExtension extension;
+    extension.pre_optimize_function = [](OptimizerExtensionInput &input, unique_ptr<LogicalOperator> &) {
+      TruncationGuard::Install(input.optimizer);
+    };
     extension.optimize_function = [](OptimizerExtensionInput &input, unique_ptr<LogicalOperator> &plan) {
       ScanPlanner(input.optimizer, plan).Run();
     };

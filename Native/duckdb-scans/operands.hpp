@@ -69,11 +69,7 @@ private:
     return Operand{columns[position].GetPrimaryIndex()};
   }
 
-  int64_t ZoneMargin() const {
-    Value zone;
-    const bool is_utc = context.TryGetCurrentSetting("TimeZone", zone) && zone.ToString() == "UTC";
-    return is_utc ? 0 : kZoneMargin;
-  }
+  int64_t ZoneMargin() const { return IsUTC(context) ? 0 : kZoneMargin; }
 
   static int Scale(const LogicalType &type) {
     return type.id() == LogicalTypeId::DECIMAL ? DecimalType::GetScale(type) : 0;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "duckdb/common/enums/date_part_specifier.hpp"
+#include "duckdb/main/client_context.hpp"
 #include "duckdb/planner/expression/bound_constant_expression.hpp"
 #include "duckdb/planner/expression/bound_function_expression.hpp"
 #include "operand.hpp"
@@ -11,6 +12,11 @@ namespace marble {
 
 // No zone is more than a day from UTC, or has skipped more than a day.
 constexpr int64_t kZoneMargin = 2 * kNanosPerDay;
+
+inline bool IsUTC(const ClientContext &context) {
+  Value zone;
+  return context.TryGetCurrentSetting("TimeZone", zone) && zone.ToString() == "UTC";
+}
 
 inline bool HasZone(const LogicalType &type) {
   return type.id() == LogicalTypeId::TIMESTAMP_TZ || type.id() == LogicalTypeId::TIMESTAMP_TZ_NS;
@@ -78,6 +84,25 @@ public:
     return {};
   }
 
+  // The longest that a bucket of `date_trunc` can be; 0 for an era, and for an expression that names no part.
+  static hugeint_t LengthOfTruncation(const Expression &expr) {
+    const hugeint_t year = 366 * kNanosPerDay;
+    switch (PartOf(expr)) {
+    case DatePartSpecifier::MICROSECONDS: return 1000;
+    case DatePartSpecifier::EPOCH: return kNanosPerSecond;
+    case DatePartSpecifier::DOW:
+    case DatePartSpecifier::ISODOW:
+    case DatePartSpecifier::DOY:
+    case DatePartSpecifier::JULIAN_DAY: return kNanosPerDay;
+    case DatePartSpecifier::YEARWEEK: return 7 * kNanosPerDay;
+    case DatePartSpecifier::ISOYEAR: return 371 * kNanosPerDay;
+    case DatePartSpecifier::DECADE: return year * 10;
+    case DatePartSpecifier::CENTURY: return year * 100;
+    case DatePartSpecifier::MILLENNIUM: return year * 1000;
+    default: return LengthOfPart(expr);
+    }
+  }
+
 private:
   const int64_t zone_margin;
   const Finder find;
@@ -116,25 +141,6 @@ private:
     case DatePartSpecifier::QUARTER: return 92 * kNanosPerDay;
     case DatePartSpecifier::YEAR: return 366 * kNanosPerDay;
     default: return 0;
-    }
-  }
-
-  // The same for all parts that `date_trunc` accepts, apart from the era.
-  static hugeint_t LengthOfTruncation(const Expression &expr) {
-    const hugeint_t year = 366 * kNanosPerDay;
-    switch (PartOf(expr)) {
-    case DatePartSpecifier::MICROSECONDS: return 1000;
-    case DatePartSpecifier::EPOCH: return kNanosPerSecond;
-    case DatePartSpecifier::DOW:
-    case DatePartSpecifier::ISODOW:
-    case DatePartSpecifier::DOY:
-    case DatePartSpecifier::JULIAN_DAY: return kNanosPerDay;
-    case DatePartSpecifier::YEARWEEK: return 7 * kNanosPerDay;
-    case DatePartSpecifier::ISOYEAR: return 371 * kNanosPerDay;
-    case DatePartSpecifier::DECADE: return year * 10;
-    case DatePartSpecifier::CENTURY: return year * 100;
-    case DatePartSpecifier::MILLENNIUM: return year * 1000;
-    default: return LengthOfPart(expr);
     }
   }
 

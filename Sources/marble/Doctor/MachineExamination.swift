@@ -62,7 +62,7 @@ struct MachineExamination {
         return [
             .warning(
                 "SQL",
-                "DuckDB's library has no matching libmarble-duckdb-scans.so beside it, so most statements scan whole tables",
+                "DuckDB's library has no matching libmarble-duckdb-scans.so beside it, so most statements scan whole tables, and conditions and views with date_trunc can be wrong around a clock change",
                 "use the two libraries from this version's package, or those that Scripts/duckdb.sh builds"
             )
         ]

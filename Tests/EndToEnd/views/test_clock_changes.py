@@ -1,0 +1,60 @@
+"""Around a clock change, a condition on a time bucket selects exactly the rows that have that bucket.
+
+DuckDB's optimizer can violate that, so the expected rows come from the buckets' values.
+"""
+
+import operator
+
+import pytest
+from view_session import in_new_schema
+
+pytestmark = pytest.mark.cluster(size=1)
+CHANGES = {
+    "back": ("Europe/Berlin", "2025-10-26 01:00:00Z"),
+    "forward": ("Europe/Berlin", "2025-03-30 01:00:00Z"),
+    "by half an hour": ("Australia/Lord_Howe", "2025-04-05 15:00:00Z"),
+    "back to midnight": ("America/Havana", "2020-11-01 05:00:00Z"),
+    "back over midnight": ("America/Santiago", "2025-04-06 03:00:00Z"),
+    "forward over midnight": ("America/Santiago", "2025-09-07 04:00:00Z"),
+}
+BUCKETS = {
+    "hour": "date_trunc('hour', taken)",
+    "day": "date_trunc('day', taken)",
+    "month": "date_trunc('month', taken)",
+    "date": "taken::date",
+    "local": "taken::timestamp",
+    "bucket": "time_bucket(interval 1 day, taken)",
+}
+COMPARISONS = {"<": operator.lt, "<=": operator.le, "=": operator.eq, ">=": operator.ge, ">": operator.gt}
+
+
+@pytest.fixture(params=CHANGES)
+def db(request, cluster, table):
+    """`n` is the number of half hours since the change."""
+    zone, change = CHANGES[request.param]
+    with in_new_schema(cluster.nodes[0], table) as own:
+        own.run(
+            f"set TimeZone = '{zone}'",
+            "create table t (taken timestamptz primary key, n int)",
+            f"insert into t select timestamptz '{change}' + to_minutes(30 * range), range from range(-60, 60)",
+        )
+        yield own
+
+
+@pytest.mark.quick_cases("back-hour", "back-date")
+@pytest.mark.parametrize("bucket", BUCKETS.values(), ids=BUCKETS)
+def test_a_condition_selects_the_rows_of_its_buckets(db, bucket):
+    rows = db.sql(f"select n, epoch_us({bucket}), ({bucket})::varchar from t")
+    for bound, text in {(value, text) for n, value, text in rows if -3 <= n <= 2}:
+        for symbol, holds in COMPARISONS.items():
+            query = f"select n from t where {bucket} {symbol} '{text}'"
+            assert set(db.sql(query)) == {(n,) for n, value, _ in rows if holds(value, bound)}, query
+
+
+@pytest.mark.quick_cases("back-hour")
+@pytest.mark.parametrize("kind", ["hour", "day", "date", "bucket"])
+def test_recomputing_a_bucket_of_unchanged_rows_changes_nothing(db, kind):
+    db.create("v", f"select {BUCKETS[kind]} as start, count(*) as c from t group by 1", "with (freeze_after = '1 day')")
+    for start, end in db.sql("select taken::varchar, (taken + interval 1 minute)::varchar from t where n in (-3, -1, 1)"):
+        db.run(f"refresh materialized view v from '{start}' to '{end}' force")
+        db.check()
