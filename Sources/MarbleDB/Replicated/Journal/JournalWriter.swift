@@ -54,8 +54,17 @@ final class JournalWriter: Sendable {
         set { entryTailFlag.store(newValue, ordering: .relaxed) }
     }
 
-    /// Releases what it keeps of segments. Call it when segments have left the catalog.
-    func forgetSegments() { encoders.withLock { $0 = [:] } }
+    /// Releases the encoders of segments that are closed or have left the catalog. An encoder takes milliseconds to build, so the
+    /// others remain.
+    func forgetSegments() {
+        let open = catalog.withLock { catalog in
+            let segments = catalog.journals.values.compactMap {
+                catalog.byID[$0.openSegment.tableID]
+            }
+            return Set(segments.map(ObjectIdentifier.init))
+        }
+        encoders.withLock { $0 = $0.filter { open.contains(ObjectIdentifier($0.value.segment)) } }
+    }
 
     // MARK: The tail
 
