@@ -516,7 +516,9 @@ let package = Package(
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleSimulatorTests",
-            dependencies: ["MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleSimulator"],
+            dependencies: [
+                "MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleSimulator", "TestTier",
+            ],
             swiftSettings: testSettings),
     ]
 )

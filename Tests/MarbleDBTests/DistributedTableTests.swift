@@ -4,6 +4,7 @@ import MarbleEnvironment
 import MarbleReplication
 import NIOCore
 import Synchronization
+import TestTier
 import Testing
 
 @testable import MarbleDB
@@ -287,7 +288,7 @@ import Testing
             inPieces: random.next() % 4 > 0)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: tiered(quick: 3, slow: 1)...4 as ClosedRange<UInt64>)
     func `rows and counts survive moves, splits and restarts`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let cluster = try Cluster(partitionBy: seed == 4 ? nil : "id")

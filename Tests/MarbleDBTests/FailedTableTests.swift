@@ -2,6 +2,7 @@ import MarbleArrow
 import MarbleCluster
 import MarbleEnvironment
 import NIOCore
+import TestTier
 import Testing
 
 @testable import MarbleDB
@@ -204,7 +205,7 @@ import Testing
     }
 
     @Test func `replicas agree on every table that has not failed, whatever the log has`() throws {
-        let seeds = UInt64(0)..<200
+        let seeds = UInt64(0)..<tiered(quick: 50, slow: 200)
         var entryCount = 0
         for seed in seeds { entryCount += try Self().applyRandomLog(seed: seed) }
         // A replica that always stopped at once would agree too.

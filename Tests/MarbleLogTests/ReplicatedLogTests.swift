@@ -1,5 +1,6 @@
 import MarbleEnvironment
 import MarbleLog
+import TestTier
 import Testing
 
 /// The contract of the log, on real files and on virtual ones.
@@ -87,7 +88,7 @@ struct ReplicatedLogTests {
     @Test("behaves as its model through a random script and restarts", arguments: Disk.allCases)
     func model(_ disk: Disk) throws {
         var copiedEntryCount: UInt64 = 0
-        for seed in 1...(disk == .real ? 2 : 20) as ClosedRange<UInt64> {
+        for seed in 1...(disk == .real ? 2 : tiered(quick: 5, slow: 20)) as ClosedRange<UInt64> {
             try disk.run { fileSystem, directory in
                 var log = try open(fileSystem, directory, segmentByteCount: 4096)
                 var model = LogModel()

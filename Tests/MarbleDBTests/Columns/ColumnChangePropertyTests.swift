@@ -4,6 +4,7 @@ import MarbleRaft
 import MarbleReplication
 import MarbleStore
 import NIOCore
+import TestTier
 import Testing
 
 @testable import MarbleDB
@@ -223,7 +224,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<6 as Range<UInt64>)
+    @Test(arguments: 0..<tiered(quick: 2, slow: 6) as Range<UInt64>)
     func `rows, pins and replicas follow the columns through seals, compactions and restarts`(
         seed: UInt64
     ) throws {

@@ -4,6 +4,7 @@ import MarbleRaft
 import MarbleReplication
 import MarbleStore
 import NIOCore
+import TestTier
 import Testing
 
 @testable import MarbleDB
@@ -92,7 +93,7 @@ import Testing
             })
     }
 
-    @Test(arguments: [[], ["id"]], 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: [[], ["id"]], 1...tiered(quick: 2, slow: 4) as ClosedRange<UInt64>)
     func `the state does not depend on which entries are applied together`(
         key: [String], seed: UInt64
     ) throws {

@@ -1,6 +1,7 @@
 import MarbleFlight
 import NIOCore
 import NIOHPACK
+import TestTier
 import Testing
 
 @Suite(.timeLimit(.minutes(5)))
@@ -78,7 +79,7 @@ struct CompressionTests {
         }
     }
 
-    /// 40 messages of a few kilobytes each stand for 600 MB, more than may be held at a time.
+    /// Messages of a few kilobytes each stand for 15 MiB, in sum more than may be held at a time.
     @Test func `a stream of messages that stand for much more is read as fast as it is taken`()
         async throws
     {
@@ -87,7 +88,8 @@ struct CompressionTests {
             serverConfiguration: { $0.partialMessagesByteCountMax = 64 << 20 }
         ) { server, client in
             let call = client.doPut()
-            for _ in 0..<40 {
+            let messageCount = tiered(quick: 12, slow: 40)
+            for _ in 0..<messageCount {
                 try await call.write(
                     FlightData(dataBody: ByteBuffer(repeating: 0, count: 15 << 20)))
             }
@@ -97,7 +99,7 @@ struct CompressionTests {
                 count += 1
                 #expect(server.counters.partialMessageByteCount <= 64 << 20)
             }
-            #expect(count == 40)
+            #expect(count == messageCount)
             try await eventually("nothing is held") {
                 server.counters.partialMessageByteCount == 0
             }

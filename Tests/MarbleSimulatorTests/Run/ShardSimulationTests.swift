@@ -1,4 +1,5 @@
 import MarbleSimulator
+import TestTier
 import Testing
 
 /// Clusters with partitioned tables under faults.
@@ -9,7 +10,7 @@ import Testing
     @Test func `the invariants hold in runs that reach the rare situations`() {
         var unmet = Set(ShardSituation.ofReplication).subtracting(Self.rarest)
         // A change of the protocol changes every run, so further seeds are tried until all situations have occurred.
-        for seed: UInt64 in 1...60 where seed <= 8 || !unmet.isEmpty {
+        for seed: UInt64 in 1...60 where seed <= tiered(quick: 2, slow: 8) || !unmet.isEmpty {
             let report = ShardSimulation(seed: seed).run(stepCount: 15_000)
             #expect(report.violation == nil, "marble-sim --shards --seed \(seed) --steps 15000")
             unmet.subtract(report.situations.keys)

@@ -1,4 +1,5 @@
 import MarbleSimulator
+import TestTier
 import Testing
 
 @Suite struct SimulationTests {
@@ -57,7 +58,7 @@ import Testing
     }
 
     @Test func `databases hold what their models say, whatever fails`() async {
-        var batch = SimulationBatch(seedCount: 24, stepCount: 1500)
+        var batch = SimulationBatch(seedCount: tiered(quick: 12, slow: 24), stepCount: 1500)
         batch.hasDatabase = true
         let result = await batch.run()
         #expect(result.failures.map(\.line) == [])
