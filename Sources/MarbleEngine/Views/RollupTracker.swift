@@ -58,6 +58,12 @@ final class RollupTracker: Sendable {
     }
 
     func recordLateRows(of refresh: ViewRefresh, in next: inout ViewProgress.Position) {
+        // Replicas encode a position again when a definition changes, and earlier releases would omit the census.
+        if !node.database.membersHave(.rollupCensus) {
+            next.rollup?.census = nil
+        } else if refresh.changes == nil {
+            next.rollup?.census = refresh.census
+        }
         // Each rebuild finds the same differences again, so only those outside the recorded range count, however old that is.
         if refresh.changes == nil, let times = refresh.lateTimes?.clamped(to: RollupProgress.times)
         {
@@ -73,6 +79,48 @@ final class RollupTracker: Sendable {
             next.rollup?.noteRecomputation(of: recomputation.times)
         }
         if warns == true { lateRows.withLockedValue { $0 = next.rollup?.lateRows(at: started) } }
+    }
+
+    /// Reads the changes that a build skips; nil unless it retains buckets that were computed from the same source.
+    ///
+    /// - Parameters:
+    ///   - outputs: by name, those of the views that the round has refreshed.
+    ///   - watermark: after the build, the rollup lacks no earlier write.
+    func backlog(
+        through snapshot: DatabaseState, and outputs: [String: ViewOutput], watermark: CommitTime,
+        advancing next: inout ViewProgress.Position
+    ) async throws -> RollupBacklog? {
+        guard let history, history.knowsCutoff(for: view), let column = view.freeze?.timeColumn,
+            let source = history.view.sources.first?.narrowed(to: column)
+        else { return nil }
+        var changes = try SourceChanges(
+            of: source, for: view, after: history.position.index(in: source.table),
+            through: snapshot, in: node.database,
+            clock: node.database.catalog.freezeClock(
+                of: history.view, at: history.position, overtaken: nil))
+        changes.listsTruncations = true
+        var isComplete = false
+        do {
+            try await JournalPass.read(into: &changes, on: node)
+            if let output = outputs[source.table] { try changes.add(output, at: started) }
+            isComplete = changes.isComplete
+        } catch {
+            // A build needs no journal, so one that stays unreadable counts as a gap.
+            try Task.checkCancellation()
+            if view.isPublished, (error as? EngineError)?.passesByItself == true { throw error }
+        }
+        try changes.finish()
+        let isStale = history.position.staleMicroseconds != nil
+        var end = changes.lastRowTime ?? history.time
+        // One fast clock would freeze open buckets.
+        if !isComplete || isStale { end = max(end, try await viewClock.confirm(watermark)) }
+        let backlog = RollupBacklog(
+            rows: changes.rows, hasGap: !isComplete, endTime: end, isStale: isStale,
+            progress: history.position.rollup)
+        // The build can retain the buckets that were frozen by then, which no longer match the stages.
+        next.frozenMicroseconds = next.frozenMicroseconds.map { max($0, end.microseconds) }
+        if backlog.hasReset { next.rollup?.noteExpiry(before: end) }
+        return backlog
     }
 
     /// Nil if there is nothing to prune or recompute.

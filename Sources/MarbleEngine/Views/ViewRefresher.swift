@@ -253,6 +253,11 @@ final class ViewRefresher: Sendable {
             changes == nil ? history?.time.microseconds ?? 0 : $0.time.microseconds
         }
         let watermark = watermarks.reduce(started) { min($0, outputs[$1.table]?.origin ?? $1.time) }
+        var skipped: RollupBacklog?
+        if changes == nil {
+            skipped = try await rollup?.backlog(
+                through: snapshot.state, and: outputs, watermark: watermark, advancing: &next)
+        }
         let work = try await rollup?.work(
             advancing: &next, watermark: watermark, origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
@@ -261,7 +266,7 @@ final class ViewRefresher: Sendable {
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             times: (progress.position.clock ?? started, next.clock ?? started),
-            rollup: work,
+            rollup: work, backlog: skipped,
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)

@@ -19,7 +19,7 @@ struct RollupRepair {
     init?(of refresh: ViewRefresh, after failure: FlightError, sql: SQLService) async throws {
         let name = "marble_changes"
         let expired = sql.host.database.catalog.expiredTime(of: refresh.view, at: refresh.times.new)
-        guard Self.dependsOnRows(failure), refresh.view.freeze != nil,
+        guard failure.isCausedByValues, refresh.view.freeze != nil,
             let (table, rows) = refresh.changes?.first, rows.removedCount > 0 || expired != nil,
             case let program = try ViewProgram(refresh.view), let plan = program.plan,
             let queries = RepairSQL(
@@ -47,25 +47,38 @@ struct RollupRepair {
     ///
     /// - Parameter apply: applies the refresh's current changes.
     func run(_ apply: () async throws -> Void) async throws {
-        func attempt(reopening reopened: [Range<Int>] = [], only selected: Range<Int>? = nil)
-            async throws
-        {
-            let rows = try await ViewBuildWorkspace(refresh, sql: sql, timeZone: timeZone).rows(
-                of: queries.retimed(reopening: reopened, only: selected), from: changes)
-            try refresh.restart(with: [table: rows])
+        func attempt(reopening reopened: [Range<Int>]) async throws {
+            try await restart(with: queries.retimed(reopening: reopened), from: changes)
             try await apply()
         }
-        do { return try await attempt() } catch let error as FlightError {
-            guard Self.dependsOnRows(error), bucketCount > 0 else { throw error }
+        var reopened: [Range<Int>] = []
+        do { try await attempt(reopening: []) } catch let error as FlightError
+            where error.isCausedByValues && bucketCount > 0
+        {
+            // No single row explains the failure, as with a sum that overflows. The search only pays once it has been repaired.
+            try await attempt(reopening: [0..<bucketCount])
+            reopened = try await failingBuckets(apply)
+            try await attempt(reopening: reopened)
+            sql.host.logWarning(
+                "materialized view \"\(refresh.view.name)\" applies all late changes, including deletes, to \(reopened.joined().count) of its frozen buckets, because it can't compute those otherwise"
+            )
         }
-        // No single row explains the failure, as with a sum that overflows. If it has been repaired, a bisection finds its buckets.
-        try await attempt(reopening: [0..<bucketCount])
+        let doubtful = try await sql.process.texts(
+            of: queries.doubtfulTimes(reopening: reopened), from: changes, timeZone: timeZone)
+        refresh.lateTimes = LateSQL.range(of: doubtful, and: refresh.lateTimes)
+    }
+
+    /// Bisects the unfinished buckets. Their changes are judged once, so that each step only selects its own.
+    private func failingBuckets(_ apply: () async throws -> Void) async throws -> [Range<Int>] {
+        let name = "marble_unfinished"
+        let unfinished = try await rows(of: queries.unfinishedChanges, from: changes)
+        defer { withExtendedLifetime(unfinished) {} }
+        let source = StatementSource.refresh(try unfinished.state(named: name))
         var undecided = [0..<bucketCount]
         var failing = RangeSet<Int>()
         while let buckets = undecided.popLast() {
-            do { try await attempt(only: buckets) } catch let error as FlightError
-                where Self.dependsOnRows(error)
-            {
+            try await restart(with: queries.changes(of: buckets, in: name), from: source)
+            do { try await apply() } catch let error as FlightError where error.isCausedByValues {
                 if buckets.count == 1 {
                     failing.insert(contentsOf: buckets)
                 } else {
@@ -74,13 +87,15 @@ struct RollupRepair {
                 }
             }
         }
-        try await attempt(reopening: Array(failing.ranges))
-        sql.host.logWarning(
-            "materialized view \"\(refresh.view.name)\" applies all late changes, including deletes, to \(failing.ranges.joined().count) of its frozen buckets, because it can't compute those otherwise"
-        )
+        return Array(failing.ranges)
     }
 
-    private static func dependsOnRows(_ error: FlightError) -> Bool {
-        error.code == .invalidArgument
+    private func restart(with query: String, from source: StatementSource) async throws {
+        try refresh.restart(with: [table: await rows(of: query, from: source)])
+    }
+
+    private func rows(of query: String, from source: StatementSource) async throws -> WeightedRows {
+        try await ViewBuildWorkspace(refresh, sql: sql, timeZone: timeZone).rows(
+            of: query, from: source)
     }
 }

@@ -135,20 +135,52 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
         let workspace = ViewBuildWorkspace(
             refresh, sql: try sql.bound(to: names), timeZone: program.timeZone)
-        func table(_ name: String) throws -> PlanRun.Table {
-            (name, try refresh.state.outline(of: name).schema.fields.map(\.name))
-        }
         guard let plan = program.plan else {
             return try await workspace.replace(
                 view.table, with: "SELECT * FROM \(StoredQuery.name.sqlName)")
         }
-        let cutoff = sql.host.database.catalog.sourceCutoff(of: view, at: .now)
-        refresh.lateTimes = try await PlanRun(
-            plan, view: try table(view.table), stageTables: view.stageTables
+        let findings = try await PlanRun(
+            plan, view: try refresh.table(view.table), stageTables: view.stageTables
         ).build(
             in: workspace, at: refresh.times.new.microseconds,
-            keeping: refresh.history.map { (try table($0.table), $0.time.microseconds) },
-            pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds,
-            expiry: BucketExpiry(of: refresh, sourceCutoff: cutoff))
+            rollup: plan.freeze == nil ? nil : try rollupBuild(of: refresh, in: workspace),
+            pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)
+        refresh.lateTimes = findings?.lateTimes
+        refresh.census = findings?.census
+    }
+
+    private func rollupBuild(of refresh: ViewRefresh, in workspace: ViewBuildWorkspace) throws
+        -> RollupBuild
+    {
+        let catalog = sql.host.database.catalog
+        let cutoff = catalog.sourceCutoff(of: refresh.view, at: .now)
+        var build = RollupBuild(
+            expiry: try BucketExpiry(of: refresh, sourceCutoff: cutoff),
+            census: SourceCensus(
+                previous: refresh.backlog?.progress?.census,
+                isFrequent: !catalog.views.withUpstream([refresh.view]).allSatisfy(\.isIncremental))
+        )
+        build.history = try refresh.history.map {
+            (try refresh.table($0.table), $0.time.microseconds)
+        }
+        build.expiryHorizon = refresh.expiryHorizon?.microseconds
+        guard let backlog = refresh.backlog else { return build }
+        var queries = BacklogSQL(
+            table: try workspace.store(backlog.rows), endTime: backlog.endTime.microseconds,
+            hasReset: backlog.hasReset)
+        queries.hasGap = backlog.hasGap
+        queries.isStale = backlog.isStale
+        queries.isOfReplacement = !refresh.view.isPublished
+        queries.reportedTimes = backlog.progress?.lateRows(at: refresh.times.new).map {
+            $0.start..<$0.end
+        }
+        build.backlog = queries
+        return build
+    }
+}
+
+extension ViewRefresh {
+    fileprivate func table(_ name: String) throws -> PlanRun.Table {
+        (name, try state.outline(of: name).schema.fields.map(\.name))
     }
 }

@@ -41,7 +41,11 @@ final class ViewBuildWorkspace: FrozenWorkspace {
     }
 
     func store(_ query: String) async throws -> String {
-        let rows = try await rows(of: query, from: source)
+        try store(await rows(of: query, from: source))
+    }
+
+    /// Returns the name by which queries read the rows.
+    func store(_ rows: WeightedRows) throws -> String {
         let name = "\(prefix)\(scratch.count)"
         scratch[name] = (rows, try rows.state(named: name))
         return name

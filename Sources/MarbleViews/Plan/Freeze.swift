@@ -34,6 +34,9 @@ extension Freeze {
     /// The bucket of a source's row, with the table's name for the column.
     var sourceBucket: String { bucket.substituting([column: timeColumn.quotedName]) }
 
+    /// The time of a source's row in microseconds since 1970; null for a date that precedes all timestamps.
+    var sourceMicroseconds: String { "TRY(epoch_us(\(timeColumn.quotedName)))" }
+
     /// Whether the time column holds instants, rather than dates or times without a zone.
     package func isZoned(in plan: ViewPlan) -> Bool {
         plan.type(of: column).contains("ZONE") || plan.type(of: column).contains("TZ")
@@ -59,7 +62,7 @@ extension Freeze {
     package func lastLostTime(among changes: String, areOfView: Bool, in plan: ViewPlan) -> String {
         """
         SELECT CAST(max(marble_last) AS VARCHAR) AS marble_text \
-        FROM (SELECT max(TRY(epoch_us(\(timeColumn.quotedName)))) AS marble_last FROM \(changes) \
+        FROM (SELECT max(\(sourceMicroseconds)) AS marble_last FROM \(changes) \
         WHERE (\(sourceBucket)) < (\(firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan))) \
         GROUP BY (\(sourceBucket)), "marble:time" HAVING \(areOfView ? "min" : "sum")("marble:weight") < 0)
         """

@@ -1,11 +1,14 @@
 /// How far retention has reached into the buckets of a rollup, in microseconds since 1970.
 package struct BucketExpiry {
     /// The source's rows with an earlier time may have expired.
-    private let source: Int64?
+    let source: Int64?
     /// The rollup's own retention removes the earlier buckets.
     private let own: Int64?
 
     package init(source: Int64?, own: Int64?) { (self.source, self.own) = (source, own) }
+
+    /// The reach of the rollup's own retention alone.
+    var ofBuckets: BucketExpiry { BucketExpiry(source: nil, own: own) }
 
     /// Whether a retention has reached the bucket of a time.
     ///

@@ -1,7 +1,9 @@
-/// Finds the late rows of a rebuild, which reads no changes, by comparing the frozen buckets with the query's result.
+/// Finds the late rows of a rebuild by comparing the frozen buckets with the query's result.
 struct FrozenComparison {
     let sql: OperatorSQL
     let freeze: Freeze
+    /// An item of `FROM`.
+    let source: String
 
     /// The functions whose result can depend on the order in which the rows arrive.
     private static let orderDependentFunctions: Set<String> = [
@@ -21,13 +23,17 @@ struct FrozenComparison {
     ///
     /// Rows that only the view has don't count, because frozen buckets are meant to outlive their source. For the same reason,
     /// neither does the bucket at which a cleanup has ended: it follows the emptied buckets, and precedes an intact one.
-    func lateTimes(in source: String, stored: String, frozenAt time: Int64, expiry: BucketExpiry)
+    ///
+    /// - Parameters:
+    ///   - isKept: the condition that the rollup retains a row's bucket.
+    ///   - suspects: the query for the buckets whose source rows may have changed unnoticed. Only those count among the buckets
+    ///     that differ anyway, because they are inherited or their rows expire.
+    func lateTimes(stored: String, isKept: String, expiry: BucketExpiry, suspects: String?)
         -> String
     {
         let columns = plan[plan.root].columns
         let bucket = columns[freeze.outputPosition]
         var filters = expiry.sparing(bucket, of: freeze, in: plan)
-        filters.append("\(bucket) < (\(freeze.firstOpenBucket(at: "\(time)", in: plan)))")
         if let inherited = freeze.inheritedMicroseconds {
             filters.append("\(bucket) > (\(freeze.firstOpenBucket(at: "\(inherited)", in: plan)))")
         }
@@ -49,32 +55,36 @@ struct FrozenComparison {
         let rows = [
             OperatorSQL.select(columns, weight: "-1", from: "(\(stored))"), sql.rows(of: plan.root),
         ].unionAll
-        let groups = """
+        func groups(where conditions: [String]) -> String {
+            """
             SELECT \(bucket), \(tests.joined(separator: " OR ")) AS marble_differs, \
             max(marble_w) > 0 AS marble_computed, min(marble_w) < 0 AS marble_stored \
-            FROM (\(rows)) WHERE \(filters.conjunction) GROUP BY \(keys.list)
+            FROM (\(rows)) WHERE \(conditions.conjunction) GROUP BY \(keys.list)
             """
+        }
         let buckets = """
-            SELECT \(bucket) FROM (\(groups)) GROUP BY \(bucket) \
+            SELECT \(bucket) FROM (\(groups(where: filters + [isKept]))) GROUP BY \(bucket) \
             QUALIFY bool_or(marble_differs) AND NOT (bool_or(marble_stored) \
             AND \(bucket) > min(\(bucket)) OVER () \
             AND \(bucket) = min(CASE WHEN bool_or(marble_computed) THEN \(bucket) END) OVER () \
             AND bool_or(bool_or(marble_computed) AND NOT bool_or(marble_differs)) OVER ())
             """
-        return times(in: source, whereBucket: "IN (\(buckets))")
+        var found = [buckets]
+        if let suspects, expiry.source != nil || freeze.inheritedMicroseconds != nil {
+            let others =
+                [isKept, "NOT (\(filters.conjunction))"]
+                + expiry.ofBuckets.sparing(bucket, of: freeze, in: plan)
+            found.append(
+                "SELECT \(bucket) FROM (\(groups(where: others))) WHERE marble_differs AND \(bucket) IN (\(suspects))"
+            )
+        }
+        return times(where: "(\(freeze.sourceBucket)) IN (\(found.unionAll))")
     }
 
-    /// The same for all frozen buckets.
-    func frozenTimes(in source: String, at time: Int64) -> String {
-        times(in: source, whereBucket: "< (\(freeze.firstOpenBucket(at: "\(time)", in: plan)))")
-    }
-
-    private func times(in source: String, whereBucket test: String) -> String {
-        let own = "TRY(epoch_us(\(freeze.timeColumn.quotedName)))"
-        return """
-            SELECT CAST(min(\(own)) AS VARCHAR) AS marble_low, CAST(max(\(own)) AS VARCHAR) AS marble_high \
-            FROM \(sql.relation(source)) WHERE (\(freeze.sourceBucket)) \(test)
-            """
+    /// The same for the source's rows that meet a condition.
+    func times(where condition: String) -> String {
+        let times = LateSQL(freeze: freeze, plan: plan).times
+        return LateSQL.bounds(of: ["SELECT \(times) FROM \(source) WHERE \(condition)"])
     }
 
     /// The columns that can differ between two evaluations on the same rows.

@@ -18,16 +18,13 @@ package struct PlanRun {
         sql = OperatorSQL(plan, view: view, stageTables: stageTables, relations: relations)
     }
 
-    /// Computes all rows at a time, and returns the times of the late rows that it finds.
+    /// Computes all rows at a time, and returns the findings of a rollup.
     ///
-    /// - Parameters:
-    ///   - history: the table whose buckets stay, as far as they were frozen at a time.
-    ///   - pruningMicroseconds: the stages omit the groups that were frozen at this time.
+    /// - Parameter pruningMicroseconds: the stages omit the groups that were frozen at this time.
     package func build(
-        in workspace: any FrozenWorkspace, at microseconds: Int64,
-        keeping history: (table: Table, microseconds: Int64)?, pruningMicroseconds: Int64?,
-        expiry: BucketExpiry
-    ) async throws -> ClosedRange<Int64>? {
+        in workspace: any FrozenWorkspace, at microseconds: Int64, rollup: RollupBuild?,
+        pruningMicroseconds: Int64?
+    ) async throws -> RollupBuild.Findings? {
         var sql = sql
         sql.clock =
             "(SELECT CAST(\(microseconds) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
@@ -46,37 +43,10 @@ package struct PlanRun {
             try await workspace.replace(
                 sql.table(of: stage.node), with: kept, key: stage.primaryKey)
         }
-        var rows: String = sql.rows(of: plan.root)
-        var late: [Int64] = []
-        if let history, let freeze = plan.freeze, let source = plan.sources.keys.first {
-            // A predecessor can have narrower types.
-            let frozen = OperatorSQL.select(
-                columns.map { "CAST(\($0) AS \(plan.type(of: $0))) AS \($0)" }, weight: "1",
-                from: "(\(stored(in: history.table)))")
-            let comparison = FrozenComparison(sql: sql, freeze: freeze)
-            let query = comparison.lateTimes(
-                in: source, stored: frozen, frozenAt: history.microseconds,
-                expiry: expiry)
-            let times: [[String?]]
-            do { times = try await workspace.texts(of: query) } catch {
-                // A late row can make an expression fail, which must not stall the open buckets. Any frozen bucket may have that row.
-                times = try await workspace.texts(
-                    of: comparison.frozenTimes(in: source, at: history.microseconds))
-            }
-            late = times.joined().compactMap {
-                Int64($0 ?? "")
-            }
-            let isFrozen: String =
-                "\(columns[freeze.outputPosition]) < (\(freeze.firstOpenBucket(at: "\(history.microseconds)", in: plan)))"
-            rows =
-                [
-                    "SELECT * FROM (\(frozen)) WHERE \(isFrozen)",
-                    "SELECT * FROM (\(rows)) WHERE (\(isFrozen)) IS NOT TRUE",
-                ].unionAll
-        }
+        let result = try await rollup?.rows(of: self, sql: sql, at: microseconds, in: workspace)
+        let rows = result?.query ?? sql.rows(of: plan.root)
         try await workspace.replace(view.name, with: "SELECT \(columns.list) FROM (\(rows))")
-        guard let low = late.min(), let high = late.max() else { return nil }
-        return low...high
+        return result?.findings
     }
 
     /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
@@ -112,35 +82,23 @@ package struct PlanRun {
         return run.ignoredCount
     }
 
-    /// The first and the last time of the new rows that `refresh` ignores, in microseconds since 1970.
-    ///
-    /// Removed rows don't count, because frozen buckets are meant to outlive them.
+    /// The times to report after `refresh` has ignored changes, in microseconds since 1970.
     package func lateTimes(in workspace: any Workspace, expiryMicroseconds: Int64?) async throws
         -> ClosedRange<Int64>?
     {
         guard let freeze = plan.freeze,
-            let rows = plan.sources.keys.first.flatMap(workspace.changes),
-            rows.insertedCount > 0
+            let rows = plan.sources.keys.first.flatMap(workspace.changes)
         else { return nil }
-        // A date can precede all timestamps.
-        let (bucket, time) = (
-            "(\(freeze.sourceBucket))", "TRY(epoch_us(\(freeze.timeColumn.quotedName)))"
-        )
-        let open = freeze.firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan)
-        // Expiry can replace the rows of an upstream aggregate, but adds none to a bucket.
-        let isUnexpired = expiryMicroseconds.map {
-            "min(\(bucket)) >= (\(freeze.firstOpenBucket(at: "\($0)", in: plan)))"
+        let late = LateSQL(freeze: freeze, plan: plan)
+        var queries: [String] = []
+        if rows.insertedCount > 0 {
+            queries.append(late.newRows(among: rows.name, expiryHorizon: expiryMicroseconds))
         }
-        let bounds = try await workspace.texts(
-            of: """
-                SELECT CAST(min(marble_low) AS VARCHAR), CAST(max(marble_high) AS VARCHAR) \
-                FROM (SELECT min(\(time)) AS marble_low, max(\(time)) AS marble_high FROM \(rows.name) \
-                WHERE \(bucket) < (\(open)) GROUP BY \(bucket), "marble:time" \
-                HAVING sum("marble:weight") > 0 OR max("marble:weight") > 0 AND \(isUnexpired ?? "true"))
-                """
-        ).joined().compactMap { Int64($0 ?? "") }
-        guard let low = bounds.min(), let high = bounds.max() else { return nil }
-        return low...high
+        if rows.removedCount > 0, !plan.isAdditive {
+            queries.append(late.depletedBuckets(among: rows.name))
+        }
+        guard !queries.isEmpty else { return nil }
+        return LateSQL.range(of: try await workspace.texts(of: LateSQL.bounds(of: queries)))
     }
 
     /// Those of the view's rows that are identical to one that a change removes.

@@ -29,19 +29,47 @@ package struct RepairSQL {
 
     /// The query for the changes, in which those that repair a bucket have a punctual time.
     ///
-    /// The removal of a bad row is always a repair. So are the other changes of its bucket until then, as far as they precede the
-    /// first late commit that reduces the number of valid rows, as a cleanup does.
+    /// - Parameter reopened: the numbers of the unfinished buckets that accept all changes, counted from 0.
+    package func retimed(reopening reopened: [Range<Int>]) -> String {
+        #"SELECT * EXCLUDE ("marble:number") FROM (\#(numbered(reopening: reopened)))"#
+    }
+
+    /// The query for the retimed changes of the unfinished buckets, in the order of their numbers.
+    package var unfinishedChanges: String {
+        #"\#(numbered(reopening: [])) WHERE "marble:number" IS NOT NULL ORDER BY "marble:number""#
+    }
+
+    /// The query for the changes of some buckets in a table with the result of `unfinishedChanges`.
+    package func changes(of buckets: Range<Int>, in table: String) -> String {
+        #"SELECT * EXCLUDE ("marble:number") FROM \#(table) WHERE \#(Self.isAmong(buckets))"#
+    }
+
+    /// The query for the `LateSQL.bounds` of the buckets in which the repair can't be told from a cleanup.
     ///
-    /// - Parameters:
-    ///   - reopened: the numbers of the unfinished buckets that accept all changes, counted from 0.
-    ///   - selected: the unfinished buckets whose changes the query returns; nil for all changes.
-    package func retimed(reopening reopened: [Range<Int>], only selected: Range<Int>?) -> String {
-        func isAmong(_ buckets: Range<Int>) -> String {
-            #""marble:number" BETWEEN \#(buckets.lowerBound) AND \#(buckets.upperBound - 1)"#
-        }
-        let repairs =
-            [#""marble:has bad" AND ("marble:bad" OR "marble:time" <= "marble:corrected")"#]
-            + reopened.map(isAmong)
+    /// A reopened bucket loses the rows that the cleanup deletes. A mixed commit may also have updated a row, which then counts twice.
+    package func doubtfulTimes(reopening reopened: [Range<Int>]) -> String {
+        let doubts = [#""marble:has bad" AND "marble:is mixed""#] + reopened.map(Self.isAmong)
+        return LateSQL.bounds(of: [
+            """
+            SELECT \(LateSQL(freeze: freeze, plan: plan).times) \
+            FROM (\(judgedChanges)) JOIN (\(unfinishedBuckets)) USING ("marble:bucket") \
+            WHERE "marble:cleaned" IS NOT NULL AND (\(doubts.disjunction))
+            """
+        ])
+    }
+
+    private static func isAmong(_ buckets: Range<Int>) -> String {
+        #""marble:number" BETWEEN \#(buckets.lowerBound) AND \#(buckets.upperBound - 1)"#
+    }
+
+    /// The removal of a bad row is always a repair. So are the other changes of its bucket until then, as far as they precede the
+    /// first cleanup, and the new rows of that cleanup if it is mixed.
+    private func numbered(reopening reopened: [Range<Int>]) -> String {
+        let corrects = """
+            "marble:has bad" AND ("marble:bad" OR "marble:time" <= "marble:corrected" \
+            OR "marble:is mixed" AND "marble:time" = "marble:cleaned" AND "marble:weight" > 0)
+            """
+        let repairs = [corrects] + reopened.map(Self.isAmong)
         // No one can repair a row that has expired, so it counts as late.
         let expiry = expiredMicroseconds.map {
             """
@@ -50,24 +78,29 @@ package struct RepairSQL {
             """
         }
         return """
-            SELECT \(changes.columns.dropLast(2).map(\.quotedName).list), CASE \(expiry ?? "") \
+            SELECT "marble:number", \(changes.columns.dropLast(2).map(\.quotedName).list), CASE \(expiry ?? "") \
             WHEN \(repairs.disjunction) THEN "marble:first" ELSE "marble:time" END AS "marble:time", "marble:weight" \
-            FROM (\(judgedChanges)) LEFT JOIN (\(unfinishedBuckets)) USING ("marble:bucket") \
-            WHERE \(selected.map(isAmong) ?? "true")
+            FROM (\(judgedChanges)) LEFT JOIN (\(unfinishedBuckets)) USING ("marble:bucket")
             """
     }
 
+    /// A *cleanup* is a late commit that removes valid rows and leaves fewer rows in the bucket. It is *mixed* if it also adds valid
+    /// rows, but no more than it removes bad ones.
     private var unfinishedBuckets: String {
         let commits = """
             SELECT "marble:bucket", "marble:time", "marble:late", bool_or("marble:bad") AS "marble:has bad", \
-            "marble:late" AND sum("marble:weight") FILTER ("marble:valid") < 0 AS "marble:is cleanup" \
+            "marble:late" AND bool_or("marble:valid" AND "marble:weight" < 0) \
+            AND sum("marble:weight") FILTER ("marble:valid" OR "marble:bad") < 0 AS "marble:is cleanup", \
+            count(*) FILTER ("marble:valid" AND "marble:weight" > 0) \
+            BETWEEN 1 AND -coalesce(sum("marble:weight") FILTER ("marble:bad"), 0) AS "marble:corrects" \
             FROM (\(judgedChanges)) GROUP BY "marble:bucket", "marble:time", "marble:late"
             """
         return """
             SELECT "marble:bucket", min("marble:time") AS "marble:first", \
             row_number() OVER (ORDER BY "marble:bucket") - 1 AS "marble:number", \
-            least(max("marble:time") FILTER ("marble:has bad"), \
-            min("marble:time") FILTER ("marble:is cleanup") - INTERVAL 1 MICROSECOND) AS "marble:corrected", \
+            min("marble:time") FILTER ("marble:is cleanup") AS "marble:cleaned", \
+            arg_min("marble:corrects", "marble:time") FILTER ("marble:is cleanup") AS "marble:is mixed", \
+            least(max("marble:time") FILTER ("marble:has bad"), "marble:cleaned" - INTERVAL 1 MICROSECOND) AS "marble:corrected", \
             bool_or("marble:has bad" AND NOT "marble:late") AS "marble:has bad" \
             FROM (\(commits)) GROUP BY "marble:bucket" HAVING bool_or("marble:late") AND NOT bool_and("marble:late")
             """

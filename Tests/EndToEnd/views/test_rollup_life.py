@@ -456,6 +456,38 @@ def test_a_rebuild_reports_no_other_difference(db, cause):
     assert (db.status()["ignored_changes"], db.status()["late_from"]) == (0, None)
 
 
+@pytest.mark.quick_cases("full-expiring", "full-inherited", "reload-inherited")
+@pytest.mark.parametrize("bucket", ["expiring", "inherited"])
+@pytest.mark.parametrize("rebuild", ["full", "replacement", "reload"])
+def test_a_rebuild_reports_late_rows_in_buckets_that_differ_anyway(db, rebuild, bucket):
+    source = "copied" if rebuild == "full" else "t"
+    db.create("copied", "from t", "with (refresh = 'full')")
+    # One bucket has the rows of the ages 35 to 55.
+    origin = datetime.now(UTC) - timedelta(55)
+    query = f"select time_bucket(interval 480 hours, taken, timestamptz '{origin}') as start, avg(n) as mean from {source} group by 1"
+    clauses = "with (freeze_after = '2 days', refresh_interval = '30 days')"
+    db.create("v", query, clauses)
+    if bucket == "expiring":
+        db.run("alter table t set (retention = '45 days', retention_column = 'taken')")
+        db.wait_count("t", 4)
+    else:
+        db.replace("v", query.replace("avg(n)", "avg(2 * n)"), clauses)
+        if rebuild == "reload":
+            db.run("create or replace table t as from t")
+    add(db, 0)
+    before = db.refreshed()
+    assert db.status()["late_from"] is None
+    if rebuild == "reload":
+        db.run("create or replace table t as from t union all select now() - interval 38 days, 38")
+    else:
+        add(db, 38)
+    if rebuild == "replacement":
+        db.replace("v", db.queries["v"], clauses)
+    assert db.refreshed() == before
+    ((late,),), status = db.sql("select taken from t where n = 38"), db.status()
+    assert status["late_from"] and status["late_from"] <= late < status["late_to"]
+
+
 def test_a_late_row_that_makes_the_query_fail_does_not_stall_a_rebuild(db):
     db.create("copied", "from t", "with (refresh = 'full')")
     db.create("v", "select taken::date, sum(n)::tinyint from copied group by 1", FROZEN)

@@ -21,6 +21,10 @@ package struct SourceChanges: Sendable {
     package private(set) var clock: FreezeClock?
     /// For a rollup: the latest cutoff of the source's expiries.
     package private(set) var cutoff: CommitTime?
+    /// The last change's time in `rows`.
+    package private(set) var lastRowTime: CommitTime?
+    /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
+    package var listsTruncations: Bool = false
     private let columnCount: Int
     private let isKeyed: Bool
     private let followsExpiry: Bool
@@ -77,8 +81,9 @@ package struct SourceChanges: Sendable {
     /// Takes the next rows of a merge.
     package mutating func add(_ committed: ArrowRecordBatch) throws {
         let stored: ArrowRecordBatch = try clock?.retiming(committed) ?? committed
-        firstTime = firstTime ?? Self.firstTime(in: committed)
-        firstRowTime = firstRowTime ?? Self.firstTime(in: stored)
+        firstTime = firstTime ?? Self.time(at: 0, in: committed)
+        firstRowTime = firstRowTime ?? Self.time(at: 0, in: stored)
+        lastRowTime = Self.time(at: stored.rowCount - 1, in: stored)
         var (inserted, removed): ([Range<Int>], [Range<Int>]) = ([], [])
         for (operation, run) in try JournalColumns.runs(in: stored) {
             switch operation {
@@ -86,7 +91,10 @@ package struct SourceChanges: Sendable {
             case .delete: if !isKeyed { removed.append(run) }
             case .expired: if followsExpiry { removed.append(run) }
             case .expire: if !followsExpiry { noteCutoffs(in: run, of: stored) }
-            case .truncate, .gap, .former, .current: isComplete = false
+            case .truncate:
+                for row in run { try addTruncation(at: Self.time(at: row, in: stored)) }
+            case .former, .current: if !listsTruncations { isComplete = false }
+            case .gap: isComplete = false
             }
         }
         let first: Int = JournalColumns.fixedFields.count
@@ -104,10 +112,8 @@ package struct SourceChanges: Sendable {
         guard isComplete, output.hasChanges else { return }
         let judged = clock?.advance(toChangeAt: .max, committed: output.origin) ?? time
         (firstTime, firstRowTime) = (firstTime ?? time, firstRowTime ?? judged)
-        guard let changes = output.changes else {
-            isComplete = false
-            return
-        }
+        lastRowTime = judged
+        guard let changes = output.changes else { return try addTruncation(at: judged) }
         let columns = rows.schema.fields.prefix(columnCount).compactMap {
             changes.schema.index(of: $0.name)
         }
@@ -133,6 +139,22 @@ package struct SourceChanges: Sendable {
     /// Called after the last `add`. It may block.
     package mutating func finish() throws { try rows.finish() }
 
+    private mutating func addTruncation(at time: CommitTime) throws {
+        guard listsTruncations else {
+            isComplete = false
+            return
+        }
+        let values = try ArrowRecordBatch.empty(ArrowSchema([])).changeColumns(
+            rows.schema.select(Array(0..<columnCount)), rowCount: 1)
+        try rows.append(
+            ArrowRecordBatch(
+                schema: rows.schema,
+                columns: values + [
+                    .repeating(time.microseconds, 1, as: JournalColumns.timeType),
+                    .repeating(Int8(0), 1, as: .int8),
+                ]))
+    }
+
     /// The row of an expiry has a value only in the retention column.
     private mutating func noteCutoffs(in run: Range<Int>, of stored: ArrowRecordBatch) {
         for column in stored.columns.dropFirst(JournalColumns.fixedFields.count).prefix(columnCount)
@@ -154,8 +176,8 @@ package struct SourceChanges: Sendable {
         }
     }
 
-    private static func firstTime(in stored: ArrowRecordBatch) -> CommitTime {
-        CommitTime(microseconds: stored.columns[JournalColumns.time].int64(at: 0))
+    private static func time(at row: Int, in stored: ArrowRecordBatch) -> CommitTime {
+        CommitTime(microseconds: stored.columns[JournalColumns.time].int64(at: row))
     }
 
     private mutating func append(

@@ -48,6 +48,8 @@ package final class ViewRefresh: Sendable {
     package let appended: [String: AppendedRows]
     /// For a build with `freeze_after`: the table whose buckets stay, as far as they were frozen at a time.
     package let history: (table: String, time: CommitTime)?
+    /// Nil unless this is a build, and `history` was computed from the same source.
+    package let backlog: RollupBacklog?
     /// The source passes on the expiry of the buckets that were frozen at this time.
     package let expiryHorizon: CommitTime?
     /// The values of `now()` at the view's position, and at the one that this refresh commits.
@@ -57,6 +59,7 @@ package final class ViewRefresh: Sendable {
     private let sourceChanges: Mutex<[String: WeightedRows]?>
     private let recordsChanges: Atomic<Bool> = Atomic(false)
     private let lateRange: Mutex<ClosedRange<Int64>?> = Mutex(nil)
+    private let censusRanges: Mutex<[[Int64]]?> = Mutex(nil)
     private let ignoredChanges: Atomic<Int> = Atomic(0)
     private let scannedRows: Mutex<[@Sendable () -> Int]> = Mutex([])
     private let transaction: Mutex<DatabaseTransaction>
@@ -68,11 +71,12 @@ package final class ViewRefresh: Sendable {
         _ view: MaterializedView, changes: [String: WeightedRows]?,
         appended: [String: AppendedRows],
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
-        times: (old: CommitTime, new: CommitTime), rollup: RollupWork?,
+        times: (old: CommitTime, new: CommitTime), rollup: RollupWork?, backlog: RollupBacklog?,
         transaction: DatabaseTransaction
     ) {
         (self.times, self.rollup) = (times, rollup)
         (self.view, self.history) = (view, history)
+        self.backlog = backlog
         sourceChanges = Mutex(changes)
         (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction
@@ -97,10 +101,16 @@ package final class ViewRefresh: Sendable {
         set { ignoredChanges.store(newValue, ordering: .relaxed) }
     }
 
-    /// The times of the new rows among those changes, in microseconds since 1970. The evaluator sets it.
+    /// The times of the rows that a rollup reports as late, in microseconds since 1970. The evaluator sets it.
     package var lateTimes: ClosedRange<Int64>? {
         get { lateRange.withLock { $0 } }
         set { lateRange.withLock { $0 = newValue } }
+    }
+
+    /// The next `RollupProgress.census`. The evaluator sets it in a build.
+    package var census: [[Int64]]? {
+        get { censusRanges.withLock { $0 } }
+        set { censusRanges.withLock { $0 = newValue } }
     }
 
     package func countScannedRows(by count: @escaping @Sendable () -> Int) {

@@ -7,6 +7,7 @@ package struct RollupProgress: Codable, Sendable, Equatable {
         case loggedMicroseconds = "loggedMicroseconds"
         case cutoffMicroseconds = "cutoffMicroseconds"
         case prunedMicroseconds = "prunedMicroseconds"
+        case census = "census"
     }
 
     /// Rows that were written to frozen buckets, and that no recomputation has covered since.
@@ -36,6 +37,8 @@ package struct RollupProgress: Codable, Sendable, Equatable {
     package private(set) var cutoffMicroseconds: Int64?
     /// The stages lack the groups that were frozen at this time.
     package var prunedMicroseconds: Int64?
+    /// Counts and checksums of the source's rows at the last build (`docs/formats/views.md`).
+    package var census: [[Int64]]?
 
     /// The years 1 to 9999.
     package static let times: ClosedRange<Int64> = -62_135_596_800_000_000...253_402_300_799_000_000

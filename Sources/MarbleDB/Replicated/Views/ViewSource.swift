@@ -59,6 +59,16 @@ package struct ViewSource: Codable, Sendable, Equatable {
     /// Whether a used column has got another name since an entry.
     package func isRenamed(after index: UInt64) -> Bool { renames?.last?.index ?? 0 > index }
 
+    /// The source of a view that uses only one of these columns; nil if it isn't among them.
+    package func narrowed(to column: String) -> ViewSource? {
+        guard let position = columns.firstIndex(of: column) else { return nil }
+        var result = ViewSource(table: table, columns: [column])
+        result.renames = renames?.map {
+            Rename(index: $0.index, columns: Array($0.columns.dropFirst(position).prefix(1)))
+        }
+        return result
+    }
+
     /// The names of the used columns just after an entry.
     func columns(after index: UInt64) -> [String] {
         renames?.first { $0.index > index }?.columns ?? columns
