@@ -3,7 +3,6 @@
 import os
 
 import pytest
-from rig.postgres import Postgres
 
 from .run import run_seed
 
@@ -15,12 +14,6 @@ PINNED = {
     (10, 1): {"rows are due before a delivered view has them", "recopy after expiry", "repair by replacement"},
     (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber"},
 }
-
-
-@pytest.fixture(scope="module")
-def server(tmp_path_factory):
-    with Postgres(tmp_path_factory.mktemp("postgres"), fsync="off", autovacuum="off") as running:
-        yield running
 
 
 @pytest.mark.parametrize(("seed", "size"), PINNED)

@@ -19,6 +19,8 @@ def check(pipeline, random):
     for view in pipeline.design.views:
         views.check_view(pipeline, view)
     _check_consumers(pipeline)
+    # This fails if a node has crashed, which the clients of five nodes would not notice.
+    pipeline.deployment.restart_killed()
     for table in pipeline.design.tables:
         table.changes.clear()
     pipeline.record.log("all outputs are right")

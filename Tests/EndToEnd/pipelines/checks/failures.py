@@ -69,6 +69,7 @@ def _replace_failed_views(pipeline, table):
         is_failing = [pipeline.oracle.fails(each, expires=False) for each in view.upstream_views]
         if any(is_failing) and not any(is_failing[:-1]):
             pipeline.record.reach("repair by replacement")
+            pipeline.disrupt(view, "rewrite")
             view.cast = "try_cast"
             pipeline.sql.run(view.definition("create or replace"), view.zone)
     table.tolerated |= {row["id"] for row in table.bad_rows}

@@ -14,6 +14,8 @@ def recopy_source(pipeline, _):
         pipeline.record.reach("recopy after expiry" if has_expired else "recopy")
         source = pipeline.postgres_source
         has_backlog = not source.command
+        for table in tables:
+            pipeline.disrupt(table, "rewrite")
         source.start("--recopy")
         source.catch_up()
         if has_backlog and "the sinks lack" in source.command.output():
@@ -32,6 +34,7 @@ def swap_table(pipeline, random):
     renames = [f"alter table {name} rename to {name}_old{random.randrange(10**6)}", f"alter table {name}_new rename to {name}"]
     is_atomic = random.random() < 0.4
     pipeline.record.reach("swap in one step" if is_atomic else "swap in two steps")
+    pipeline.disrupt(table, "rewrite")
     if not is_atomic:
         pipeline.disrupt(table, "rename")
     for statement in ["; ".join(renames)] if is_atomic else renames:

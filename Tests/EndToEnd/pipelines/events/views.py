@@ -22,4 +22,5 @@ def replace_view(pipeline, random):
     if view.kind != "rows":
         view.constant += 1
     pipeline.record.reach("replaced view")
+    pipeline.disrupt(view, "rewrite")
     pipeline.sql.run(view.definition("create or replace"), view.zone)

@@ -7,6 +7,7 @@ from rig.sink import Sink
 from ..model.rows import difference, from_json, in_utc, subtract
 from ..record import PATIENCE_SECONDS, eventually, require
 from .consumer import Consumer
+from .session import attempts
 
 
 class CommandSink(Consumer):
@@ -112,7 +113,11 @@ class KafkaSink(CommandSink):
     def finish(self):
         if self.command.process.wait(PATIENCE_SECONDS) != 0:
             self._recover()
-        while self.kafka.mock and "retrying" in (output := self.command.output()):
+        for may_retry in attempts():
+            output = self.command.output()
+            if not (self.kafka.mock and "retrying" in output):
+                return
+            require(may_retry, f"{self.label} retries in every run: {output}")
             self.pipeline.record.log(f"{self.name} starts over, because it may have aborted a transaction: {output}")
             self._recopy()
 
@@ -152,7 +157,8 @@ class AppendingKafkaSink(KafkaSink):
         require(not problem, f"{self.label} {problem}")
 
     def _recover(self):
-        if self.disruptions & self.stops_after or "--append-rewrites" not in self.command.output():
+        is_rewritten = "rewrite" in self.disruptions and not self.disruptions & self.stops_after
+        if not is_rewritten or "--append-rewrites" not in self.command.output():
             return super()._recover()
         # No values have changed, so a rebuild or a copy has only combined deletes with new rows.
         self.pipeline.record.log(f"{self.name} is run with --append-rewrites")
