@@ -4,6 +4,7 @@ package struct TargetUsage: Decodable, Sendable {
         case viewColumns = "view_columns"
         case readerNames = "reader_names"
         case holds
+        case isArchived = "archived"
         case expiryCutoffMicroseconds = "expiry_cutoff_us"
         case retentionMicroseconds = "retention_us"
     }
@@ -14,6 +15,8 @@ package struct TargetUsage: Decodable, Sendable {
     package var readerNames: Set<String> = []
     /// The IDs of the holds on the table, and on its views at any depth.
     package var holds: Set<String> = []
+    /// Whether the sink of one of those holds may append.
+    package var isArchived: Bool = false
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoffMicroseconds: Int64?
     /// The retention period; nil without retention.

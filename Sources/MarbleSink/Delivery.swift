@@ -113,7 +113,7 @@ final class Delivery: @unchecked Sendable {
             start = .recopy
             return false
         }
-        try await holds.declareKind(of: hold)
+        try await holds.declareKind(of: hold, appends: writer.appends)
         progress.update { $0.state = start.index == nil ? .copying : .following }
         progress.isActive = true
         progress.log(

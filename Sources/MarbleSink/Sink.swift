@@ -37,7 +37,7 @@ package final class Sink: IngestSource {
     package var kind: String { destination.kind }
 
     package func follow(into cluster: IngestTarget, progress: SourceProgress) async throws {
-        let holds = HoldCalls(name: request.name, cluster: cluster, appends: destination.appends)
+        let holds = HoldCalls(name: request.name, cluster: cluster)
         do {
             try await attempt(holds, progress: progress)
             progress.finish()
@@ -49,7 +49,7 @@ package final class Sink: IngestSource {
 
     /// The hold goes first, because the destination may no longer exist.
     package func remove(from cluster: IngestTarget) async throws {
-        let holds = HoldCalls(name: request.name, cluster: cluster, appends: destination.appends)
+        let holds = HoldCalls(name: request.name, cluster: cluster)
         if try await holds.exists() {
             try await holds.remove()
         } else {

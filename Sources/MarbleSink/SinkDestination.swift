@@ -8,8 +8,6 @@ package protocol SinkDestination: Sendable {
     var kind: String { get }
     /// Whether `SinkRows.previous` is required.
     var needsPrevious: Bool { get }
-    /// Whether it keeps the rows that leave the table.
-    var appends: Bool { get }
 
     /// Awaits or aborts the transaction of an earlier writer, and reads the checkpoint.
     func connect(progress: SourceProgress) async throws -> any SinkWriter
@@ -22,6 +20,8 @@ package protocol SinkDestination: Sendable {
 package protocol SinkWriter: AnyObject {
     /// What the destination had stored when the writer connected.
     var checkpoint: SinkCheckpoint? { get }
+    /// Whether the destination keeps the rows that leave the table. It requires `prepare`.
+    var appends: Bool { get }
 
     /// Nil if the destination doesn't exist yet, or doesn't reveal its identity.
     func destinationID() async throws -> ExternalID?

@@ -36,8 +36,6 @@ struct HoldCalls {
 
     let name: String
     let cluster: IngestTarget
-    /// See `SinkDestination.appends`.
-    let appends: Bool
 
     /// Nil if there is none.
     func current() async throws -> SinkHold? {
@@ -57,7 +55,7 @@ struct HoldCalls {
     }
 
     /// Tells the cluster whether expiry must wait for the sink's view.
-    func declareKind(of hold: SinkHold) async throws {
+    func declareKind(of hold: SinkHold, appends: Bool) async throws {
         guard hold.appends != appends else { return }
         do { _ = try await call(Request(name: name, id: hold.id, appends: appends)) } catch let
             error as FlightError

@@ -284,6 +284,7 @@ tests:
       - {series: 'source_state{job="marble", instance="cut:1", source="removed", state="silent"}', values: "1x40"}
       - {series: 'source_problems{job="marble", instance="a:1", source="partial", kind="stopped_table"}', values: "2x40"}
       - {series: 'source_problems{job="marble", instance="a:1", source="slow", kind="waiting"}', values: "1x40"}
+      - {series: 'source_problems{job="marble", instance="a:1", source="loop", kind="conflict"}', values: "1x40"}
       - {series: 'source_problems{job="marble", instance="a:1", source="dirty", kind="rejecting"}', values: "1x10 0x30"}
       - {series: 'source_problems{job="marble", instance="a:1", source="fine", kind="waiting"}', values: "0x3 1x3 0x30"}
       - {series: 'source_problems{job="marble", instance="cut:1", source="fine", kind="stopped_table"}', values: "1x40"}
@@ -298,6 +299,7 @@ tests:
           - {labels: '{source="killed", alertname="MarbleSourceFailing"}', value: 1}
           - {labels: '{source="slow", alertname="MarbleSourceLagging"}', value: 1}
           - {labels: '{source="slow", alertname="MarbleSourceWaiting"}', value: 1}
+          - {labels: '{source="loop", alertname="MarbleSourceInexact"}', value: 1}
           - {labels: '{source="partial", alertname="MarbleSourceTableStopped"}', value: 1}
           - {labels: '{source="partial", alertname="MarbleSourceLagging"}', value: 1}
           - {labels: '{source="dirty", alertname="MarbleSourceRejectingMost"}', value: 1}

@@ -281,6 +281,15 @@ groups:
         annotations:
           summary: "The source {{ $labels.source }} rejects over 90% of its messages"
           description: "Run marble doctor to see the reason. After a repair, load the messages with --replay."
+      - alert: MarbleSourceInexact
+        expr: |
+          max by (job, source) (
+            source_problems{kind=~"conflict|inexact_sinks"} and on (job, instance) raft_has_leader{group="1"} == 1
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Rows of the source {{ $labels.source }} may be repeated or missing"
+          description: "Run marble doctor to see the table and the cause."
       - alert: MarbleSourceRejecting
         expr: max by (job, source) (increase(source_rejected_rows_total[15m])) > 0
         labels: {severity: warning}

@@ -13,7 +13,6 @@ package final class KafkaDestination: SinkDestination {
     }
 
     package var kind: String { "kafka" }
-    package var appends: Bool { options.envelope == .append }
     package var needsPrevious: Bool { options.envelope == .debezium || options.envelope == .append }
 
     package func connect(progress: SourceProgress) async throws -> any SinkWriter {

@@ -35,6 +35,7 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     }
 
     var checkpoint: SinkCheckpoint? { record?.checkpoint }
+    var appends: Bool { encoder.form.envelope == .append }
 
     private var partitionCount: Int { producer.reports.marks.ends.count }
 

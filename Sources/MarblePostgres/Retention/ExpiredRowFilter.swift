@@ -6,6 +6,8 @@ internal import MarbleArrow
 struct ExpiredRowFilter {
     let target: TargetTable
     let cutoff: RetentionCutoff
+    /// It differs from `cutoff` if that belongs to an earlier, shorter retention.
+    let currentCutoff: RetentionCutoff?
     private(set) var omittedCount: Int = 0
     /// Whether the stream has shown all inserts since the table was last followed.
     private var knowsInserts: Bool
@@ -31,10 +33,12 @@ struct ExpiredRowFilter {
     /// - Parameter start: where the stream begins; nil if there is none.
     init(
         _ target: TargetTable, of table: PublishedTable, cutoff: RetentionCutoff,
+        currentCutoff: RetentionCutoff?,
         after stop: TableRecord.Interruption, streamingFrom start: LSN?
     ) {
         self.target = target.reading(TableShape(table))
         self.cutoff = cutoff
+        self.currentCutoff = currentCutoff
         oid = stop.oid
         interruption = RetentionCutoff(
             of: target, column: cutoff.column, microseconds: stop.microseconds)
@@ -156,7 +160,7 @@ struct ExpiredRowFilter {
         let new = Self.hashes(of: rows, by: storedColumns)
         let old = Self.hashes(of: origins, by: storedColumns)
         let keptHashes = Self.hashes(of: rows, by: kept.last?.columns ?? [])
-        let isDue = cutoff.selection(of: rows)
+        let isDue = currentCutoff?.selection(of: rows) ?? isUpdate.map { _ in false }
         let wasDue = cutoff.selection(of: origins)
         for row in new.indices {
             if isUpdate[row], !introduced.contains(old[row]) {

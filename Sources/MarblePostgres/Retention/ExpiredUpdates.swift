@@ -12,7 +12,8 @@ final class ExpiredUpdates {
     /// are unknown, as after its copy.
     private var uncommitted: [TableName: Set<Int>] = [:]
 
-    private static let lookupCountMax: Int = 2048
+    /// A join with more values may scan the whole table.
+    private static let lookupCountMax: Int = 1024
     /// A row that is due within this time may expire between its lookup and the commit.
     private static let marginMicroseconds: Int64 = 5_000_000
 
@@ -25,7 +26,12 @@ final class ExpiredUpdates {
         let name = target.name
         let earlier = uncommitted.removeValue(forKey: name)
         var written = commit.writtenTables.contains(name.stored) ? consume earlier : []
-        try await refreshDefinitions()
+        // Inserts and deletes of a table without retention must not wait for the list of tables.
+        if net.written.contains(where: { $0.origin != nil })
+            || ledger.records.contains(where: { $0.retention != nil && $0.name == name })
+        {
+            try await refreshDefinitions()
+        }
         guard let cutoff = possibleCutoff(of: target), let time = target.position(of: cutoff.column)
         else { return net }
         // Without a key, the time identifies a row well enough, because rows with one time expire together.
@@ -65,7 +71,7 @@ final class ExpiredUpdates {
     /// Selects the rows that may expire soon. Nil if the target has no sink, or if none of its rows can have expired.
     private func possibleCutoff(of target: TargetTable) -> RetentionCutoff? {
         let usage = definitions.usage(of: target.name.stored)
-        guard !usage.holds.isEmpty else { return nil }
+        guard usage.isArchived else { return nil }
         let history = ledger.records.first { $0.name == target.name }?.retention
         return RetentionCutoff(
             of: target,

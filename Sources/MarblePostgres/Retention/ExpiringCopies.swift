@@ -20,7 +20,7 @@ final class ExpiringCopies {
         return interrupted.filter {
             let usage = definitions.usage(of: $0.name.stored)
             return (usage.expiryCutoffMicroseconds != nil || $0.retention?.horizon != nil)
-                && !usage.holds.isEmpty
+                && usage.isArchived
         }
     }
 
@@ -38,7 +38,10 @@ final class ExpiringCopies {
                 let cutoff = chooseCutoff(of: target, usage, horizon: record.retention?.horizon)
             else { continue }
             var filter = ExpiredRowFilter(
-                target, of: table, cutoff: cutoff, after: stop, streamingFrom: ledger.checkpoint.lsn
+                target, of: table, cutoff: cutoff,
+                currentCutoff: RetentionCutoff(
+                    of: target, microseconds: usage.expiryCutoffMicroseconds), after: stop,
+                streamingFrom: ledger.checkpoint.lsn
             )
             let columns = filter.storedColumns.map(\.identifier).joined(separator: ", ")
             try await cluster.scan(
@@ -69,9 +72,6 @@ final class ExpiringCopies {
             restored.append(target.name)
             return current
         }
-        ledger.progress.notice(
-            "copies of table \(target.name.sql) omit the rows that expired under its earlier retention; --recopy restores them, but appending sinks then repeat them"
-        )
         return earlier
     }
 
@@ -132,6 +132,9 @@ final class ExpiringCopies {
     func noteCaveats() {
         for name in restored { ledger.note(.restored, of: name) }
         for filter in filters.values {
+            if filter.omittedCount > 0, filter.cutoff != filter.currentCutoff {
+                ledger.note(.withheld, of: filter.target.name)
+            }
             if filter.hasExpiredUpdates { ledger.note(.updated, of: filter.target.name) }
             if filter.omittedCount > 0, !filter.isExact {
                 ledger.note(.omitted, of: filter.target.name)

@@ -1,7 +1,7 @@
 internal import MarbleArrow
 
 /// Selects the rows of a target whose retention column is before a time, by the rules of expiry.
-struct RetentionCutoff {
+struct RetentionCutoff: Equatable {
     let column: String
     private let type: ValueType
     /// In the column's unit: days or microseconds.

@@ -23,7 +23,7 @@ struct RetentionSurvey {
             guard history.period != period else { continue }
             try await history.change(
                 to: period, atMicroseconds: ledger.cluster.integer("SELECT epoch_us(now())"))
-            if table.usage?.holds.isEmpty != false { history.horizon = nil }
+            if table.usage?.isArchived != true { history.horizon = nil }
             records[place].retention = history
         }
         try await ledger.store(records)

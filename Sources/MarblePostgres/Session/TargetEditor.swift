@@ -199,7 +199,7 @@ final class TargetEditor {
     private func failure(
         _ difference: TargetChange.Difference, of entry: TablePlan.Entry, refusal: FlightError?
     ) -> IngestError {
-        let hasSinks = !definitions.usage(of: entry.name.stored).holds.isEmpty
+        let hasSinks = definitions.usage(of: entry.name.stored).isArchived
         let caution =
             hasSinks
             ? "Its appending sinks may receive all rows again, so stop them, and later give them new destinations with --recopy. "

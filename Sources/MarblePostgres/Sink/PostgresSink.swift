@@ -6,7 +6,6 @@ internal import Synchronization
 /// Keeps a table in PostgreSQL equal to one in MarbleDB.
 package final class PostgresSink: SinkDestination {
     package let kind: String = "postgres"
-    package let appends: Bool = false
     package let needsPrevious: Bool = false
     private let name: String
     private let address: PostgresAddress

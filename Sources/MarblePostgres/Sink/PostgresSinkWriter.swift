@@ -30,6 +30,8 @@ final class PostgresSinkWriter: SinkWriter {
         (self.ledger, self.address, checkpoint) = (ledger, address, record?.checkpoint)
     }
 
+    var appends: Bool { false }
+
     func destinationID() async throws -> ExternalID? {
         struct Row: Decodable {
             var identity: String

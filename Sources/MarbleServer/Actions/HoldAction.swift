@@ -41,12 +41,13 @@ struct HoldAction: Sendable {
         }
     }
 
-    /// Only the sink of a view needs a declaration.
+    /// Only the sink of a view, or of a table with retention, needs a declaration.
     private func isRedundant(_ step: HoldCommand.Step, for name: String) -> Bool {
         let catalog = engine.node.database.catalog
         guard case .declare(let id, _) = step, let hold = catalog.hold(named: name), hold.id == id
         else { return false }
-        return catalog.views.owner(of: hold.table) == nil
+        return catalog.views.owner(of: hold.table) == nil && hold.appends == nil
+            && !catalog.hasRetention(table: hold.table)
     }
 
     /// Throws while the leader may be of a release that doesn't know the action.

@@ -60,6 +60,7 @@ struct TableActions: Sendable {
             writer.member("view_columns", strings: usage.viewColumns.sorted())
             writer.member("reader_names", strings: usage.readerNames.sorted())
             writer.member("holds", strings: usage.holds.sorted())
+            writer.member("archived", usage.isArchived)
             if let period = usage.retentionMicroseconds { writer.member("retention_us", period) }
             if let cutoff = usage.expiryCutoff {
                 writer.member("expiry_cutoff_us", cutoff.microseconds)

@@ -463,8 +463,9 @@ def test_memory_does_not_grow_with_the_table(cluster, db, lake, table):
 def test_a_rewrite_appends_rows_again_only_on_request(deliver, lake, table, case):
     definitions, statements, stops = CASES[case]
     deliver(*definitions, ignores_deletes=True)
-    with pytest.raises(SinkError, match="--append-rewrites") if stops else nullcontext():
-        deliver(*statements, ignores_deletes=True)
+    for pending in statements, []:
+        with pytest.raises(SinkError, match="--append-rewrites") if stops else nullcontext():
+            deliver(*pending, ignores_deletes=True)
     assert values(lake, table, "id") == [(1,), (2,)]
     deliver(ignores_deletes=True, appends_rewrites=True)
     assert len(lake.rows(table)) == (4 if stops else 2)

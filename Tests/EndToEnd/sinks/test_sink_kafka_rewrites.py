@@ -42,3 +42,13 @@ def test_an_ordinary_full_refresh_is_no_rewrite(out):
     deliver(out)
     out.sql("delete from $t_in where id = 1", "insert into $t_in values (3, 7)", REFRESH)
     assert deliver(out) == [1, 2, 3]
+
+
+@pytest.mark.slow
+def test_a_delivery_before_the_full_refresh_hides_no_rewrite(out):
+    out.sql(*BASE, view(refresh="full"))
+    deliver(out)
+    out.sql("truncate $t_in", "insert into $t_in values (1, 500), (2, 600)")
+    deliver(out)
+    out.sql(REFRESH)
+    assert deliver(out, code=1) == [1, 2]

@@ -190,3 +190,15 @@ def test_a_rollup_counts_an_updated_expired_row_once(pipeline):
     pipeline.catch_up()
     pipeline.sql(f"refresh materialized view {rollup}")
     assert pipeline.rows("m", "n") == [(1,)]
+
+
+@slow
+def test_only_a_sink_that_appends_makes_a_table_archived(pipeline, kafka):
+    pipeline.sql(f"create schema {pipeline.schema}")
+    for table, key in {"keyed": "primary key", "bag": ""}.items():
+        name = f"{pipeline.schema}.{table}"
+        pipeline.sql(f"create table {name} (day date {key}) with (retention = '1 day', retention_column = 'day')")
+        with Sink(pipeline.cluster, table, "kafka", kafka.brokers, "--topic", kafka.create_topic(), "--table", name, "--once") as sink:
+            sink.wait_exit(0)
+        (found,) = (each for each in act(pipeline.node, "tables", {"usage": True})["tables"] if each["name"] == name)
+        assert found["usage"]["archived"] == (not key)

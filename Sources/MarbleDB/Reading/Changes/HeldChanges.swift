@@ -12,6 +12,8 @@ package struct HeldChanges: Sendable {
     let primaryKey: [String]
     /// Whether the table was rebuilt, replaced or altered between the sink's position and the start of the subscription.
     let isRedefined: Bool
+    /// The last entry up to the sink's position that is known to have changed the table, or else the one that created the hold.
+    let priorChangeIndex: RaftIndex
     private let name: String
     private let holdID: String
     /// The entry as of which the subscription has its columns.
@@ -40,6 +42,9 @@ package struct HeldChanges: Sendable {
         let first = min((index ?? applied) + 1, applied)
         let isOutdated = journal.segments.contains { $0.begin > first && $0.changesColumns }
         isRedefined = isOutdated || table.writeID > index ?? applied
+        let changes = journal.spans.map(\.lastIndex) + [journal.expiredIndex, table.id]
+        let position = index ?? applied
+        priorChangeIndex = changes.filter { $0 > 0 && $0 <= position }.max() ?? hold.begin
         let segment = catalog.byID[journal.segment(after: first).segment.tableID]
         let columns =
             (isOutdated ? segment : nil).map { JournalColumns(ofSegment: $0.schema) }

@@ -44,9 +44,7 @@ package struct SinkChanges {
         schema = ArrowSchema(subscription.schema.fields, metadata: metadata)
         storage = database.drafting
         catalog = database.catalog
-        detector = RewriteDetector(
-            after: min(
-                subscription.startIndex, catalog.current.byName[subscription.table]?.id ?? .max))
+        detector = RewriteDetector(after: held.priorChangeIndex)
         netting = ChangeNetting(
             of: columns.fields, key: try key.map { try HeldChanges.positions(of: $0, in: columns) },
             includesPrevious: subscription.selection.options.includesPrevious, storage: storage)

@@ -6,6 +6,8 @@ package struct TableUsage: Sendable {
     package var readerNames: Set<String> = []
     /// The IDs of the holds on the table, and on its views at any depth.
     package var holds: Set<String> = []
+    /// Whether the sink of one of those holds appends, or hasn't declared that it doesn't.
+    package var isArchived: Bool = false
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoff: CommitTime?
     /// The retention period; nil without retention.
@@ -13,6 +15,11 @@ package struct TableUsage: Sendable {
 }
 
 extension SharedCatalog {
+    /// False if the table doesn't exist.
+    package func hasRetention(table name: String) -> Bool {
+        current.byName[name]?.options.retention != nil
+    }
+
     /// By the names of the tables. Those that nothing uses are omitted.
     package func usages(at now: CommitTime) -> [String: TableUsage] {
         let catalog = current
@@ -25,6 +32,7 @@ extension SharedCatalog {
             let upstream = catalog.views.owner(of: hold.table).map(catalog.views.dependencies)
             for table in [hold.table] + (upstream ?? []) {
                 usages[table, default: TableUsage()].holds.insert(hold.id)
+                if hold.appends != false { usages[table]?.isArchived = true }
             }
             usages[hold.table]?.readerNames.insert(hold.originalTable)
         }
