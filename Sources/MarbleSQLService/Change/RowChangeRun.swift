@@ -189,6 +189,15 @@ struct RowChangeRun {
         -> ArrowRecordBatch?
     {
         guard rows.rowCount > 0 else { return rows }
+        if !table.schema.hasDistinctSQLNames,
+            let renamed = rows.schema.fields.first(where: { table.schema.index(of: $0.name) == nil }
+            )
+        {
+            throw FlightError(
+                .failedPrecondition,
+                "this statement can't write to table \"\(table.name)\", because a column's name is empty or differs from another's only in case; SQL lists that column as \"\(renamed.name)\", so rename it by that name",
+                reason: .schemaMismatch)
+        }
         guard let assigned = write.assigned, !table.inexactColumns.isEmpty else {
             return try table.storedForm(of: rows)
         }

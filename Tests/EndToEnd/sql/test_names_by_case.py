@@ -50,7 +50,7 @@ update {t} set "second" = "second" + 1 where id = 1
 update {t} set "first" = 7 where id = 1
 update {t} set n = 7
 update {t} set "first" = "first" + 1
-update {t} set n = i from (select 1 as i) where id = i returning *
+update {t} set n = i from (select 1 as i) where id = i
 update {t} set id = id + 10
 delete from {t} where id = 1 returning *
 insert into {t} (id, "second") values (3, 7)
@@ -182,6 +182,8 @@ def test_with_any_key_a_statement_is_right_or_refused(cluster, table, key):
 def test_the_refusal_advises_a_rename_that_works(cluster, table):
     node = cluster.nodes[0]
     write(node, table, pa.table({"t": [1], "T": [2]}))
+    with pytest.raises(REFUSED, match='only in case.*"T_1"'):
+        sql(node, f"insert into {table} select 3, 4")
     with pytest.raises(REFUSED, match="T_1"):
         sql(node, f'alter table {table} drop column "T"')
     sql(node, f'alter table {table} rename column "T_1" to other')
