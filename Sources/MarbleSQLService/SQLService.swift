@@ -163,7 +163,11 @@ package struct SQLService: Sendable {
             return try await commit(temporaryDefinition.alteredTables, of: transaction)
         }
         do { _ = try await commit(transaction) } catch {
-            resources.transactions.abort(transaction)
+            if host.status(of: error).reason != .outcomeUnknown {
+                resources.transactions.abortBeforeDefinition(transaction)
+            } else {
+                resources.transactions.abort(transaction)
+            }
             throw error
         }
     }

@@ -14,13 +14,14 @@ struct EffectMarking: Sendable {
         guard let transaction, transaction.marker == .missing,
             host.database.membersHave(.sessionTargets)
         else { return }
-        let settled = transactions.takeSettled()
+        let settled = transactions.settled
         while !isMarked(transaction.name) {
             var commit = Commit(reads: ReadSet(index: 0))
             commit.positions = EffectMarker.changes(
                 adding: transaction.name, removing: settled, in: host.database.catalog.positions)
             do {
                 _ = try await host.commit(commit)
+                transactions.forgetSettled(settled)
                 break
             } catch let error as FlightError where error.reason == .positionMismatch {
                 // Another transaction has removed the same old markers.
@@ -41,7 +42,7 @@ struct EffectMarking: Sendable {
 
     /// Throws if a transaction that this node doesn't know may have had an effect, on another node or before a restart.
     func checkUnmarked(_ name: String) async throws {
-        guard !transactions.isOpen(name), !transactions.isSettled(name) else { return }
+        guard !transactions.isOpen(name), !transactions.settled.contains(name) else { return }
         if !isMarked(name) { try await host.linearize() }
         guard isMarked(name) else { return }
         throw FlightError(

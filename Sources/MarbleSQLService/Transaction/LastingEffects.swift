@@ -19,10 +19,10 @@ struct LastingEffects: Sendable {
         if transaction.marker == .committed { settled.append(transaction.name) }
     }
 
-    mutating func takeSettled() -> [String] { exchange(&settled, with: []) }
+    mutating func forgetSettled(_ names: Set<String>) { settled.removeAll(where: names.contains) }
 
     mutating func noteAbort(of transaction: SQLTransaction) {
-        guard let effect = transaction.lastingEffect else { return settle(transaction) }
+        guard let effect = transaction.lastingEffect else { return }
         if aborted.count == Self.countMax { aborted.removeFirst() }
         aborted.append((transaction.name, effect))
     }

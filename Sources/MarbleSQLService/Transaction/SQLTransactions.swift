@@ -202,6 +202,12 @@ package final class SQLTransactions: Sendable {
         transaction.close()
     }
 
+    /// The same after its implicit commit has failed. Unlike after any other abort, its DDL can't still take effect.
+    func abortBeforeDefinition(_ transaction: SQLTransaction) {
+        abort(transaction)
+        if transaction.lastingEffect == nil { effects.withLockedValue { $0.settle(transaction) } }
+    }
+
     /// The `SQLTransaction.lastingEffect` of a transaction that is open, or was aborted.
     func lastingEffect(of name: String) -> String? {
         entries.withLockedValue { $0[name]?.transaction }?.lastingEffect
@@ -209,9 +215,11 @@ package final class SQLTransactions: Sendable {
     }
 
     /// See `LastingEffects.settled`.
-    func isSettled(_ name: String) -> Bool { effects.withLockedValue { $0.settled.contains(name) } }
+    var settled: [String] { effects.withLockedValue { $0.settled } }
 
-    func takeSettled() -> [String] { effects.withLockedValue { $0.takeSettled() } }
+    func forgetSettled(_ names: [String]) {
+        effects.withLockedValue { $0.forgetSettled(Set(names)) }
+    }
 
     /// Removes a transaction, and returns it; nil if it isn't open.
     @discardableResult

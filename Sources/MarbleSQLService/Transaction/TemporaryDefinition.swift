@@ -30,16 +30,25 @@ struct TemporaryDefinition: Sendable {
             target = (name, creation.ifExists == .keep ? .createIfMissing : .create)
         case .drop:
             removedTable = table
-            target = (name, .drop)
+            target = (name, Self.hidesPermanent(name, sql) ? .uncover : .drop)
         case .object(.createView(_, let ifExists)):
             target = (name, ifExists == .keep ? .createIfMissing : .create)
-        case .object(.dropView): target = (name, .drop)
+        case .object(.dropView): target = (name, Self.hidesPermanent(name, sql) ? .uncover : .drop)
         case .object(.sequence(let sequence)):
             // CASCADE removes the defaults that use the sequence.
             guard case .drop(isCascading: true) = sequence.action else { break }
             alteredTables = catalog.temporaryNames.filter { $0.session == session }.map(\.stored)
         case .object, .type: break
         default: alteredTables = table.map { [$0] } ?? []
+        }
+    }
+
+    /// Whether the session's search path has a permanent table or view with the name of a temporary one.
+    private static func hidesPermanent(_ stored: String, _ sql: SQLService) -> Bool {
+        guard let name = QualifiedName(temporary: stored)?.name else { return false }
+        let resolver = sql.resolver
+        return ([name] + resolver.path.schemas.map { "\($0).\(name)" }).contains {
+            resolver.columns(of: $0) != nil
         }
     }
 

@@ -7,6 +7,8 @@ struct TemporaryInputs: Sendable {
     /// What a statement does to the object with its name.
     enum Step: Sendable {
         case create, createIfMissing, drop
+        /// A drop after which the name stands for a permanent object.
+        case uncover
     }
 
     /// The names that were read before the transaction had determined their contents.
@@ -15,9 +17,11 @@ struct TemporaryInputs: Sendable {
     private var determined: Set<[UInt8]> = []
     /// The names that `IF NOT EXISTS` has found.
     private var kept: Set<[UInt8]> = []
+    private var created: Set<[UInt8]> = []
     private var overwritten: Set<[UInt8]> = []
+    private var hasUncovered: Bool = false
 
-    var areOverwritten: Bool { !overwritten.isEmpty }
+    var areOverwritten: Bool { hasUncovered || !overwritten.isEmpty }
 
     mutating func noteReads(of names: [String]) {
         inputs.formUnion(names.map(Self.key).filter { !determined.contains($0) })
@@ -30,9 +34,14 @@ struct TemporaryInputs: Sendable {
             if step == .createIfMissing { kept.insert(key) }
             return
         }
-        if !inputs.contains(key) {
+        let isCreation = step == .create || step == .createIfMissing
+        if isCreation { created.insert(key) }
+        if step == .uncover, !created.contains(key) {
+            // A retry would drop the permanent object.
+            hasUncovered = true
+        } else if !inputs.contains(key) {
             if step != .createIfMissing { determined.insert(key) }
-        } else if step == .drop, !kept.contains(key) {
+        } else if !isCreation, !kept.contains(key) {
             // A retry either creates the object as the first attempt did, or fails because it is missing.
             overwritten.remove(key)
         } else {

@@ -170,6 +170,15 @@ def test_a_lack_of_resources_is_not_retryable_after_a_commit(table, postgres):
         assert state_of(postgres, prefix + excess) == state
 
 
+def test_a_retry_does_not_drop_the_table_that_a_temporary_one_hid(node, table, postgres):
+    create = "create temp table {t}_items (n int)"
+    for start, state in ([create, "begin"], "55000"), (["begin", create], "40001"):
+        for statement in *start, UPDATE, "drop table {t}_items":
+            postgres.execute(statement.format(t=table))
+        disturb(node, table, "write")
+        assert state_of(postgres, "commit") == state
+
+
 SWAP = ["create or replace temp table a as select n + 1 as n from b", "create or replace temp table b as from a"]
 TEMPORARY_STEPS = [
     "create or replace temp table {x} as select n + 1 as n from {y}",
