@@ -47,7 +47,7 @@ struct TableSwap {
         let remedy =
             isPublished
             ? "Define those views again with CREATE OR REPLACE MATERIALIZED VIEW, and remove and recreate those sinks, with the table that they should read"
-            : "Add the new table to the publication, or define those views and sinks again on \(record.name.sql)"
+            : "Add the new table to the publication (a partitioned one requires publish_via_partition_root = true), or define those views and sinks again on \(record.name.sql)"
         return .init(
             .stoppedTable, table: formerName.stored,
             "another upstream table has taken the name of \(formerName.sql), but views or sinks still read the earlier table, which is now \(record.name.sql). \(remedy)"

@@ -34,6 +34,7 @@ final class ExpiredUpdates {
         }
         guard let cutoff = possibleCutoff(of: target), let time = target.position(of: cutoff.column)
         else { return net }
+        if net.isTruncated { ledger.note(.truncated, of: name) }
         // Without a key, the time identifies a row well enough, because rows with one time expire together.
         let columns = target.key.isEmpty ? [time] : target.key
         let origins = net.written.map { $0.origin.map { target.key.isEmpty ? [$0[time]] : $0 } }

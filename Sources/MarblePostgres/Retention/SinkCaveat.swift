@@ -2,7 +2,7 @@ internal import MarbleIngest
 
 /// An event after which an appending sink of a target may lack or repeat rows. The table's record stores its last occurrence.
 enum SinkCaveat: String, CaseIterable {
-    case omitted, updated, withheld, restored
+    case omitted, updated, withheld, restored, truncated
 
     /// Nothing repairs the destination, so the report ends with time.
     private static let reportSeconds: Int64 = 86_400
@@ -22,6 +22,8 @@ enum SinkCaveat: String, CaseIterable {
             "rows that had expired, or were about to, were updated in PostgreSQL. Appending sinks lack such an update if the row stayed expired, and have both versions if it returned"
         case .withheld:
             "a copy has omitted rows beyond an earlier retention, so that appending sinks don't repeat them. To restore them to the table anyway, run the source once with --recopy"
+        case .truncated:
+            "the table was truncated in PostgreSQL, so appending sinks receive any expired rows twice that are loaded there again"
         case .restored:
             "a copy has restored any rows that had expired under an earlier retention, so appending sinks may have received them twice"
         }

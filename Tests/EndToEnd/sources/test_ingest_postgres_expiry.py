@@ -202,3 +202,12 @@ def test_only_a_sink_that_appends_makes_a_table_archived(pipeline, kafka):
             sink.wait_exit(0)
         (found,) = (each for each in act(pipeline.node, "tables", {"usage": True})["tables"] if each["name"] == name)
         assert found["usage"]["archived"] == (not key)
+
+
+@slow
+def test_a_reload_of_expired_rows_is_reported(pipeline, kafka):
+    archive = Archive(pipeline, kafka, "primary key", "date", False, "1 minute")
+    archive.insert(-5)
+    archive.expire()
+    pipeline.upstream("truncate t; insert into t values (1, current_date - 5)")
+    pipeline.problem("was truncated", kind="inexact_sinks")
