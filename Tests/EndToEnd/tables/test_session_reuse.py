@@ -83,6 +83,9 @@ def test_the_refusal_ends_its_stream(cluster, table, definition):
         sql(node, f"create table {table}_other {definition}")
     assert put(node, table, table, 0)
     assert not put(node, f"{table}_other", table, 0, 1, 2)
+    if not definition:
+        # This fails if the refused stream has created the table.
+        sql(node, f"create table {table}_other (n bigint)")
     assert numbers(node, f"{table}_other") == []
 
 

@@ -139,7 +139,8 @@ package final class CommandBuilder: Sendable {
         try TableWriter(
             table: table.outline(writtenAs: table.writeID), schema: schema,
             configuration: configuration, features: features, input: input, continued: continued,
-            isRefused: isRefused, isApplied: sequencer.hasApplied, reuse: sequencer.reuse,
+            isRefused: isRefused, isApplied: sequencer.hasApplied,
+            reuse: sequencer.reuse(session:sequence:tableID:),
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
@@ -207,6 +208,9 @@ package final class CommandBuilder: Sendable {
             table: Table(id: 0, definition: definition, store: storeConfiguration), schema: schema,
             configuration: configuration, preparation: preparation, features: features,
             isRefused: isRefused,
+            reuse: { [sequencer] session, sequence, _ in
+                sequencer.reuse(session: session, sequence: sequence, table: name)
+            },
             tableIDs: tableIDs)
     }
 

@@ -79,6 +79,23 @@ final class WriteSequencer: Sendable {
             reason: .sequenceTooOld)
     }
 
+    /// The same before a table is created or altered for the write.
+    func reuse(session: String, sequence: UInt64, table name: String) -> DatabaseError? {
+        let id = catalog.withLock { $0.byName[name]?.writeID }
+        if let refusal = reuse(session: session, sequence: sequence, tableID: id ?? 0) {
+            return refusal
+        }
+        let isUsed = sessions.withLock {
+            $0.target(session: session, sequence: sequence) != nil
+                && $0.hasRoom(forImport: session) == nil
+        }
+        guard id == nil, isUsed else { return nil }
+        return DatabaseError(
+            .failedPrecondition,
+            "table \"\(name)\" was not created, because sequence \(sequence) of the batch's session was used for another table, or one that has since been renamed or dropped; use a new session name or sequence number"
+        )
+    }
+
     private func mayRepeat(session: String, sequence: UInt64) -> Bool {
         sessions.withLock { $0.mayRepeat(session: session, sequence: sequence) }
     }
