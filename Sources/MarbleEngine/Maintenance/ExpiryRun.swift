@@ -17,6 +17,7 @@ struct ExpiryRun: Sendable {
     private let plan: PlannedExpiry
     private let pipeline: CommitPipeline
     private let refreshes: ViewService
+    private let rests: WritePause.Rests
     private let views: [ArchivedView]
     /// By the IDs of `views`.
     private let exposures: [String: ExpiryExposure]
@@ -27,7 +28,11 @@ struct ExpiryRun: Sendable {
 
     private var node: NodeContext { pipeline.node }
 
-    init(plan: PlannedExpiry, pipeline: CommitPipeline, refreshes: ViewService) {
+    init(
+        plan: PlannedExpiry, pipeline: CommitPipeline, refreshes: ViewService,
+        rests: WritePause.Rests
+    ) {
+        self.rests = rests
         self.plan = plan
         self.pipeline = pipeline
         self.refreshes = refreshes
@@ -48,7 +53,9 @@ struct ExpiryRun: Sendable {
         // The healthy views are spared a refresh until the failed ones have been repaired.
         var failed = await refresh(awaited.filter(hasFailed), within: \.waitMax)
         if failed.isEmpty { failed = await refresh(awaited, within: \.waitMax) }
-        guard failed.isEmpty else { return Outcome(awaited: failed) }
+        guard failed.isEmpty else {
+            return Outcome(awaited: try await commitOnFullDisk(failed: failed, lagging: lagging))
+        }
 
         failed = await refresh(views.filter(\.yields), within: \.waitMax)
         for own in failed {
@@ -64,6 +71,29 @@ struct ExpiryRun: Sendable {
         let obstacles = slow.filter { behind.contains($0) && !$0.yields || insistsOnIsolation($0) }
         guard obstacles.isEmpty else { return Outcome(awaited: obstacles) }
         return try await commitInPause(receivesDueRows: !behind.isEmpty, slow: slow, failed: failed)
+    }
+
+    /// A full disk refuses refreshes until an expiry frees space, so it suffices then that the views have seen the due rows.
+    ///
+    /// - Returns: the views for which the expiry has to wait.
+    private func commitOnFullDisk(failed: [ArchivedView], lagging: [ArchivedView]) async throws
+        -> [ArchivedView]
+    {
+        let combining = lagging.filter { exposure(of: $0).combinesRows }
+        guard combining.allSatisfy(\.yields), let first = failed.first else { return failed }
+        let lacking = try await checkedIndexes().filter { $0.index == nil }.map(\.view)
+        guard lacking.allSatisfy(\.yields) else { return failed }
+        do {
+            try await refreshes.refresh(first.view)
+            return failed
+        } catch { guard EngineError(answering: error).reason == .diskFull else { return failed } }
+
+        try await stopSinks(of: views.filter((combining + lacking).contains))
+        let isolation = ExpiryIsolation(
+            table: plan.tableName, pipeline: pipeline, term: try await pipeline.establishedTerm())
+        try await isolation.record(
+            .netted, in: views.filter { exposure(of: $0).twins != .never }.flatMap(\.holds))
+        return try await commit()
     }
 
     /// Pauses writes while the views catch up, the expiry commits, and those that can have twins receive it.
@@ -83,7 +113,7 @@ struct ExpiryRun: Sendable {
                 plan.reads(of: exposure(of: own).twins, in: own.view, after: reads.index))
             limit = max(limit, own.pauseMax)
         }
-        let pause = try await WritePause(reads, for: limit * 2, in: pipeline)
+        let pause = try await WritePause(reads, for: limit * 2, rests: rests, in: pipeline)
         defer { pause.end() }
         let late = await slow + refresh(views.filter { !slow.contains($0) }, within: \.pauseMax)
         var behind = late.filter(insistsOnIsolation)

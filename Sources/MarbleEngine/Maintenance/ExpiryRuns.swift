@@ -14,6 +14,7 @@ final class ExpiryRuns: Sendable {
 
     private let pipeline: CommitPipeline
     private let refreshes: ViewService
+    private let rests: WritePause.Rests = WritePause.Rests()
     private let state: Mutex<State> = Mutex(State())
 
     /// An unfinished run is repeated after a pause that doesn't depend on the retention period.
@@ -36,7 +37,7 @@ final class ExpiryRuns: Sendable {
             let started = runtime.now
             let outcome = await run(plan)
             let isDone = outcome?.awaited.isEmpty == true
-            // Futile refreshes, and pauses of writes, take at most a fifth of the time.
+            // Futile refreshes take at most a fifth of the time. Views catch up best after the rest that follows a pause.
             let rest =
                 isDone
                 ? (outcome?.pauseDuration ?? .zero) * 4
@@ -76,13 +77,15 @@ final class ExpiryRuns: Sendable {
     private func run(_ plan: PlannedExpiry) async -> ExpiryRun.Outcome? {
         let (logger, table) = (pipeline.node.logger, plan.tableName)
         do {
-            let outcome = try await ExpiryRun(plan: plan, pipeline: pipeline, refreshes: refreshes)
-                .perform()
+            let outcome = try await ExpiryRun(
+                plan: plan, pipeline: pipeline, refreshes: refreshes, rests: rests
+            )
+            .perform()
             let views = outcome.awaited.map(\.view.name)
             defer { refreshes.noteExpiryWait(of: table, for: views) }
             if !views.isEmpty, refreshes.expiryWait(of: table) == nil {
                 logger.warning(
-                    "expiry waits for materialized views whose sinks would miss rows; repair or speed up the views, or remove their sinks",
+                    "expiry waits for materialized views whose sinks would miss rows; repair or speed up the views, free disk space if it is full, or remove their sinks",
                     metadata: [
                         "table": "\(table)", "views": "\(views.sorted().joined(separator: ", "))",
                     ])

@@ -303,7 +303,8 @@ extension MetricCatalog {
         gauge(
             "sink_problems", by: "sink", "kind",
             meaning: "1 if a sink has a problem of this kind, otherwise 0.",
-            details: "The kinds are `lost`, `interrupted`, `behind`, `near_limit` and `failed_view`"
+            details:
+                "The kinds are `lost`, `interrupted`, `behind`, `near_limit`, `failed_view` and `netted_expiry`"
         ),
         gauge(
             "sink_lag_seconds", by: "sink",

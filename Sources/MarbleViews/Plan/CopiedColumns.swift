@@ -28,7 +28,10 @@ package enum CopiedColumns {
                 }
             case .union: for input in own.inputs { found?.formIntersection(copies[input] ?? []) }
             case .join: if inputs.count > 1 { found = [] }
-            case .aggregate, .window: found?.removeAll()
+            case .aggregate: found?.removeAll()
+            case .window(let window):
+                // A window without functions only stores its input in order.
+                if !window.definitions.isEmpty || window.limit != nil { found?.removeAll() }
             }
             copies.append(found?.intersection(own.columns))
         }

@@ -91,7 +91,10 @@ struct ClusterExamination: Sendable {
     }
 
     private var views: [Finding] {
-        newest.map { ViewExamination(metrics: $0.metrics).findings } ?? []
+        // Only the leader knows for which healthy views an expiry waits. A witness reports no views.
+        let leading = overview.leader.flatMap { metrics[$0.nodeID] }
+        let source = (leading?.total("views") ?? 0) > 0 ? leading : newest?.metrics
+        return source.map { ViewExamination(metrics: $0).findings } ?? []
     }
 
     /// The data node that has applied the most entries.

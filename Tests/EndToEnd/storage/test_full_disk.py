@@ -13,6 +13,7 @@ import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, drop_table, keyed, read, read_system, write
 from rig.processes import wait_until
+from rig.sql import sql
 
 UNSHARE = ["unshare", "--map-root-user", "--mount"]
 SCHEMA = keyed(pa.schema([("id", pa.int64()), ("value", pa.binary())]), "id")
@@ -173,3 +174,17 @@ def test_a_dropped_table_is_removed_if_only_the_snapshot_lacks_space(make_cluste
     wait_until(lambda: not list(disk_of(node).glob("data/tables/*")), 30, "its files are removed")
     wait_until_writable(node)
     assert read(node, "kept").num_rows == ROWS
+
+
+@pytest.mark.slow
+def test_rows_that_the_view_of_a_sink_has_seen_expire_on_a_full_disk(make_cluster):
+    (node,) = start_on_small_disks(make_cluster, 1).nodes
+    sql(node, "create table t (id int primary key, taken timestamptz) with (retention = '15 seconds', retention_column = 'taken')")
+    sql(node, "insert into t values (1, now())")
+    sql(node, "create materialized view v with (refresh_interval = '30 days') as from t")
+    act(node, "hold_changes", {"name": "log", "table": "v"})
+    sql(node, "insert into t values (2, null)")
+    write(node, "large", rows(0))
+    fill(node)
+    write_until_refused(node, "large")
+    wait_until(lambda: sql(node, "select id from t") == [(2,)], 60, "the old row expires")

@@ -248,3 +248,5 @@ class Delivery:
         delivered = stored.index if stored and stored.id == self._hold.id else 0
         if offered or delivered > self._hold.delivered:
             self._hold = self._holds.advance(self._hold.id, delivered, max(offered, delivered))
+        if self._hold.warning:
+            self._progress.warn_once(self._hold.warning)
