@@ -139,7 +139,7 @@ def test_only_a_refresh_ends_the_warning(db):
         "alter table t rename note to remark",
         "alter table t rename to u",
         "create or replace table u as from u",
-        "create or replace table u as select id::int as id, remark from u",
+        "create or replace table u as select id::decimal(30) as id, remark from u",
     ):
         db.run(statement)
         assert in_schema(db.query("from w").schema) and db.statuses()[0]["state"] == "failed", statement

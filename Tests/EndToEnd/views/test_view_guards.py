@@ -28,7 +28,7 @@ THRESHOLDS = [
     "taken > now() - to_days((select days from settings where k = 0)::int)",
     "taken between now() - to_days((select days from settings where k = id % 2)::int) and now()",
     "taken > now() - to_days(coalesce(try_cast((select max(days) from settings) as int), error((select min(days) from settings))))",
-    "id < (select max(length(days)) from settings) * 1000000000",
+    "id < (select max(length(days))::int from settings) * 1000000000",
 ]
 GUARDS = [
     "case when kind = 'ok' then {} end",
@@ -106,12 +106,13 @@ def test_a_bad_row_that_reaches_its_branch_stops_the_view(db, condition, value):
     db.check()
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 16))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 22))])
 def test_a_bad_threshold_stops_the_view_only_while_a_row_reaches_it(db, seed):
     random = Random(seed)
     guarded = random.choice(GUARDS[:5]).format(THRESHOLDS[seed % len(THRESHOLDS)])
+    places = [each for each in PLACES if "having" not in each or "id" not in guarded]
     db.run("create table settings as select range as k, '9' as days from range(2)")
-    db.create("v", random.choice(PLACES[:5]).format(guarded), RARELY)
+    db.create("v", places[seed % len(places)].format(guarded), RARELY)
     for change, fails in [
         ("update settings set days = null", False),
         ("update settings set days = 'never'", True),
