@@ -320,6 +320,7 @@ tests:
       - {series: 'sink_state{job="marble", instance="cut:1", sink="removed", state="silent"}', values: "1x10"}
       - {series: 'sink_problems{job="marble", instance="a:1", sink="stuck", kind="behind"}', values: "1x10"}
       - {series: 'sink_problems{job="marble", instance="a:1", sink="fine", kind="behind"}', values: "0x10"}
+      - {series: 'sink_problems{job="marble", instance="a:1", sink="log", kind="netted_expiry"}', values: "1x10"}
       - {series: 'sink_state{job="marble", instance="a:1", sink="forgotten", state="stopped"}', values: "1x10"}
       - {series: 'sink_lag_seconds{job="marble", instance="a:1", sink="forgotten"}', values: "1800+60x10"}
       - {series: 'sink_state{job="marble", instance="a:1", sink="scheduled", state="stopped"}', values: "1x10"}
@@ -332,4 +333,5 @@ tests:
           - {labels: '{sink="killed", alertname="MarbleSinkNearLimit"}', value: 1}
           - {labels: '{sink="lost", alertname="MarbleSinkFailing"}', value: 1}
           - {labels: '{sink="stuck", alertname="MarbleSinkLagging"}', value: 1}
+          - {labels: '{sink="log", alertname="MarbleSinkNettedExpiry"}', value: 1}
           - {labels: '{sink="forgotten", alertname="MarbleSinkStopped"}', value: 1}

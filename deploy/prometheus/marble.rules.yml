@@ -327,6 +327,14 @@ groups:
         annotations:
           summary: "The sink {{ $labels.sink }} is far behind"
           description: "Check whether sink_rows_total grows. If not, look for a lock or an outage at the destination."
+      - alert: MarbleSinkNettedExpiry
+        expr: |
+          min by (job, sink) (sink_problems{kind="netted_expiry"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The sink {{ $labels.sink }} may have missed new rows that equal expired ones"
+          description: "Compare the destination with the view, and add the table's retention column or primary key to the view."
       - alert: MarbleSinkNearLimit
         expr: |
           min by (job, sink) (sink_problems{kind="near_limit"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0
