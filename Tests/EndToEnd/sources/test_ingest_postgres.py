@@ -231,6 +231,20 @@ def test_delete_identical_removes_one_row_for_each_row(cluster, table):
     assert sql(node, f"from {table}") == [(1, ""), (1, "x"), (2, "new")]
 
 
+def test_delete_identical_of_absent_rows_changes_no_view(cluster, table):
+    """A source sends such deletes for rows that have expired."""
+    node = cluster.nodes[0]
+    sql(node, f"create table {table} as select range as a from range(10)")
+    query = f"select count(*) as n, sum(a) as total from {table}"
+    sql(node, f"create materialized view {table}_view as {query}")
+    for values in [50], [1, 1, 60, 2], [1, 2]:
+        transaction = begin(node)
+        delete_identical(node, table, {"a": values}, transaction=transaction)
+        sql(node, "commit", transaction=transaction)
+        sql(node, f"refresh materialized view {table}_view")
+        assert sql(node, f"from {table}_view") == sql(node, query)
+
+
 def test_a_write_in_a_transaction_refuses_unchanged_since(cluster, table):
     node = cluster.nodes[0]
     sql(node, f"create table {table} (a bigint)")

@@ -160,10 +160,16 @@ package struct DatabaseTransaction: Sendable {
                 let own: [Int] = changes.chunks.map(\.place)
                 var rows = RowMultiset(batch)
                 try capture.remove(&rows, at: own)
-                let stored: ArrowRecordBatch = try rows.remainder()
+                var stored: ArrowRecordBatch = try rows.remainder()
                 try capture.remove(&rows, at: 0..<(own.first ?? capture.chunkCount))
+                let unmatched = try rows.remainder()
+                // The journal records every row that a commit names, so views would subtract even those that don't exist.
+                if unmatched.rowCount > 0, !isOnlyWriter, table.partitioning == nil {
+                    var absent = RowMultiset(unmatched)
+                    stored = try absent.remove(from: stored)
+                }
                 if stored.rowCount > 0 { changes.deletedKeys.append(stored) }
-                remoteRows = try rows.remainder()
+                remoteRows = unmatched
             } else {
                 var found: TableCapture = .empty
                 if let rows = prepared.remoteRows, rows.rowCount > 0 {
