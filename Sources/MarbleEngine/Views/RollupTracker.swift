@@ -36,7 +36,7 @@ final class RollupTracker: Sendable {
         recomputation?.finish(with: .success(()))
         guard let rows = lateRows.withLockedValue({ $0 }) else { return }
         node.logger.warning(
-            "a materialized view has ignored rows whose bucket is frozen; to include them, run REFRESH MATERIALIZED VIEW with their range",
+            "a materialized view has ignored rows whose bucket is frozen, or could not verify a frozen bucket; if the source has all rows of the range, run REFRESH MATERIALIZED VIEW with that range",
             metadata: ["view": "\(view.name)", "range": "\(rows.rangeText)"])
     }
 

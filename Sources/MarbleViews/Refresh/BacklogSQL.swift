@@ -32,6 +32,17 @@ package struct BacklogSQL {
         """
     }
 
+    /// The query for the times of all buckets that have frozen since the first change, if there is a gap. It can hide whole buckets.
+    func unknownTimes(of freeze: Freeze, in plan: ViewPlan, after time: Int64) -> String {
+        let starts = [time, endTime].map {
+            "epoch_us(CAST(\(freeze.firstOpenBucket(at: "\($0)", in: plan)) AS \(plan.type(of: freeze.column))))"
+        }
+        return """
+            SELECT * FROM (SELECT \(starts[0]) AS marble_low, \(starts[1]) - 1 AS marble_high) \
+            WHERE \(hasGap) AND marble_low <= marble_high
+            """
+    }
+
     /// The query for the overdue buckets, as `marble_bucket`.
     ///
     /// The rollup retains its rows of a bucket with `marble_is_kept`. If a bucket may differ from that of a rollup without lag,

@@ -46,9 +46,12 @@ package struct RepairSQL {
 
     /// The query for the `LateSQL.bounds` of the buckets in which the repair can't be told from a cleanup.
     ///
-    /// A reopened bucket loses the rows that the cleanup deletes. A mixed commit may also have updated a row, which then counts twice.
+    /// A reopened bucket loses the rows that the cleanup deletes. In another, a new row since the cleanup may be a correction
+    /// that is ignored, or an update that counts twice.
     package func doubtfulTimes(reopening reopened: [Range<Int>]) -> String {
-        let doubts = [#""marble:has bad" AND "marble:is mixed""#] + reopened.map(Self.isAmong)
+        let doubts =
+            [#""marble:has bad" AND "marble:added" >= "marble:cleaned""#]
+            + reopened.map(Self.isAmong)
         return LateSQL.bounds(of: [
             """
             SELECT \(LateSQL(freeze: freeze, plan: plan).times) \
@@ -91,14 +94,15 @@ package struct RepairSQL {
             SELECT "marble:bucket", "marble:time", "marble:late", bool_or("marble:bad") AS "marble:has bad", \
             "marble:late" AND bool_or("marble:valid" AND "marble:weight" < 0) \
             AND sum("marble:weight") FILTER ("marble:valid" OR "marble:bad") < 0 AS "marble:is cleanup", \
-            count(*) FILTER ("marble:valid" AND "marble:weight" > 0) \
-            BETWEEN 1 AND -coalesce(sum("marble:weight") FILTER ("marble:bad"), 0) AS "marble:corrects" \
+            count(*) FILTER ("marble:valid" AND "marble:weight" > 0) AS "marble:new", \
+            "marble:new" BETWEEN 1 AND -coalesce(sum("marble:weight") FILTER ("marble:bad"), 0) AS "marble:corrects" \
             FROM (\(judgedChanges)) GROUP BY "marble:bucket", "marble:time", "marble:late"
             """
         return """
             SELECT "marble:bucket", min("marble:time") AS "marble:first", \
             row_number() OVER (ORDER BY "marble:bucket") - 1 AS "marble:number", \
             min("marble:time") FILTER ("marble:is cleanup") AS "marble:cleaned", \
+            max("marble:time") FILTER ("marble:new" > 0) AS "marble:added", \
             arg_min("marble:corrects", "marble:time") FILTER ("marble:is cleanup") AS "marble:is mixed", \
             least(max("marble:time") FILTER ("marble:has bad"), "marble:cleaned" - INTERVAL 1 MICROSECOND) AS "marble:corrected", \
             bool_or("marble:has bad" AND NOT "marble:late") AS "marble:has bad" \

@@ -63,8 +63,11 @@ package struct RollupBuild {
                 among:
                     "(SELECT * FROM \(backlog.individualChanges) WHERE \(isKept(freeze.sourceBucket)))",
                 expiryHorizon: expiryHorizon)
+            let unknown = backlog.unknownTimes(of: freeze, in: plan, after: history.time)
             times = try await workspace.texts(
-                of: LateSQL.bounds(of: [late, "SELECT marble_low, marble_high FROM \(overdue)"]))
+                of: LateSQL.bounds(of: [
+                    late, unknown, "SELECT marble_low, marble_high FROM \(overdue)",
+                ]))
         }
         let comparison = FrozenComparison(sql: sql, freeze: freeze, source: source)
         let suspects =

@@ -62,7 +62,7 @@ struct ViewExamination {
         .warning(
             subject,
             "materialized view \"\(name)\" has ignored rows in the last 24 hours because their bucket was frozen, or could not verify a frozen bucket",
-            "to include those in buckets that retention has not reached, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views"
+            "to include those in buckets that retention has not reached, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views; if rows of that range were deleted from the source, restore them first, or leave the range as it is"
         )
     }
 

@@ -77,6 +77,7 @@ CLEANUPS = {
     "refilled": (SUM, ["create table {t}_rest as from {t} where amount < '5'", "delete from {t}", "insert into {t} from {t}_rest"]),
     "swapped": (SUM, ["create or replace table {t} as from {t} limit 0"]),
     "replaced": (SUM, ["delete from {t} where amount <> ''", REPLACE]),
+    "thinned": (SUM, ["delete from {t} where amount > '3'", REPLACE]),
     "reread": ("median(amount::int)", ["delete from {t} where amount > '3'"]),
 }
 
