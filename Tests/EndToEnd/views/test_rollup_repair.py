@@ -113,7 +113,10 @@ def test_a_cleanup_changes_no_frozen_bucket_of_a_failed_rollup_unreported(make_c
         for name, (_, statements) in CLEANUPS.items():
             db.run(f"insert into {name} values (now(), '1')")
             db.refuses(f"refresh materialized view {name}_rollup", "Conversion")
-            db.run(*(each.format(t=name, clauses=LAGGING, query=queries[name]) for each in statements))
+            for statement in statements:
+                db.run(statement.format(t=name, clauses=LAGGING, query=queries[name]))
+                if upstream is not None:
+                    db.refreshed(f"{name}_copy")
             found = dict(db.refreshed(f"{name}_rollup"))
             status = db.status(f"{name}_rollup")
             assert consumed[name].keys() <= found.keys(), name
