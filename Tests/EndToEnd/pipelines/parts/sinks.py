@@ -130,8 +130,10 @@ class KafkaSink(CommandSink):
 class KeyedKafkaSink(KafkaSink):
     def verify(self):
         compacted = {each.key(): each.value() for each in self.kafka.consume(self.topic)}
-        found = [from_json(each) for each in compacted.values() if each]
-        problem = difference(found, self.pipeline.oracle.rows(self.relation))
+        expected = self.pipeline.oracle.rows(self.relation)
+        # A new column without a default changes no row, so earlier messages lack it.
+        added = {name: None for row in expected for name in row if name.startswith("extra")}
+        problem = difference([added | from_json(each) for each in compacted.values() if each], expected)
         require(not problem, f"{self.label} {problem}")
 
 
