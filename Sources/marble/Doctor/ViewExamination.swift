@@ -78,7 +78,7 @@ struct ViewExamination {
         .warning(
             subject,
             "materialized view \"\(name)\" keeps rows \(text(seconds: seconds)) beyond their table's retention",
-            "refresh or repair the view and those that it reads, shorten their refresh_interval, remove its appending sinks, or drop the view"
+            "refresh or repair the view and those that it reads, or shorten their refresh_interval; if you remove its appending sinks or drop the view instead, the rows that it lacks expire undelivered"
         )
     }
 
