@@ -33,7 +33,7 @@ package final class DamageReporter: Sendable {
                 let view: MaterializedView? = current.views.owner(of: table.name)
                 let subject: String =
                     view.map { "materialized view \"\($0.name)\"" } ?? "table \"\(table.name)\""
-                let lastResort: String = view == nil ? TableFailure.remedy : TableFailure.viewRemedy
+                let lastResort: String = view.map(TableFailure.remedy(for:)) ?? TableFailure.remedy
                 let remedy: String = files.isLost(file) ? lastResort : Self.replayRemedy
                 return """
                     \(subject) is partly unreadable, because its file \(file) is \

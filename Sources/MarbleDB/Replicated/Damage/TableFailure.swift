@@ -42,7 +42,13 @@ final class TableFailure: Sendable {
     private let currentDoubts: Mutex<Doubts> = Mutex(Doubts())
 
     static let remedy: String = "restore the table from a backup, or drop it"
-    static let viewRemedy: String = "drop the view, and create it again"
+
+    static func remedy(for view: MaterializedView) -> String {
+        let recreation = "drop the view, and create it again"
+        guard view.freeze != nil else { return recreation }
+        return
+            "copy the file from a backup (see docs/operations/troubleshooting.md); otherwise \(recreation), which loses the frozen buckets whose source rows are gone"
+    }
 
     init(file: String, isIndirect: Bool = false) {
         self.file = file
@@ -75,7 +81,7 @@ final class TableFailure: Sendable {
         let state: String = table.name == view.table ? "is unavailable" : "has lost its state"
         return DatabaseError(
             .dataLoss,
-            "materialized view \"\(view.name)\" \(state), because \(cause); \(Self.viewRemedy)",
+            "materialized view \"\(view.name)\" \(state), because \(cause); \(Self.remedy(for: view))",
             reason: .tableDamaged)
     }
 
