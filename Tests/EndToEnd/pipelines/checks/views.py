@@ -13,11 +13,11 @@ def refresh(pipeline, view):
 
 
 def await_background_refreshes(pipeline):
-    """Views must also continue without REFRESH. The state of a volatile view is always `behind`."""
+    """Views must also continue without REFRESH."""
     names = {
         view.name
         for view in pipeline.design.views
-        if not any(each.is_lagging or each.is_volatile for each in view.upstream_views)
+        if not any(each.is_lagging for each in view.upstream_views)
     }
 
     def outdated():

@@ -125,10 +125,6 @@ class View:
         return [*dict.fromkeys(view for source in self.sources for view in source.upstream_views), self]
 
     @property
-    def is_volatile(self):
-        return self.is_full and "now()" in self.shape.template
-
-    @property
     def refresh_interval(self):
         return "10 days" if self.is_lagging else "1 second"
 
