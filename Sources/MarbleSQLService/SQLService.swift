@@ -157,7 +157,9 @@ package struct SQLService: Sendable {
     /// If the transaction outlasts DDL on a temporary object, that commits only the changes of the tables that it alters.
     func commitImplicitly(_ transaction: SQLTransaction?) async throws {
         guard let transaction else { return }
-        if temporaryDefinition == nil { try await EffectMarking(sql: self).mark(transaction) }
+        if temporaryDefinition == nil {
+            try await EffectMarking(sql: self).mark(transaction, mayFreeSpace: true)
+        }
         transaction.noteDefinition()
         if let temporaryDefinition, transaction.outlastsTemporaryDefinition {
             return try await commit(temporaryDefinition.alteredTables, of: transaction)

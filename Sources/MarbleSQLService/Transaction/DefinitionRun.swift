@@ -35,6 +35,10 @@ struct DefinitionRun: Sendable {
             do {
                 let rowCount = try await body(service)
                 noteEffect(mayBeApplied: true)
+                if definition == nil, transaction.definitionCount != definitionCount {
+                    // A full disk or a change of leader may have prevented the marker before the DDL.
+                    try? await EffectMarking(sql: sql).mark(transaction)
+                }
                 return rowCount
             } catch {
                 let status = sql.host.status(of: error)

@@ -10,7 +10,9 @@ struct EffectMarking: Sendable {
     private var transactions: SQLTransactions { sql.resources.transactions }
 
     /// Must precede each step of a transaction that permanently changes the database. Only the first call commits a marker.
-    func mark(_ transaction: SQLTransaction?) async throws {
+    ///
+    /// - Parameter mayFreeSpace: the step continues if the marker is in doubt, as it is while the followers' disks are full.
+    func mark(_ transaction: SQLTransaction?, mayFreeSpace: Bool = false) async throws {
         guard let transaction, transaction.marker == .missing,
             host.database.membersHave(.sessionTargets)
         else { return }
@@ -31,9 +33,10 @@ struct EffectMarking: Sendable {
                 // DROP TABLE must remain possible, because it frees space.
                 return
             } catch let error as FlightError where error.reason == .outcomeUnknown {
+                if mayFreeSpace { return }
                 throw FlightError(
                     .unavailable,
-                    "the statement had no effect, because the leader was lost; retry it",
+                    "the statement had no effect, because the cluster is not committing writes; retry it",
                     reason: .noLeader, cause: error)
             }
         }

@@ -13,7 +13,7 @@ import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, drop_table, keyed, read, read_system, write
 from rig.processes import wait_until
-from rig.sql import sql
+from rig.sql import begin, sql
 
 UNSHARE = ["unshare", "--map-root-user", "--mount"]
 SCHEMA = keyed(pa.schema([("id", pa.int64()), ("value", pa.binary())]), "id")
@@ -95,6 +95,10 @@ def drop(node):
     drop_table(node, "large")
 
 
+def drop_in_transaction(node):
+    sql(node, "drop table large", transaction=begin(node))
+
+
 def truncate(node):
     act(node, "truncate_table", {"table": "large"})
 
@@ -116,7 +120,7 @@ def slow(*values):
 
 
 @pytest.mark.quick_cases("delete")
-@pytest.mark.parametrize("free", [slow(drop), truncate, delete])
+@pytest.mark.parametrize("free", [slow(drop), slow(drop_in_transaction), truncate, delete])
 def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
     write(node, "kept", rows(0))
@@ -132,7 +136,7 @@ def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free
     assert (disk_of(node) / "data/reserve").stat().st_size > 0
 
 
-@pytest.mark.parametrize(("size", "free"), [(2, delete_by_sql), *(slow(3, each) for each in (drop, truncate, delete, delete_by_sql))])
+@pytest.mark.parametrize(("size", "free"), [(2, delete_by_sql), *(slow(3, each) for each in (drop, drop_in_transaction, truncate, delete, delete_by_sql))])
 def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, size, free):
     cluster = start_on_small_disks(make_cluster, size)
     write(cluster.leader(), "kept", rows(0))
@@ -146,7 +150,7 @@ def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, s
     free(leader)
     wait_until_writable(leader)
     assert read(leader, "kept", columns=["id"]).num_rows >= count * ROWS
-    assert free is drop or read(leader, "large").num_rows == 0
+    assert free in (drop, drop_in_transaction) or read(leader, "large").num_rows == 0
 
 
 @pytest.mark.slow
