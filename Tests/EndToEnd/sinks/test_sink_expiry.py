@@ -167,7 +167,7 @@ def test_an_expiry_that_may_have_hidden_rows_is_reported(cluster, table):
     (node,) = cluster.nodes
     netted, *others = expire_behind_the_clock(node, table)
     assert "retention column" in netted.warning() and not any(each.warning() for each in others)
-    assert "netted_expiry" in str(sql(node, f"select problems from marble.sinks where sink = '{netted.name}'"))
+    assert "may have missed new rows" in str(sql(node, f"select problems from marble.sinks where sink = '{netted.name}'"))
     sql(node, f"drop table {table} cascade")
 
 
