@@ -9,6 +9,8 @@ struct ExpiredRowFilter {
     /// It differs from `cutoff` if that belongs to an earlier, shorter retention.
     let currentCutoff: RetentionCutoff?
     private(set) var omittedCount: Int = 0
+    /// Whether a due row stayed only because its time is after the interruption. The target may have had it nevertheless.
+    private(set) var hasPresumedNewRows: Bool = false
     /// Whether the stream has shown all inserts since the table was last followed.
     private var knowsInserts: Bool
 
@@ -108,7 +110,9 @@ struct ExpiredRowFilter {
             }
         }
         if !knowsInserts, let interruption {
-            isOmitted = zip(isOmitted, interruption.selection(of: rows)).map { $0 && $1 }
+            let isMissing = isOmitted
+            isOmitted = zip(isMissing, interruption.selection(of: rows)).map { $0 && $1 }
+            if isOmitted != isMissing { hasPresumedNewRows = true }
         }
         omittedCount += isOmitted.count { $0 }
         return try rows.filter { !isOmitted[$0] }

@@ -135,6 +135,7 @@ final class ExpiringCopies {
             if filter.omittedCount > 0, filter.cutoff != filter.currentCutoff {
                 ledger.note(.withheld, of: filter.target.name)
             }
+            if filter.hasPresumedNewRows { ledger.note(.presumedNew, of: filter.target.name) }
             if filter.hasExpiredUpdates { ledger.note(.updated, of: filter.target.name) }
             if filter.omittedCount > 0, !filter.isExact {
                 ledger.note(.omitted, of: filter.target.name)

@@ -211,3 +211,15 @@ def test_a_reload_of_expired_rows_is_reported(pipeline, kafka):
     archive.expire()
     pipeline.upstream("truncate t; insert into t values (1, current_date - 5)")
     pipeline.problem("was truncated", kind="inexact_sinks")
+
+
+def test_a_copy_reports_that_it_may_repeat_a_row_that_had_a_future_time(pipeline, kafka):
+    """The log is gone, so the source cannot tell whether the row had its present time before the interruption."""
+    archive = Archive(pipeline, kafka, "primary key", "timestamptz", False, "1 second")
+    archive.insert(-5)
+    archive.expire()
+    pipeline.command.stop()
+    pipeline.upstream("update t set placed = now()")
+    wait_until(lambda: pipeline.expected("t", "placed < now() - interval '1 second'") == [(True,)], 60, "the row is due")
+    pipeline.start("--recopy")
+    pipeline.problem("ahead of their time", kind="inexact_sinks")

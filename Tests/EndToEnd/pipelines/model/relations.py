@@ -49,6 +49,8 @@ class Table:
     deleted: set = field(default_factory=set)
     #: The IDs of the rows that sinks may lack, because the source has reported that a copy omitted expired rows.
     omitted: set = field(default_factory=set)
+    #: The IDs of the rows that sinks may repeat, once for each copy that has reported loading expired rows.
+    reloaded: list = field(default_factory=list)
     #: The IDs of the bad rows that remain, because the views were changed to accept them.
     tolerated: set = field(default_factory=set)
 

@@ -155,7 +155,9 @@ class AppendingKafkaSink(KafkaSink):
         history = self._comparable(self.pipeline.oracle.history(self.relation))
         omitted = set().union(*(table.omitted for table in self.relation.tables))
         required = [row for row in subtract(history, self._before_copy) if row.get("id") not in omitted]
-        problem = difference(found, required, optional=subtract(history, required))
+        reloaded = [each for table in self.relation.tables for each in table.reloaded]
+        repeated = [row for each in reloaded for row in history if row.get("id") == each]
+        problem = difference(found, required, optional=subtract(history, required) + repeated)
         require(not problem, f"{self.label} {problem}")
 
     def _recover(self):
