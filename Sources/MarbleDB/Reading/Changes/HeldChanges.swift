@@ -42,7 +42,9 @@ package struct HeldChanges: Sendable {
         let first = min((index ?? applied) + 1, applied)
         let isOutdated = journal.segments.contains { $0.begin > first && $0.changesColumns }
         isRedefined = isOutdated || table.writeID > index ?? applied
-        let changes = journal.spans.map(\.lastIndex) + [journal.expiredIndex, table.id]
+        // A truncation's table ID can precede its entry, so the ID of a later build doesn't show that the sink has received it.
+        let firstIndex = min(table.id, hold.begin)
+        let changes = journal.spans.map(\.lastIndex) + [journal.expiredIndex, firstIndex]
         let position = index ?? applied
         priorChangeIndex = changes.filter { $0 > 0 && $0 <= position }.max() ?? hold.begin
         let segment = catalog.byID[journal.segment(after: first).segment.tableID]
