@@ -155,9 +155,16 @@ package struct FlightSQLService: SQLTransactionControl {
     private func statement(_ handle: ByteBuffer) async throws -> SQLTicket {
         var ticket = try prepared.find(handle)
         if let name = ticket.transaction {
-            let current = caller.mark.driverTransaction ?? name
-            ticket.transaction = try await session.guardingRetries(of: current) {
-                try transactions.transaction(ofStatementPreparedIn: name, by: caller)
+            let current = caller.mark.driverTransaction
+            do {
+                ticket.transaction = try await session.guardingRetries(of: current ?? name) {
+                    try transactions.transaction(ofStatementPreparedIn: name, by: caller)
+                }
+            } catch let error as FlightError
+                where error.reason == .transactionNotFound && current == nil
+            {
+                // The client may have lost a later transaction that had an effect. It names that one when it prepares again.
+                throw FlightError(.notFound, error.message, reason: .preparedStatementNotFound)
             }
         } else {
             ticket.transaction =

@@ -151,6 +151,10 @@ class Transaction:
                 self._cluster.leave(self._node)
             if isinstance(error, OutcomeUnknownError | TransactionLostError):
                 self._loss = error
+            elif error.reason == "prepared_statement_not_found":
+                # The statement was just prepared in this transaction, and has been lost with it.
+                self._loss = _lost(error)
+                raise self._loss from None
             elif is_transient(error) or may_have_taken_effect(error) and kind is not Kind.QUERY:
                 # The node may have the statement's changes, so the transaction must not commit.
                 self._loss = _lost(error)
