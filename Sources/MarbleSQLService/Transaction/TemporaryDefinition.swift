@@ -35,6 +35,13 @@ struct TemporaryDefinition: Sendable {
             target = (name, ifExists == .keep ? .createIfMissing : .create)
         case .object(.dropView): target = (name, Self.hidesPermanent(name, sql) ? .uncover : .drop)
         case .object(.sequence(let sequence)):
+            if case .drop = sequence.action,
+                Self.permanentNames(for: name, sql).contains(where: {
+                    catalog.objects.object(.sequence, named: $0) != nil
+                })
+            {
+                target = (name, .uncover)
+            }
             // CASCADE removes the defaults that use the sequence.
             guard case .drop(isCascading: true) = sequence.action else { break }
             alteredTables = catalog.temporaryNames.filter { $0.session == session }.map(\.stored)
@@ -45,11 +52,13 @@ struct TemporaryDefinition: Sendable {
 
     /// Whether the session's search path has a permanent table or view with the name of a temporary one.
     private static func hidesPermanent(_ stored: String, _ sql: SQLService) -> Bool {
-        guard let name = QualifiedName(temporary: stored)?.name else { return false }
-        let resolver = sql.resolver
-        return ([name] + resolver.path.schemas.map { "\($0).\(name)" }).contains {
-            resolver.columns(of: $0) != nil
-        }
+        permanentNames(for: stored, sql).contains { sql.resolver.columns(of: $0) != nil }
+    }
+
+    /// The stored names that a temporary object can hide.
+    private static func permanentNames(for stored: String, _ sql: SQLService) -> [String] {
+        guard let name = QualifiedName(temporary: stored)?.name else { return [] }
+        return [name] + sql.resolver.path.schemas.map { "\($0).\(name)" }
     }
 
     /// The stored name of the object that a statement defines; for an index, of its table.

@@ -179,6 +179,74 @@ def test_a_retry_does_not_drop_the_table_that_a_temporary_one_hid(node, table, p
         assert state_of(postgres, "commit") == state
 
 
+def test_a_retry_does_not_drop_the_sequence_that_a_temporary_one_hid(node, table):
+    sql(node, f"create sequence {table}_numbers")
+    statements = [UPDATE.format(t=table), f"drop sequence if exists {table}_numbers"]
+    with marbledb.connect(node.endpoint) as db:
+        for order in statements[::-1], statements:
+            db.sql(f"create temp sequence {table}_numbers")
+            for statement in order:
+                db.cursor().execute(statement)
+            disturb(node, table, "write")
+            with pytest.raises(marbledb.Error) as raised:
+                db.commit()
+            assert raised.value.reason == "failed_precondition", order
+
+
+def test_a_cursor_does_not_repeat_a_drop_that_uncovered_a_table(node, table):
+    reasons = {f'"{table}_items"': "failed_precondition", "temp.scratch": "conflict", '"a b"': "conflict"}
+    with marbledb.connect(node.endpoint) as db:
+        for name, reason in reasons.items():
+            db.sql(f"create temp table {name} (n int)")
+            for statement in f"DROP TABLE IF EXISTS {name};", UPDATE.format(t=table):
+                db.cursor().execute(statement)
+            disturb(node, table, "write")
+            with pytest.raises(marbledb.Error) as raised:
+                db.commit()
+            assert raised.value.reason == reason, name
+
+
+@pytest.mark.parametrize("definition", [MIGRATION, HARMLESS[0]])
+def test_transact_takes_a_lost_statement_for_a_lost_transaction(node, table, definition, monkeypatch):
+    def roll_back_after_preparing(*arguments):
+        monkeypatch.undo()
+        disturb(node, table, "rollback")
+        return marbledb._flight_sql._put(*arguments)
+
+    def work(transaction):
+        transaction.sql(definition.format(t=table))
+        transaction.executemany(f"update {table} set n = n + ?", [(1,)])
+
+    monkeypatch.setattr(marbledb._flight_sql, "_put", roll_back_after_preparing)
+    with marbledb.connect(node.endpoint) as db:
+        if definition == MIGRATION:
+            with pytest.raises(marbledb.Error, match="CREATE, ALTER or DROP"):
+                db.transact(work)
+        else:
+            db.transact(work)
+    assert sql(node, f"select n from {table}") == [(0 if definition == MIGRATION else 1,)]
+
+
+@pytest.mark.parametrize("fault", ["rollback", pytest.param("restart", marks=pytest.mark.slow)])
+def test_a_statement_of_an_earlier_transaction_invites_no_retry(node, table, fault):
+    with adbc.connect(node.location) as connection, connection.cursor() as earlier, connection.cursor() as cursor:
+        earlier.execute(f"from {table}")
+        earlier.fetchall()
+        connection.commit()
+        cursor.execute(MIGRATION.format(t=table))
+        cursor.fetchall()
+        if fault == "restart":
+            node.kill()
+            node.start()
+        else:
+            disturb(node, table, fault)
+        with pytest.raises(adbc.Error) as raised:
+            earlier.execute(f"from {table}")
+        assert b"prepared_statement_not_found" in dict(raised.value.details).values()
+        with pytest.raises(adbc.Error, match="only in part"):
+            connection.commit()
+
+
 SWAP = ["create or replace temp table a as select n + 1 as n from b", "create or replace temp table b as from a"]
 TEMPORARY_STEPS = [
     "create or replace temp table {x} as select n + 1 as n from {y}",

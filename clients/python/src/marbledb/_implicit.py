@@ -12,7 +12,7 @@ from ._parameters import concatenated, many_rows
 from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
 from ._transaction import Isolation, TemporaryInputs, Transaction, after_definition, begin_statement, has_lasting_effect
-from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
+from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, SessionLostError, TransactionLostError
 
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
 # Reads nothing, and inserts one row for each row of parameters.
@@ -20,6 +20,9 @@ _PLAIN_INSERT = re.compile(
     rf"\s*insert\s+into\s+{_NAME}(?:\.{_NAME})*\s*(?:\(\s*{_NAME}(?:\s*,\s*{_NAME})*\s*\))?"
     r"\s*values\s*\([\s\d?$,]+\)[\s;]*",
     re.IGNORECASE,
+)
+_OPTIONAL_DROP: re.Pattern[str] = re.compile(
+    r'drop (sequence|table|(?:materialized )?view) if exists ((?:"[^"]*"| \. |\S)+)', re.IGNORECASE
 )
 
 
@@ -83,8 +86,11 @@ class ImplicitTransaction:
         if self._is_deferred:
             return self._defer(statement)
         if self._transaction is None and (self.autocommit or kind in (Kind.DEFINITION, Kind.REFRESH, Kind.SETTING)):
+            # Only a session has temporary objects or a search path, with which one object can hide another.
+            has_session = self._cluster.cookies.token is not None
             result = statement.run(self._cluster)
-            self._has_definition |= not self.autocommit and has_lasting_effect(statement)
+            if kind is Kind.DEFINITION and not self.autocommit and not self._has_definition:
+                self._has_definition = has_lasting_effect(statement) or has_session and self._has_uncovered(statement)
             return result
         try:
             result = self._begin_with(statement) if self._transaction is None else self._transaction._run(statement)
@@ -100,6 +106,21 @@ class ImplicitTransaction:
         elif kind is Kind.SAVEPOINT or kind is not Kind.QUERY and self.has_changes:
             self._inserts = None
         return result
+
+    def _has_uncovered(self, statement: Statement) -> bool:
+        """Whether the name that `DROP … IF EXISTS` has dropped may now stand for an object that a retry would drop."""
+        if not (found := _OPTIONAL_DROP.match(" ".join(each[0] for each in tokens(statement.text)))):
+            return False
+        kind, name = found.groups()
+        if kind.lower() == "sequence":
+            return True
+        try:
+            Statement(f"SELECT 1 FROM {name} LIMIT 0", []).run(self._cluster)
+        except SessionLostError:
+            raise
+        except Error as error:
+            return error.reason not in ("table_not_found", "object_not_found")
+        return True
 
     def _begin_with(self, statement: Statement) -> Result:
         """The caller has seen nothing of the transaction yet, so it can begin again on another node."""
