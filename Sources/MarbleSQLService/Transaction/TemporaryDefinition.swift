@@ -8,7 +8,7 @@ struct TemporaryDefinition: Sendable {
     private(set) var alteredTables: [String] = []
     /// The table that it drops or replaces, and with it the transaction's changes of that table.
     private(set) var removedTable: String?
-    /// The table or view that the statement creates, replaces or drops.
+    /// The table or view that the statement creates, replaces or drops, or a dropped sequence that hid a permanent one.
     private(set) var target: (name: String, step: TemporaryInputs.Step)?
 
     /// An ingestion that creates, replaces or fills a table outside the transaction. Nil unless the table is temporary.
