@@ -3,6 +3,7 @@ package struct TargetUsage: Decodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case viewColumns = "view_columns"
         case readerNames = "reader_names"
+        case swappedColumns = "swapped_columns"
         case holds
         case isArchived = "archived"
         case expiryCutoffMicroseconds = "expiry_cutoff_us"
@@ -11,6 +12,8 @@ package struct TargetUsage: Decodable, Sendable {
 
     /// The columns that materialized views use.
     package var viewColumns: Set<String> = []
+    /// The renamed columns that views read, and whose names in those views' definitions now belong to other columns.
+    package var swappedColumns: [String] = []
     /// The names that the table had when its direct views and sinks were defined.
     package var readerNames: Set<String> = []
     /// The IDs of the holds on the table, and on its views at any depth.

@@ -5,8 +5,7 @@ struct RetentionSurvey {
     let ledger: SourceLedger
 
     /// It commits only if a retention has changed, and must run between the stream's commits.
-    func run() async throws {
-        let definitions = try await ledger.cluster.definitions()
+    func run(with definitions: [TableDefinition]) async throws {
         let byName = Dictionary(definitions.map { ($0.name, $0) }) { first, _ in first }
         var records = ledger.records
         for place in records.indices {

@@ -38,7 +38,7 @@ final class SourceSession {
         try await Resumption(link: link, ledger: ledger).run()
         while true {
             do {
-                try await RetentionSurvey(ledger: ledger).run()
+                try await surveyTargets()
                 let plan = try await survey()
                 if try await completeSwap(in: plan) { continue }
                 try await updateQueue(for: plan)
@@ -58,6 +58,20 @@ final class SourceSession {
     }
 
     // MARK: Planning
+
+    /// Notes changes of the targets' retention, and warns of their swapped columns.
+    private func surveyTargets() async throws {
+        let definitions = try await ledger.cluster.definitions()
+        try await RetentionSurvey(ledger: ledger).run(with: definitions)
+        for table in definitions {
+            guard
+                let swap = ColumnSwap(
+                    table: table.name, columns: table.usage?.swappedColumns ?? []),
+                ledger.records.contains(where: { $0.name.stored == table.name })
+            else { continue }
+            progress.notice(swap.warning)
+        }
+    }
 
     private func survey() async throws -> TablePlan {
         let (draft, end) = try await link.survey(ledger.records, schema: ledger.checkpoint.schema)
@@ -172,7 +186,7 @@ final class SourceSession {
 
     /// Returns whether the stream can continue. A stopped table interrupts the stream only once its target matches.
     private func poll() async throws -> Bool {
-        try await RetentionSurvey(ledger: ledger).run()
+        try await surveyTargets()
         let plan = try await survey()
         guard plan.isSettled else { return false }
         try await ledger.store(plan.records)

@@ -168,9 +168,17 @@ struct Verification {
                 : "not compared, because it is stopped or has a pending schema change"
             try print("\(entry.label): \(comparisons[entry.table.oid]?.summary ?? absence)")
         }
+        let definitions = try await cluster.definitions()
+        for name in plan.wanted.map(\.name.stored) {
+            if let swap = ColumnSwap(
+                table: name, columns: definitions.usage(of: name).swappedColumns)
+            {
+                try print(swap.warning)
+            }
+        }
         var flaws = plan.swaps.map { "\($0.formerName.stored): \($0.problem.message)" }
         for name in plan.departed.map(\.name.stored) {
-            if try await cluster.usage(of: name).readerNames.isEmpty {
+            if definitions.usage(of: name).readerNames.isEmpty {
                 try print("\(name): no longer followed")
             } else {
                 flaws.append("\(name): no longer followed, but views or sinks still read it")

@@ -58,6 +58,7 @@ struct TableActions: Sendable {
     private static func write(_ usage: TableUsage, to writer: inout JSONWriter) {
         writer.object("usage") { writer in
             writer.member("view_columns", strings: usage.viewColumns.sorted())
+            writer.member("swapped_columns", strings: usage.swappedColumns.sorted())
             writer.member("reader_names", strings: usage.readerNames.sorted())
             writer.member("holds", strings: usage.holds.sorted())
             writer.member("archived", usage.isArchived)

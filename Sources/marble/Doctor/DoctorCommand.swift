@@ -42,6 +42,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 from: cluster.available(client), client)
             return await ClusterExamination.fetch(overview, client).findings(with: client)
                 + TableNameExamination.findings(of: overview, client)
+                + ColumnSwapExamination.findings(of: overview, client)
         }
         let node: NodeConfiguration
         do {
@@ -65,6 +66,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 .member.nodeID
             findings += await cluster.findings(with: client)
             findings += await TableNameExamination.findings(of: overview, client)
+            findings += await ColumnSwapExamination.findings(of: overview, client)
         } else if !machine.isStarting {
             let hasRun = FileManager.default.fileExists(atPath: "\(node.dataDirectory)/log")
             findings.append(

@@ -5,6 +5,7 @@ import random
 import pytest
 from postgres_pipeline import TABLE, Pipeline, shared_pipeline, single_node  # noqa: F401
 from rig.client import act
+from rig.commands import try_marble
 from rig.grants import SharedCluster
 from rig.sink import Sink
 
@@ -154,3 +155,17 @@ def test_a_refusal_precedes_a_new_name_and_wider_integers(pipeline, refused):
     assert pipeline.rows("t", "typeof(a), typeof(b)") == [("INTEGER", "INTEGER")]
     define(pipeline, columns="a")
     pipeline.wait_rows(table="u")
+
+
+@pytest.mark.parametrize("meant", ["v", pytest.param("old", marks=slow)])
+def test_a_swapped_column_is_reported_until_the_view_is_defined_again(pipeline, meant):
+    pipeline.follow(TABLE, "alter table t add new text default 'new'")
+    define(pipeline, columns="v")
+    migrate(pipeline, "alter table t rename v to old; alter table t rename new to v")
+    warning = f'"{pipeline.schema}.t" still read the renamed "old"'
+    pipeline.command.wait_until(lambda: warning in pipeline.command.output(), "the source warns")
+    assert warning in pipeline.verify()
+    assert warning in " ".join(try_marble("doctor", "--endpoint", pipeline.cluster.endpoints).stdout.split())
+    define(pipeline, columns=f"{meant} as v")
+    assert warning not in pipeline.verify()
+    pipeline.wait_rows(pipeline.expected("t", meant), "m")

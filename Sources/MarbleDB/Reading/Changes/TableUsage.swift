@@ -1,7 +1,11 @@
+import MarbleArrow
+
 /// How views, sinks and retention use a table. A source needs this before it alters the table or replaces its rows.
 package struct TableUsage: Sendable {
     /// The columns that materialized views use.
     package var viewColumns: Set<String> = []
+    /// The renamed columns that views read, and whose names in those views' definitions now belong to other columns.
+    package var swappedColumns: Set<String> = []
     /// The names that the table had when its direct views and sinks were defined.
     package var readerNames: Set<String> = []
     /// The IDs of the holds on the table, and on its views at any depth.
@@ -27,6 +31,10 @@ extension SharedCatalog {
         for source in catalog.views.all.flatMap(\.sources) {
             usages[source.table, default: TableUsage()].viewColumns.formUnion(source.columns)
             usages[source.table]?.readerNames.insert(source.original?.table ?? source.table)
+            for (name, former) in zip(source.columns, source.original?.columns ?? [])
+            where name != former && catalog.byName[source.table]?.schema.index(of: former) != nil {
+                usages[source.table]?.swappedColumns.insert(name)
+            }
         }
         for hold in catalog.holds.sorted where hold.loss == nil {
             let upstream = catalog.views.owner(of: hold.table).map(catalog.views.dependencies)
