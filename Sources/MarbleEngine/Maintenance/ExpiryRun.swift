@@ -70,7 +70,7 @@ struct ExpiryRun: Sendable {
         let slow = await failed + refresh(views.filter { !failed.contains($0) }, within: \.pauseMax)
         let obstacles = slow.filter { behind.contains($0) && !$0.yields || insistsOnIsolation($0) }
         guard obstacles.isEmpty else { return Outcome(awaited: obstacles) }
-        return try await commitInPause(receivesDueRows: !behind.isEmpty, slow: slow, failed: failed)
+        return try await commitInPause(slow: slow, failed: failed)
     }
 
     /// A full disk refuses refreshes until an expiry frees space, so it suffices then that the views have seen the due rows.
@@ -97,14 +97,12 @@ struct ExpiryRun: Sendable {
     }
 
     /// Pauses writes while the views catch up, the expiry commits, and those that can have twins receive it.
-    private func commitInPause(
-        receivesDueRows: Bool, slow: [ArchivedView], failed: [ArchivedView]
-    ) async throws -> Outcome {
+    private func commitInPause(slow: [ArchivedView], failed: [ArchivedView]) async throws -> Outcome
+    {
         let isolation = ExpiryIsolation(
             table: plan.tableName, pipeline: pipeline, term: try await pipeline.establishedTerm())
         let exposed = plan.views.filter { exposure(of: $0).twins != .never }
-        let opened = exposed.filter { receivesDueRows || exposure(of: $0).twins == .ofAnyWrite }
-        try await isolation.record(.open, in: opened.flatMap(\.holds))
+        try await isolation.record(.open, in: exposed.flatMap(\.holds))
 
         var reads = plan.reads(after: node.database.lastApplied)
         var limit = views.map(\.pauseMax).min() ?? .zero
@@ -122,7 +120,7 @@ struct ExpiryRun: Sendable {
         } catch  where [.conflict, .tableAltered].contains(EngineError(answering: error).reason) {
             // After any other error the expiry may have committed, so it stays open.
             pause.end()
-            try await isolation.record(.isolated, in: opened.flatMap(\.holds))
+            try await isolation.record(.isolated, in: exposed.flatMap(\.holds))
             throw error
         }
 
@@ -140,7 +138,7 @@ struct ExpiryRun: Sendable {
         let duration = pause.end().duration
         try await isolation.record(.netted, in: netted.flatMap(\.holds))
         try await isolation.record(
-            .isolated, in: opened.filter { !netted.contains($0) }.flatMap(\.holds))
+            .isolated, in: exposed.filter { !netted.contains($0) }.flatMap(\.holds))
         return Outcome(awaited: behind, pauseDuration: duration)
     }
 
