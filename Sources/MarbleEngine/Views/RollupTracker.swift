@@ -58,7 +58,7 @@ final class RollupTracker: Sendable {
     }
 
     func recordLateRows(of refresh: ViewRefresh, in next: inout ViewProgress.Position) {
-        // Replicas encode a position again when a definition changes, and earlier releases would omit the census.
+        // A refresh by an earlier release would discard the census.
         if !node.database.membersHave(.rollupCensus) {
             next.rollup?.census = nil
         } else if refresh.changes == nil {

@@ -1,13 +1,14 @@
 """The frozen buckets of a rollup: their retention, their recomputation after a backfill, and the reports of late rows."""
 
 import json
+import re
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
-from rig.client import read_system
+from rig.client import act, read_system
 from rig.clocks import set_ahead
 from rig.commands import at, try_marble
 from rig.commits import last_index
@@ -486,6 +487,23 @@ def test_a_rebuild_reports_late_rows_in_buckets_that_differ_anyway(db, rebuild, 
     assert db.refreshed() == before
     ((late,),), status = db.sql("select taken from t where n = 38"), db.status()
     assert status["late_from"] and status["late_from"] <= late < status["late_to"]
+
+
+def test_a_change_of_definitions_stores_no_census(db):
+    """Release 0.5.0 stores none either, and replicas must agree during a downgrade."""
+
+    def censuses():
+        log = b"".join(row["payload"] for row in read_system(db.node, "log").to_pylist() if row["index"] > start)
+        names = [each.decode() for each in re.findall(rb"marble\.view\.[\w-]+", log)]
+        return sum('"census"' in each["value"] for each in act(db.node, "positions", {"names": names})["positions"])
+
+    start = last_index(db.node)
+    db.create("copied", "from t", "with (refresh = 'full')")
+    db.create("v", "select taken::date, count(*) from copied group by 1", "with (freeze_after = '2 days', refresh_interval = '30 days')")
+    before = censuses()
+    assert before
+    db.run("alter materialized view v rename to renamed")
+    assert censuses() < before
 
 
 def test_a_late_row_that_makes_the_query_fail_does_not_stall_a_rebuild(db):

@@ -74,6 +74,8 @@ package struct NamedPositions: Sendable {
         /// The entry that set it.
         package var index: RaftIndex
         let decoded: DecodedJSON = DecodedJSON()
+        /// The census of a rollup that `value` omits. Snapshots lack it, so no command's effect may depend on it.
+        var unstoredCensus: [[Int64]]?
     }
 
     private var positions: [ExactText: Position] = [:]
@@ -181,6 +183,11 @@ package struct NamedPositions: Sendable {
                 failedViews.set(id, isFailed: isFailed)
             }
         }
+    }
+
+    /// Keeps a rollup's census in memory until its position is set again.
+    mutating func keep(census: [[Int64]]?, with name: String) {
+        positions[name.exact]?.unstoredCensus = census
     }
 
     // MARK: Snapshots

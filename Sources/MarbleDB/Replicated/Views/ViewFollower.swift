@@ -186,7 +186,11 @@ struct ViewFollower {
         }
         change(&position)
         position.refreshCount &+= 1
-        catalog.positions.apply([progress.advancing(to: position)], at: index)
+        // Release 0.5.0 omits the census here, and must store the same text during a downgrade.
+        position.rollup?.census = nil
+        let stored = progress.advancing(to: position)
+        catalog.positions.apply([stored], at: index)
+        catalog.positions.keep(census: progress.position.rollup?.census, with: stored.name)
     }
 }
 

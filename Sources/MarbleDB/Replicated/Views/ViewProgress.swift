@@ -118,6 +118,7 @@ package struct ViewProgress: Sendable {
         stored = (own, reported)
         var position = own.decoded.value(of: own.value, as: Position.self) ?? Position()
         position.sourceIndexes = position.sourceIndexes?.mapValues { $0 == 0 ? own.index : $0 }
+        if let census = own.unstoredCensus { position.rollup?.census = census }
         self.position = position
         let last = reported.decoded.value(of: reported.value, as: Report.self)
         report = last?.applies(to: own) == true && last?.isClaim != true ? last : nil
