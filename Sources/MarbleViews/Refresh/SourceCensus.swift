@@ -39,13 +39,12 @@ package struct SourceCensus {
 
     /// The query for the buckets that may have gained or changed rows since the previous build.
     ///
-    /// Nil if a frequent census has yet to begin, as during an upgrade. Each refresh would otherwise report all buckets.
+    /// Without a previous census, as during an upgrade, any bucket may have.
     ///
     /// - Parameter cutoff: the rows with an earlier time may have expired.
     func changedBuckets(of source: String, _ freeze: Freeze, in plan: ViewPlan, cutoff: Int64?)
-        -> String?
+        -> String
     {
-        guard ranges != nil || !isFrequent else { return nil }
         let rows = Self.rows(of: source, freeze, in: plan)
         guard let ranges, !ranges.isEmpty else { return "SELECT b FROM (\(rows))" }
         let values = ranges.map { "(\($0.map { "CAST(\($0) AS BIGINT)" }.list))" }
