@@ -57,6 +57,8 @@ struct ViewSchedule: Sendable {
         progress != nil && waitingSince == nil ? lookedAt : currentAt
     }
 
+    mutating func forgetLastCurrent() { currentAt = nil }
+
     /// - Parameter rank: the node's place in the view's order.
     func isDue(_ view: MaterializedView, on node: RaftNodeID, rank: Int, at now: Instant) -> Bool {
         guard let progress, now >= retryAt ?? now else { return false }

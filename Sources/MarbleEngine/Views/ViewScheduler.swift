@@ -42,6 +42,12 @@ struct ViewScheduler: Sendable {
     /// When this node last knew that a view had all changes of its sources.
     func lastCurrent(_ id: String) -> Instant? { schedules[id]?.lastCurrent(lookedAt: lookedAt) }
 
+    /// Discards what the looks so far have shown about `lastCurrent`.
+    mutating func forgetLastCurrent() {
+        lookedAt = nil
+        for view in views { schedules[view.id]?.forgetLastCurrent() }
+    }
+
     /// The start of the last round that this node has completed for a view that reads the clock.
     func lastCheck(_ id: String) -> Instant? { schedules[id]?.clock?.checkedAt }
 

@@ -72,6 +72,18 @@ package final class ViewService: Sendable {
         }
     }
 
+    /// Corrects the lags once a starting node has caught up. A view that seemed current during the replay may long have been behind.
+    package func correctLagsAfterReplay() {
+        node.runtime.spawn { [self] in
+            while state.withLock({ $0.evaluator != nil }) {
+                if (try? await node.raft.readIndex()) != nil {
+                    return state.withLock { $0.scheduler.forgetLastCurrent() }
+                }
+                guard (try? await node.runtime.sleep(for: .seconds(1))) != nil else { return }
+            }
+        }
+    }
+
     func stop() {
         let (tasks, requests) = state.withLock { state in
             state.evaluator = nil

@@ -121,6 +121,7 @@ final class NodeServices: Sendable {
             await setup.prepareJoin(to: $0)
         }
         engine.views.start(viewEvaluator, analysis: ExpiryAnalysis.exposure, in: engine.jobs)
+        engine.views.correctLagsAfterReplay()
         postgres.start()
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)

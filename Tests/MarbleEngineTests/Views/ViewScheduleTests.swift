@@ -183,6 +183,15 @@ import Testing
         #expect(ViewProgress(of: view, in: positions)?.position.clockMicroseconds == 7)
     }
 
+    @Test mutating func `a look during the replay no longer limits the lag afterward`() {
+        observe(at: 0, isBehind: false)
+        schedule.observe(
+            ViewProgress(of: view, in: positions), isBehind: true, at: time(10), previous: time(0))
+        #expect(schedule.lastCurrent(lookedAt: time(10)) == time(0))
+        schedule.forgetLastCurrent()
+        #expect(schedule.lastCurrent(lookedAt: time(10)) == nil)
+    }
+
     @Test func `the slow views of one group leave a round to another group`() throws {
         let catalog = SharedCatalog()
         for name in ["a1", "a2", "a3", "a4", "a5", "b1"] {
