@@ -12,8 +12,10 @@ final class Delivery: @unchecked Sendable {
     private let holds: HoldCalls
     private let progress: SourceProgress
     private var hold: SinkHold {
-        didSet { if hold.warning != oldValue.warning { logHoldWarning() } }
+        didSet { noteHoldWarning(after: oldValue.warning) }
     }
+    /// The hold's warning, if it concerns the changes of this delivery.
+    private(set) var newWarning: String?
     /// Where another stream would begin.
     private(set) var start: SinkStart
     /// The checkpoint of the last snapshot, from the moment that its commit is attempted.
@@ -43,7 +45,7 @@ final class Delivery: @unchecked Sendable {
 
     /// Returns only if the request doesn't follow.
     func run(needsPrevious: Bool) async throws {
-        logHoldWarning()
+        noteHoldWarning(after: nil)
         while true {
             var changes = ChangeRequest(table: hold.table, after: start.index)
             (changes.sink, changes.follows) = ((request.name, request.key), request.follows)
@@ -59,8 +61,9 @@ final class Delivery: @unchecked Sendable {
         }
     }
 
-    private func logHoldWarning() {
-        if let warning = hold.warning { progress.log("warning: \(warning)") }
+    private func noteHoldWarning(after logged: String?) {
+        if hold.warningIsNew == true { newWarning = hold.warning }
+        if let warning = hold.warning, warning != logged { progress.log("warning: \(warning)") }
     }
 
     private func deliver(_ changes: ChangeRequest) async throws -> SinkFeed.End {

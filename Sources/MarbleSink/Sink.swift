@@ -13,6 +13,8 @@ package final class Sink: IngestSource {
         /// The last snapshot that may have committed.
         var offeredCopy: SinkCheckpoint?
         var supersededCount: Int = 0
+        /// See `Delivery.newWarning`.
+        var newWarning: String?
     }
 
     private let request: SinkRequest
@@ -40,6 +42,9 @@ package final class Sink: IngestSource {
         let holds = HoldCalls(name: request.name, cluster: cluster)
         do {
             try await attempt(holds, progress: progress)
+            if let warning = memory.withLock({ $0.newWarning }) {
+                throw IngestError("\(warning). All other changes were delivered")
+            }
             progress.finish()
         } catch is SinkSuperseded {
             progress.isActive = false
@@ -103,6 +108,7 @@ package final class Sink: IngestSource {
                 let (copy, hasCopied) = (delivery.offeredCopy, delivery.start.index != nil)
                 memory.withLock {
                     ($0.offeredCopy, $0.recopies) = (copy, $0.recopies && !hasCopied)
+                    $0.newWarning = delivery.newWarning ?? $0.newWarning
                 }
             }
             try await delivery.run(needsPrevious: destination.needsPrevious)

@@ -20,6 +20,8 @@ struct SinkHold: Decodable, Sendable {
     var appends: Bool?
     /// Why the destination may lack rows.
     var warning: String?
+    /// Whether the warning arose after the last delivery that was confirmed before the call.
+    var warningIsNew: Bool?
 }
 
 /// Calls the action `hold_changes`.

@@ -14,6 +14,7 @@ struct HoldAction: Sendable {
     /// `hold_changes`: see its declaration.
     func perform(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let (name, step) = try Self.request(&reader)
+        let earlier = engine.node.database.catalog.hold(named: name)
         let hold: ChangeHold?
         if let step, !isRedundant(step, for: name) {
             hold = try await engine.catalog.applyHere(HoldCommand(name: name, step))
@@ -28,7 +29,10 @@ struct HoldAction: Sendable {
             writer.member("delivered", hold.delivered)
             writer.member("offered", hold.offered)
             if let appends = hold.appends { writer.member("appends", appends) }
-            if hold.hasNettedExpiry(at: .now) {
+            // The call that confirms a delivery must still report the expiry that it passes.
+            let isNew = hold.hasNettedExpiry(since: earlier ?? hold)
+            if isNew { writer.member("warning_is_new", true) }
+            if isNew || hold.hasNettedExpiry(at: .now) {
                 writer.member(
                     "warning",
                     "the sink \(ChangeHold.nettedExpirySymptom); \(ChangeHold.nettedExpiryRemedy)")

@@ -183,12 +183,16 @@ def test_that_report_survives_a_snapshot(make_cluster):
 
 
 @SLOW
-def test_a_kafka_sink_logs_that_report(out):
+def test_only_the_run_that_passes_that_expiry_fails(out):
     create_source(out.cluster.nodes[0], f"{out.name}_in")
     out.sql("create materialized view $t as select id from $t_in where taken < now()")
     out.once("--envelope", "append", "--ignore-deletes")
     out.sql(f"insert into $t_in values (1, {OLD}, '1')")
-    wait_until(lambda: "may have missed new rows" in out.once("--envelope", "append", "--ignore-deletes"), 60, "the sink warns")
+    problems = f"select problems from marble.sinks where \"table\" = '{out.name}'"
+    wait_until(lambda: "may have missed" in str(sql(out.cluster.nodes[0], problems)), 60, "the expiry is reported")
+    for code in (1, 0):
+        assert "may have missed new rows" in out.once("--envelope", "append", "--ignore-deletes", code=code)
+        assert out.values() == [{"id": 1}]
 
 
 REPAIRS = {

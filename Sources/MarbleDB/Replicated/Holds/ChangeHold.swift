@@ -50,13 +50,18 @@ package struct ChangeHold: Sendable, Equatable {
 
     /// Follows the name of a sink for which `hasNettedExpiry` is true.
     package static let nettedExpirySymptom: String =
-        "may have missed new rows within the last day, because its view may have received equal rows and their table's expiry in one refresh"
+        "may have missed new rows, because its view may have received equal rows and their table's expiry in one refresh"
     package static let nettedExpiryRemedy: String =
-        "compare the destination with the view, and deliver an incremental view that includes the table's retention column or primary key"
+        "compare the destination with the view, and deliver an incremental view that includes the table's primary key, or at least its retention column"
 
     /// Whether a netted expiry is recent enough to be reported.
     package func hasNettedExpiry(at now: CommitTime) -> Bool {
         nettedExpiryTime.map { $0 > now.rewound(by: .seconds(86400)) } ?? false
+    }
+
+    /// Whether an expiry was netted since the last delivery that an earlier state of this hold records.
+    package func hasNettedExpiry(since earlier: ChangeHold) -> Bool {
+        nettedExpiryTime.map { $0 >= earlier.deliveryTime } ?? false
     }
 
     var hasExpiryState: Bool { !openExpiries.isEmpty || nettedExpiryTime != nil }

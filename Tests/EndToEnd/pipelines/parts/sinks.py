@@ -30,6 +30,10 @@ class CommandSink(Consumer):
     def _launch(self, *options):
         self.command = self.pipeline.launch(Sink, self.name, *self.arguments(), "--table", self.relation.name, *options)
 
+    def _completes(self):
+        """Waits for a run with `--once`. It may report an interrupted expiry, but `verify` still requires every row."""
+        return self.command.process.wait(PATIENCE_SECONDS) == 0 or "All other changes were delivered" in self.command.output()
+
     def _recover(self):
         output = self.command.output().strip()
         require(self.disruptions & self.stops_after, f"{self.label} has stopped without a cause: {output}")
@@ -39,7 +43,7 @@ class CommandSink(Consumer):
 
     def _recopy(self):
         self._launch("--recopy", "--once")
-        self.command.wait_exit(0, PATIENCE_SECONDS)
+        require(self._completes(), f"{self.label} has failed: {self.command.output()}")
 
 
 class PostgresSink(CommandSink):
@@ -111,7 +115,7 @@ class KafkaSink(CommandSink):
         self._launch("--once")
 
     def finish(self):
-        if self.command.process.wait(PATIENCE_SECONDS) != 0:
+        if not self._completes():
             self._recover()
         for may_retry in attempts():
             output = self.command.output()
@@ -167,7 +171,7 @@ class AppendingKafkaSink(KafkaSink):
         # No values have changed, so a rebuild or a copy has only combined deletes with new rows.
         self.pipeline.record.log(f"{self.name} is run with --append-rewrites")
         self._launch("--append-rewrites", "--once")
-        self.command.wait_exit(0, PATIENCE_SECONDS)
+        require(self._completes(), f"{self.label} has failed: {self.command.output()}")
         return None
 
     def _recopy(self):
