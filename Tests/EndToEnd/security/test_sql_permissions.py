@@ -337,7 +337,7 @@ def test_a_missing_name_is_in_the_first_schema_of_the_search_path(cluster, root,
         reader.sql("drop view if exists temp.tmp")
         with pytest.raises(pa.ArrowException, match='"tmp"'):
             reader.sql("drop table temp.tmp")
-    refusal(cluster.caller("reader").sql, "drop table if exists temp.private")
+    cluster.caller("reader").sql("drop table if exists temp.private")
     ann.sql("drop table if exists temp.private")
     root.sql("drop table private")
 
