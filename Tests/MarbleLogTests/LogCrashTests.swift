@@ -125,7 +125,7 @@ struct LogCrashTests {
         "keeps what was synced and invents nothing, whichever disk operation it crashed at",
         arguments: crashes.prefix(tiered(quick: 3, slow: crashes.count)))
     func crashEverywhere(_ crash: VirtualCrash, _ seed: UInt64, _ fills: Bool) {
-        let script = LogScript(seed: seed, stepCount: tiered(quick: 160, slow: 260))
+        let script = LogScript(seed: seed, stepCount: 260)
         var random = SplitMix64(seed: seed)
         for operation in 0..<operationCount(script, fills: fills) {
             let fileSystem = VirtualFileSystem()
