@@ -113,10 +113,10 @@ computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postg
 # Except for suites with a time limit, which would include minutes of waiting for a cooperative thread.
 computing+='(?!RemoteRowsTests|MetricsRegistryTests|DatabaseFilesTests)'
 compute() {
-    # These steps take the processor time that the other tests leave while they wait for elections and timeouts.
-    renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     unit_step computing "unit tests that compute" "(?=$computing)"
     includes simulator || return 0
+    # The simulator takes the processor time that the other tests leave while they wait for elections and timeouts.
+    renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
     # WorkloadSimulationTests runs the first seeds in both tiers.
     [ "$workload_seeds" -gt 0 ] || return 0
@@ -214,7 +214,7 @@ join || exit 1
 [ -z "$area" ] || step "list of unit tests" list_unit_tests
 beside compute
 beside talk
-step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 5 --dist loadfile --no-loadscope-reorder \
+step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 4 --dist loadfile --no-loadscope-reorder \
     --junitxml "$results/end-to-end.xml"
 join
 if [ "$mode" = all ]; then
