@@ -118,9 +118,8 @@ def test_a_statement_adds_no_column(cluster, table):
     node = cluster.followers()[0]
     # DuckDB gives the column without a name another one, which the table lacks.
     create(node, table, {"id": [1], "v": [1], "": [1]}, False, add_columns="true")
-    with pytest.raises(REFUSED, match="the table has no column"):
-        sql(node, f"update {table} set v = v * 2")
-    assert read(node, table).column_names == ["id", "v", ""]
+    sql(node, f"update {table} set v = v * 2")
+    assert read(node, table).to_pydict() == {"id": [1], "v": [2], "": [1]}
 
 
 @KINDS
