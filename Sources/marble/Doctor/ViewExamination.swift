@@ -70,7 +70,7 @@ struct ViewExamination {
         .warning(
             subject,
             "the retention of a table behind materialized view \"\(name)\" can expire rows whose bucket isn't frozen yet",
-            "set that retention on the bucket's column, to at least freeze_after plus one bucket; or replace the view with a shorter freeze_after"
+            "set that retention on the bucket's column, to at least freeze_after plus the longest bucket, including an hour that a clock change repeats; or replace the view with a shorter freeze_after"
         )
     }
 

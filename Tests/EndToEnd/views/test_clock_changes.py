@@ -1,11 +1,14 @@
-"""Around a clock change, a condition on a time bucket selects exactly the rows that have that bucket.
+"""Around a clock change, conditions and rollups give each time bucket exactly its rows.
 
 DuckDB's optimizer can violate that, so the expected rows come from the buckets' values.
 """
 
 import operator
+from datetime import datetime, timedelta
 
 import pytest
+from rig.clocks import SharedClock
+from rig.processes import wait_until
 from view_session import in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -58,3 +61,33 @@ def test_recomputing_a_bucket_of_unchanged_rows_changes_nothing(db, kind):
     for start, end in db.sql("select taken::varchar, (taken + interval 1 minute)::varchar from t where n in (-3, -1, 1)"):
         db.run(f"refresh materialized view v from '{start}' to '{end}' force")
         db.check()
+
+
+@pytest.mark.quick_cases("Europe/Berlin-*")
+@pytest.mark.parametrize(
+    ("zone", "change"),
+    [
+        ("Europe/Berlin", "2060-10-31 01:00:00Z"),
+        ("America/St_Johns", "2060-11-07 04:30:00Z"),
+        ("Australia/Lord_Howe", "2060-04-03 15:00:00Z"),
+    ],
+)
+def test_expiry_spares_an_open_bucket_that_a_clock_change_has_lengthened(make_cluster, tmp_path, zone, change):
+    clock = SharedClock(tmp_path)
+    clock.set(datetime.fromisoformat(change) + timedelta(minutes=140))
+    (node,) = make_cluster(size=1, launcher=["env", f"LD_PRELOAD={clock.library}"]).nodes
+    with in_new_schema(node, "s") as db:
+        db.run(f"set TimeZone = '{zone}'")
+        rows = f"select timestamptz '{change}' + to_minutes(10 * range) as taken, range as n from range(-30, 12)"
+        db.run(f"create table direct as {rows}", f"create table indirect as {rows}")
+        db.create("copied", "from indirect")
+        for table, source in ("direct", "direct"), ("indirect", "copied"):
+            query = f"select {BUCKETS['hour']} as start, count(*) as c, median(n) from {source} group by 1"
+            db.create(f"{table}_v", query, "with (freeze_after = '2 hours')")
+            expected = sorted(db.refreshed(f"{table}_v"))
+            db.run(f"alter table {table} set (retention = '3 hours', retention_column = 'taken')")
+            wait_until(lambda table=table: not db.sql(f"from {table} where n = -30"), 60, "the oldest rows have expired")
+            # The median reads the rows of the changed bucket again.
+            for statement in f"insert into {table} values ('{change}', 99)", f"delete from {table} where n = 99":
+                db.run(statement, f"refresh materialized view {table}_v")
+            assert sorted(db.refreshed(f"{table}_v")) == expected

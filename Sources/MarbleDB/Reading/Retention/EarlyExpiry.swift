@@ -22,14 +22,15 @@ extension Catalog {
         var found: [EarlyExpiry] = []
         for rollup in rollups(of: table.name, under: retention) where !rollup.isOnTimeColumn {
             guard let column = rollup.rule.column else { continue }
+            let slack = rollup.slackMin(at: time)
             let needed: TableOptions.Retention = TableOptions.Retention(
-                period: retention.period - rollup.slack, column: column)
+                period: retention.period - slack, column: column)
             guard let frozen = needed.expiry(at: time, in: table.schema) else { continue }
             let due: TableCapture = try rows.rows(selectedBy: expiry)
             // A null has no bucket that could ever be frozen.
             let timed: RowExpiry = RowExpiry(column: frozen.column, type: frozen.type, cutoff: .max)
             guard try due.count(timed) > due.count(frozen) else { continue }
-            let delay: Duration = rollup.yields ? .zero : max(.zero - rollup.slack, .zero)
+            let delay: Duration = rollup.yields ? .zero : max(.zero - slack, .zero)
             found.append(EarlyExpiry(table: table.name, view: rollup.view.name, delay: delay))
         }
         return found

@@ -43,7 +43,10 @@ package struct BucketRetention: Sendable {
     ///
     /// - Parameter watermark: the rollup lacks no earlier write; nil if it lacks none.
     func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
-        min((watermark ?? now).rewound(by: RollupRetention.grace - slack), now)
+        min(
+            (watermark ?? now).rewound(
+                by: RollupRetention.grace + BucketOverrun.of(view, at: watermark ?? now) - slack),
+            now)
     }
 }
 

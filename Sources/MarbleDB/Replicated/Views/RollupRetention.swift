@@ -22,6 +22,11 @@ struct RollupRetention: Sendable {
     /// By how much the period exceeds the rule's; negative if it is shorter.
     var slack: Duration { Self.slack(of: retention.period, secondsMin: rule.secondsMin) }
 
+    /// The same for the longest bucket that freezes around a time, or at any time.
+    func slackMin(at time: CommitTime? = nil) -> Duration {
+        slack - BucketOverrun.of(view, at: time)
+    }
+
     static func slack(of period: Duration, secondsMin: Double) -> Duration {
         // A period has whole milliseconds, but the quotient of two durations is inexact.
         let seconds: Double = (period / .milliseconds(1)).rounded() / 1000
@@ -46,8 +51,9 @@ struct RollupRetention: Sendable {
     /// How far expiry stays behind the rollup; negative if the period is so long that the rollup may lag.
     ///
     /// It makes up for a short period on the time column, which an earlier release may have accepted.
-    private var margin: Duration {
-        isDirect ? .zero : Self.grace - (isOnTimeColumn ? slack : max(slack, .zero))
+    private func margin(overrun: Duration) -> Duration {
+        guard !isDirect else { return max(overrun - max(slack, .zero), .zero) }
+        return Self.grace - (isOnTimeColumn ? slack - overrun : max(slack - overrun, .zero))
     }
 
     /// Throws if the retention is forbidden.
@@ -71,6 +77,7 @@ struct RollupRetention: Sendable {
     ///
     /// - Parameter watermark: the rollup lacks no earlier write; nil if it lacks none.
     func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
+        let margin = margin(overrun: BucketOverrun.of(view, at: min(watermark ?? now, now)))
         let wanted: CommitTime = min(min(watermark ?? now, now).rewound(by: margin), now)
         return yields ? max(wanted, now.rewound(by: Self.grace)) : wanted
     }
@@ -85,7 +92,8 @@ struct RollupRetention: Sendable {
 
     /// How much longer than retention guarantees the rollup keeps the table's rows, if it lags by a duration.
     func overdueTime(lag: Duration) -> Duration {
-        yields ? .zero : max(lag + margin - retention.delayMax, .zero)
+        // The wait for a clock change is no symptom of a lag.
+        yields ? .zero : max(lag + margin(overrun: .zero) - retention.delayMax, .zero)
     }
 }
 
@@ -203,7 +211,8 @@ extension SharedCatalog {
     package func expiredTime(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
         guard !isExpirySuspended else { return nil }
         return current.retentions(of: view).filter(\.yields).map {
-            now.rewound(by: RollupRetention.grace + max($0.slack, .zero))
+            now.rewound(
+                by: RollupRetention.grace + max($0.slackMin(at: now.rewound(by: $0.slack)), .zero))
         }.max()
     }
 
@@ -229,7 +238,7 @@ extension SharedCatalog {
         let rollups: [RollupRetention] = current.retentions(of: view)
         return (
             rollups.map { $0.overdueTime(lag: lag) }.max() ?? .zero,
-            rollups.contains(where: \.isConflicting)
+            rollups.contains { $0.isConflicting || $0.yields && $0.slackMin() < .zero }
         )
     }
 
@@ -242,7 +251,8 @@ extension SharedCatalog {
         where rollup.yields && !rollup.isConflicting {
             let chain: [MaterializedView] = catalog.views.withUpstream([rollup.view])
             // The delays of the chain add up, and half of the time remains for the refreshes themselves.
-            let share: Duration = (rollup.slack + RollupRetention.grace) / (2 * chain.count)
+            let share: Duration =
+                (max(rollup.slackMin(), .zero) + RollupRetention.grace) / (2 * chain.count)
             let limit: Duration = max(share, .seconds(1))
             for view in chain { limits[view.id] = min(limits[view.id] ?? limit, limit) }
         }
