@@ -4,11 +4,7 @@ struct DefinitionReader {
     private var tokens: SQLTokens { input.tokens }
     private var path: SQLSearchPath { input.path }
 
-    init(_ tokens: SQLTokens, path: SQLSearchPath) {
-        var path = path
-        path.temporaryReachesMain = !tokens.isWord(0, "DROP", "TRUNCATE", "ALTER")
-        input = DefinitionCursor(tokens, path: path)
-    }
+    init(_ tokens: SQLTokens, path: SQLSearchPath) { input = DefinitionCursor(tokens, path: path) }
 
     /// Nil for any other statement, and for an unbalanced one that isn't about a table.
     func read() throws(SQLError) -> StatementTree? {

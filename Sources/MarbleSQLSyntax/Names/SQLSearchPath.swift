@@ -55,8 +55,6 @@ package struct SQLSearchPath: Sendable {
     package var defaultsToMain: Bool = false
     /// The value that the name of the setting `wait_for_views` stands for.
     package var waitsForViews: Bool = false
-    /// Whether a change of `temp.t` may act on `main.t` if the session has no such temporary object.
-    var temporaryReachesMain: Bool = true
 
     package static let catalogName: String = "memory"
     package static let temporaryName: String = "temp"
@@ -107,11 +105,9 @@ package struct SQLSearchPath: Sendable {
                 temporary(name)
                 ?? schemas.lazy.map { relation(name, in: $0) }.first { exists($0.stored) }
                 ?? lastResort(name, mayBeBuiltIn: !isChanged)
-        case .temporary
-        where isChanged && catalog != nil
-            && (!temporaryReachesMain || !exists(name) || isOutOfSight(name)):
+        case .temporary where isChanged && catalog != nil:
             found = Relation(stored: temporaryPrefix + name, catalog: Self.temporaryName)
-        // `temp` also reaches the tables of `main`, as in releases without temporary tables.
+        // In a query, `temp` also reaches the tables of `main`, as in releases without temporary tables.
         case .anyMain, .temporary: found = temporary(name) ?? Relation(stored: name)
         case .schema(let schema):
             found = relation(name, in: schema)
