@@ -41,8 +41,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let overview = try await ClusterOverview.fetch(
                 from: cluster.available(client), client)
             return await ClusterExamination.fetch(overview, client).findings(with: client)
-                + TableNameExamination.findings(of: overview, client)
-                + ColumnSwapExamination.findings(of: overview, client)
+                + TableExamination.findings(of: overview, client)
         }
         let node: NodeConfiguration
         do {
@@ -65,8 +64,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 ?? overview.nodes.first { $0.member.endpoint == node.endpoint.description }?
                 .member.nodeID
             findings += await cluster.findings(with: client)
-            findings += await TableNameExamination.findings(of: overview, client)
-            findings += await ColumnSwapExamination.findings(of: overview, client)
+            findings += await TableExamination.findings(of: overview, client)
         } else if !machine.isStarting {
             let hasRun = FileManager.default.fileExists(atPath: "\(node.dataDirectory)/log")
             findings.append(

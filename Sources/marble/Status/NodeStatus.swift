@@ -135,7 +135,8 @@ struct NodeStatus: Sendable {
     /// An action may wait for a leader, and then for a majority.
     static let actionTimeLimit = Duration.seconds(60)
 
-    private static func call<Answer: Sendable>(
+    /// Runs calls on a connection of their own.
+    static func call<Answer: Sendable>(
         _ endpoint: String, _ base: FlightClientConfiguration,
         _ body: @escaping @Sendable (FlightClient) async throws -> Answer
     ) async throws(ServerError) -> Answer {
