@@ -169,14 +169,14 @@ struct Verification {
             try print("\(entry.label): \(comparisons[entry.table.oid]?.summary ?? absence)")
         }
         let definitions = try await cluster.definitions()
+        var flaws = plan.swaps.map { "\($0.formerName.stored): \($0.problem.message)" }
         for name in plan.wanted.map(\.name.stored) {
             if let swap = ColumnSwap(
                 table: name, columns: definitions.usage(of: name).swappedColumns)
             {
-                try print(swap.warning)
+                flaws.append(swap.warning)
             }
         }
-        var flaws = plan.swaps.map { "\($0.formerName.stored): \($0.problem.message)" }
         for name in plan.departed.map(\.name.stored) {
             if definitions.usage(of: name).readerNames.isEmpty {
                 try print("\(name): no longer followed")

@@ -164,7 +164,7 @@ def test_a_swapped_column_is_reported_until_the_view_is_defined_again(pipeline, 
     migrate(pipeline, "alter table t rename v to old; alter table t rename new to v")
     warning = f'"{pipeline.schema}.t" still read the renamed "old"'
     pipeline.command.wait_until(lambda: warning in pipeline.command.output(), "the source warns")
-    assert warning in pipeline.verify()
+    assert warning in pipeline.verify(code=1)
     assert warning in " ".join(try_marble("doctor", "--endpoint", pipeline.cluster.endpoints).stdout.split())
     define(pipeline, columns=f"{meant} as v")
     assert warning not in pipeline.verify()
