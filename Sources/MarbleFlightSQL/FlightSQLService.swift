@@ -1,3 +1,4 @@
+internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
@@ -312,7 +313,14 @@ package struct FlightSQLService: SQLTransactionControl {
             }
             return nil
         }
-        return try await session.execute(statement, control: self)
+        let outcome = try await session.execute(statement, control: self)
+        // The result of an update has no field for warnings, and clients limit the size of trailers.
+        if let warning = outcome.viewWarnings.first {
+            session.host.logWarning("a Flight SQL update has read outdated rows: \(warning)")
+            call.context.addResponseTrailer(
+                "marble-notice-bin", Data(warning.utf8).base64EncodedString())
+        }
+        return outcome
     }
 
     /// Takes a `do_put`, and returns what it is answered with.

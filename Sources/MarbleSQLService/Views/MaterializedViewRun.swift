@@ -276,6 +276,13 @@ struct MaterializedViewRun: Sendable {
     }
 
     private func notify(of created: ViewCompiler.Compiled) async {
+        if created.view.freeze != nil,
+            !catalog.views.withUpstream([created.view]).allSatisfy(\.isIncremental)
+        {
+            sql.notices?.add(
+                "materialized view \"\(created.view.name)\" depends on a full refresh, so it may not report a late row that arrives while rows of about the same age expire or are deleted; use incremental views if you rely on that report"
+            )
+        }
         for cause in await created.program.growthCauses(by: sql) {
             let message =
                 "the refreshes of materialized view \"\(created.view.name)\" take longer as its tables grow, because \(cause)"

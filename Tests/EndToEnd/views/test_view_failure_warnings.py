@@ -7,11 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import marbledb
 import psycopg
+import pyarrow as pa
 import pytest
 from adbc_driver_flightsql import dbapi
 from pyarrow import flight
 from rig.client import TIMEOUT, act
 from rig.commands import at, marble
+from rig.commits import last_index
+from rig.monitoring import lines
 from rig.processes import wait_until
 from view_session import OFTEN, RARELY, in_new_schema, session
 
@@ -231,7 +234,8 @@ def test_the_warning_outlasts_a_snapshot_and_a_restart_and_ends_with_a_replaceme
     with session(node) as db:
         define(db)
         fail(db)
-    act(node, "discard_log")
+    index = last_index(node)
+    wait_until(lambda: act(node, "discard_log", {"index": index})["discarded"], 60, "a snapshot has the failure")
     node.kill()
     node.start()
     with session(node) as db:
@@ -250,3 +254,38 @@ def test_every_node_warns_about_a_partitioned_view(distributed_cluster, table):
                 with db.on(node) as other:
                     for reads in (flight_reads, postgres_reads):
                         check(other, reads, **{kind: ["v", "plain"]})
+
+
+class Trailers(flight.ClientMiddlewareFactory):
+    """Collects the warnings in the trailers of a client's calls."""
+
+    def __init__(self):
+        self.found = []
+
+    def start_call(self, info):
+        found = self.found
+
+        class Call(flight.ClientMiddleware):
+            def received_headers(self, headers):
+                found.extend(headers.get("marble-notice-bin", []))
+
+        return Call()
+
+
+def test_a_flight_sql_update_has_the_warning_in_a_trailer_and_in_the_log(cluster, db):
+    def field(number, value):
+        return bytes([number << 3 | 2, len(value)]) + value
+
+    fail(db)
+    kind = b"type.googleapis.com/arrow.flight.protocol.sql.CommandStatementUpdate"
+    trailers = Trailers()
+    with flight.connect(db.node.location, middleware=[trailers]) as client:
+        for name in "healthy", "chained":
+            statement = f"insert into {db.stored('copied')} from {db.stored(name)}"
+            command = field(1, kind) + field(2, field(1, statement.encode()))
+            writer, results = client.do_put(flight.FlightDescriptor.for_command(command), pa.schema([]), TIMEOUT)
+            writer.done_writing()
+            results.read()
+            writer.close()
+            assert [OUTDATED in each.decode() for each in trailers.found] == [True] * (name == "chained")
+    wait_until(lambda: lines(cluster, "Flight SQL update", db.stored("chained")), 30, "the warning is logged")

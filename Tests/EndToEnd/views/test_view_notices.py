@@ -77,3 +77,11 @@ def test_a_refused_replacement_is_audited_without_a_failed_drop(cluster, db):
     db.run("drop materialized view reader")
     wait_until(lambda: lines(cluster, "marble.audit", "drop_object", db.stored("reader")), 30, "the drop is logged")
     assert lines(cluster, "marble.audit", "action=drop_object", "error=") == []
+
+
+@pytest.mark.parametrize("refresh", ["full", "incremental"])
+def test_a_rollup_on_a_full_refresh_states_the_limit_of_its_reports(db, refresh):
+    db.run("create table events (taken timestamptz)")
+    db.create("copied", "from events", f"with (refresh = '{refresh}')")
+    result = db.query("create materialized view v with (freeze_after = '2 days') as select taken::date, count(*) from copied group by 1")
+    assert ("may not report a late row" in str(result.schema.metadata)) == (refresh == "full")
