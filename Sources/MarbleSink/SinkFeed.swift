@@ -17,7 +17,10 @@ final class SinkFeed: Sendable {
         case end(End)
     }
 
-    private struct Summary: Decodable { var rewrites: Set<UInt64>? }
+    private struct Summary: Decodable {
+        var rewrites: Set<UInt64>?
+        var removals: Set<UInt64>?
+    }
 
     private struct State {
         var layout: SinkLayout?
@@ -81,10 +84,11 @@ final class SinkFeed: Sendable {
             }
             guard let layout else { throw SinkLayout.malformed }
             var rows = try batch.map { try SinkRows($0, layout: layout) }
-            if layout.key == nil,
+            if rows != nil,
                 let summary: Summary = PositionJSON.value(of: String(buffer: message.appMetadata))
             {
                 rows?.rewrites = summary.rewrites ?? []
+                rows?.removals = summary.removals ?? []
             }
             state.withLock { [rows, index = cursor.index, warning = cursor.notices.first] in
                 $0.buffer.add(rows, index: index)

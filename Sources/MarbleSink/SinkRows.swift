@@ -21,6 +21,8 @@ package struct SinkRows: Sendable {
     package let previous: ArrowArray?
     /// The commits whose inserts may be existing rows with new values, because they replaced all rows of a table without a key.
     package internal(set) var rewrites: Set<UInt64> = []
+    /// The commits that deleted unexpired rows while they replaced all rows.
+    package internal(set) var removals: Set<UInt64> = []
 
     /// Separates the table's columns from those that the stream adds.
     package init(_ batch: ArrowRecordBatch, layout: SinkLayout) throws {
@@ -50,6 +52,7 @@ package struct SinkRows: Sendable {
         let (offset, length) = (range.lowerBound, range.count)
         rows = whole.rows.slice(offset: offset, length: length)
         rewrites = whole.rewrites
+        removals = whole.removals
         operations = Array(whole.operations[range])
         indexes = whole.indexes.slice(offset: offset, length: length)
         commitTimes = whole.commitTimes.slice(offset: offset, length: length)

@@ -67,13 +67,18 @@ struct SinkDelivery: Delivery {
     private mutating func drain(through end: RaftIndex) async throws {
         var reported = reportedIndex
         try await changes.drain(after: reportedIndex ?? held.subscription.startIndex, through: end)
-        { [sink] batch, rewrites in
+        { [sink] batch, findings in
             reported = batch.index
             let summary = JSONWriter.object { writer in
                 writer.member("index", batch.index)
-                guard !rewrites.isEmpty else { return }
-                writer.key("rewrites")
-                writer.array(rewrites) { $0.value($1) }
+                if !findings.rewrites.isEmpty {
+                    writer.key("rewrites")
+                    writer.array(findings.rewrites) { $0.value($1) }
+                }
+                if !findings.removals.isEmpty {
+                    writer.key("removals")
+                    writer.array(findings.removals) { $0.value($1) }
+                }
             }
             try await sink.write(StreamMessage(batch: batch.rows, appMetadata: summary))
         }

@@ -39,6 +39,17 @@ struct AppendRules {
         }
     }
 
+    /// A warning if some accepted rows include the deletes of a commit after which rows are often loaded again.
+    func removalWarning(for rows: SinkRows) -> String? {
+        guard !appendsRewrites, !rows.removals.isEmpty else { return nil }
+        let row = (0..<rows.count).first {
+            rows.operations[$0] == .delete && rows.removals.contains(rows.indexes.uint64(at: $0))
+        }
+        return row.map {
+            "warning: the commit at index \(rows.indexes.uint64(at: $0)) deletes rows in a truncation, replacement or full refresh, so the topic repeats any of them that are inserted again, even with another key or other values. If you have reloaded rows, \(TargetTopic.remedy)"
+        }
+    }
+
     /// What the operator should know at the start.
     func warnings(for layout: SinkLayout) -> [String] {
         if ignoresDeletes, layout.key == nil {

@@ -5,6 +5,8 @@ internal import MarbleSink
 /// One epoch of a sink's transactional ID. It belongs to one task, whose calls it runs on a thread that may block.
 final class KafkaWriter: SinkWriter, @unchecked Sendable {
     private static let checkInterval: Duration = .seconds(1)
+    /// Each full refresh can cause the warning about a removal.
+    private static let removalWarningInterval: Duration = .seconds(3600)
 
     private let options: KafkaSinkOptions
     private let overruns: TransactionOverruns
@@ -21,6 +23,7 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     private var transactionStart: ContinuousClock.Instant?
     private var hasTimedOut: Bool = false
     private var lastCheck: ContinuousClock.Instant = .now
+    private var nextRemovalWarning: ContinuousClock.Instant = .now
 
     init(
         _ options: KafkaSinkOptions, overruns: TransactionOverruns,
@@ -168,6 +171,12 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         try await run { [self] in
             func encode(_ part: SinkRows) throws {
                 try encoder.encode(part, into: buffer, whenFull: send)
+                if nextRemovalWarning <= .now,
+                    let warning = encoder.appendRules?.removalWarning(for: part)
+                {
+                    nextRemovalWarning = .now + Self.removalWarningInterval
+                    notice(warning)
+                }
             }
             for part in rows {
                 if backfill == nil { try encode(part) } else { try backfill?.filter(part, encode) }

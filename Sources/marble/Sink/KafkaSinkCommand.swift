@@ -35,7 +35,7 @@ struct KafkaSinkCommand: AsyncParsableCommand {
 
     @Flag(
         help:
-            "With --ignore-deletes and no key, append the rows that a migration, copy or rebuild changes, instead of stopping."
+            "With --ignore-deletes, append the rows that a migration, copy or rebuild changes, without stopping or warning."
     )
     var appendRewrites: Bool = false
 

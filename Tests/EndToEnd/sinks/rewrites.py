@@ -30,3 +30,16 @@ for mode in "incremental", "full":
         f"{mode} view of replaced table": (single, [f"create or replace table $t_in as {SCALED}", REFRESH], True),
         f"{mode} upstream view replaced": (chain, [view(SCALED, "$t_mid", mode), REFRESH], True),
     }
+
+#: By name: the definitions, and statements that bring the rows back in a way that a sink cannot tell from new rows.
+RELOADS = {
+    "reload": (TABLE, ["truncate $t", TABLE[1]]),
+    "new keys": (
+        ["create table $t_in (id int primary key, n int)", BASE[1], view("select id, sum(n)::int as n from $t_in group by id")],
+        [view("select -id as id, sum(n)::int as n from $t_in group by 1"), REFRESH],
+    ),
+    "rewritten before the sink began": (
+        [*BASE, view(refresh="full"), "truncate $t_in", "insert into $t_in values (1, 500), (2, 600)"],
+        [REFRESH],
+    ),
+}

@@ -17,7 +17,7 @@ from marbledb.iceberg._sink import Sink
 from marbledb.iceberg._target import Target
 from pyiceberg.table.update import RemoveSnapshotRefUpdate
 from pyiceberg.transforms import BucketTransform, DayTransform
-from rewrites import CASES, REFRESH, view
+from rewrites import CASES, REFRESH, RELOADS, view
 from rig.processes import free_ports, wait_until
 from rig.security import SecureCluster
 
@@ -478,3 +478,24 @@ def test_a_rebuild_that_only_adds_rows_and_drops_expired_ones_is_no_rewrite(deli
     wait_until(lambda: len(db.read(f"{table}_in")) == 0, 60, "the row expires")
     deliver("truncate $t_in", "insert into $t_in values (2, '2999-01-01')", REFRESH, ignores_deletes=True)
     assert values(lake, table, "id") == [(1,), (2,)]
+
+
+@pytest.mark.quick_cases("files-new keys-*")
+@pytest.mark.parametrize("is_wanted", [False, True])
+@pytest.mark.parametrize("case", RELOADS)
+def test_rows_that_may_be_repeated_cause_a_warning(deliver, lake, table, capsys, case, is_wanted):
+    for statements, warns in zip(RELOADS[case], (False, not is_wanted), strict=True):
+        deliver(*statements, ignores_deletes=True, appends_rewrites=is_wanted)
+        assert ("inserted again" in capsys.readouterr().err) == warns
+    assert len(lake.rows(table)) == 4
+
+
+def test_only_the_run_that_passes_a_netted_expiry_fails(deliver, db, lake, table):
+    source = "create table $t_in (id int, taken timestamptz) with (retention = '1 minute', retention_column = 'taken')"
+    deliver(source, "create materialized view $t as select id from $t_in where taken < now()", ignores_deletes=True)
+    db.sql(f"insert into {table}_in values (1, '2001-01-01')")
+    wait_until(lambda: Holds(db._cluster, table).current().warning, 60, "the expiry is reported")
+    with pytest.raises(SinkError, match="may have missed new rows"):
+        deliver(ignores_deletes=True)
+    assert values(lake, table) == [(1,)]
+    deliver(ignores_deletes=True)

@@ -2,7 +2,7 @@
 
 import pytest
 from kafka_outlet import new_outlet, single_node  # noqa: F401
-from rewrites import BASE, CASES, REFRESH, TABLE, view
+from rewrites import BASE, CASES, REFRESH, RELOADS, TABLE, view
 
 ALL_CASES = CASES | {"renamed column": (TABLE, ["alter table $t rename n to m"], True)}
 
@@ -22,6 +22,15 @@ def test_a_rewrite_appends_no_row_again(out, case):
     out.sql(*statements)
     assert deliver(out, code=int(stops)) == [1, 2]
     assert ("--append-rewrites" in out.commands[-1].output()) == stops
+
+
+@pytest.mark.quick_cases("reload")
+@pytest.mark.parametrize("case", RELOADS)
+def test_rows_that_may_be_repeated_cause_a_warning(out, case):
+    for statements, warns in zip(RELOADS[case], (False, True), strict=True):
+        out.sql(*statements)
+        assert ("inserted again" in out.once("--envelope", "append", "--ignore-deletes")) == warns
+    assert len(out.values()) == 4
 
 
 @pytest.mark.slow

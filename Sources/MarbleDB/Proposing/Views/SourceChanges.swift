@@ -159,18 +159,7 @@ package struct SourceChanges: Sendable {
     private mutating func noteCutoffs(in run: Range<Int>, of stored: ArrowRecordBatch) {
         for column in stored.columns.dropFirst(JournalColumns.fixedFields.count).prefix(columnCount)
         {
-            let nanoseconds: Int128
-            switch column.type {
-            case .timestamp(.nanosecond, _): nanoseconds = 1
-            case .timestamp(.microsecond, _): nanoseconds = 1000
-            case .timestamp(.millisecond, _), .date64: nanoseconds = 1_000_000
-            case .timestamp(.second, _): nanoseconds = 1_000_000_000
-            case .date32: nanoseconds = 86_400_000_000_000
-            default: continue
-            }
-            for case .int(let value) in run.map({ column.value(at: $0) }) {
-                let time = CommitTime(
-                    microseconds: Int64(clamping: Int128(value) * nanoseconds / 1000))
+            for time in run.compactMap({ CommitTime(in: column, at: $0) }) {
                 cutoff = max(cutoff ?? time, time)
             }
         }

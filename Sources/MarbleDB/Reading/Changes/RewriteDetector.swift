@@ -1,9 +1,17 @@
 import MarbleArrow
-import MarbleRaft
+package import MarbleRaft
 
-/// Finds the commits that may have given new values to existing rows, while they replaced all rows of a table or view without a key.
-/// Such a row arrives as a delete and an insert, so a sink that ignores deletes would append it again.
-struct RewriteDetector {
+/// Examines the commits that replace all rows of a table or view. A row that gets a new identity there arrives as a delete and an
+/// insert, so a sink that ignores deletes would append it again.
+package struct RewriteDetector {
+    /// The log indexes of such commits, in ascending order.
+    package struct Findings: Sendable {
+        /// They may have given new values to rows without a key.
+        package let rewrites: [RaftIndex]
+        /// They have deleted rows that hadn't expired, and that the same or a later commit may load again.
+        package let removals: [RaftIndex]
+    }
+
     /// What the catalog shows about the origin of a view's rows.
     struct Lineage {
         /// If every refresh replaces all rows: the entries that last replaced or altered each base table and view definition.
@@ -26,6 +34,8 @@ struct RewriteDetector {
 
     private struct Replacement {
         let retention: (column: Int, period: Duration)?
+        /// False if rows have a key, or if this seems to be an ordinary full refresh.
+        let mayRewrite: Bool
         /// An insert up to this time may succeed a deleted row. It is the maximum once expiry can't explain a delete.
         var latestDeletedMicroseconds: Int64?
         var isRewrite: Bool = false
@@ -34,8 +44,12 @@ struct RewriteDetector {
     private var replacements: [RaftIndex: Replacement] = [:]
     /// The last entry that replaced all rows.
     private var lastIndex: RaftIndex
+    private let hasKey: Bool
 
-    init(after index: RaftIndex) { lastIndex = index }
+    init(after index: RaftIndex, hasKey: Bool) {
+        lastIndex = index
+        self.hasKey = hasKey
+    }
 
     /// Notes the commits that replace all rows, among the rows of a journal.
     mutating func note(journal stored: ArrowRecordBatch, lineage: () -> Lineage) throws {
@@ -46,9 +60,9 @@ struct RewriteDetector {
                 let previous = exchange(&lastIndex, with: index)
                 let origin = lineage()
                 // A redefinition after this commit counts too, because it hides any earlier one.
-                if origin.redefinitions?.contains(where: { $0 > previous }) != false {
-                    replacements[index] = Replacement(retention: origin.retention)
-                }
+                let isRedefined = origin.redefinitions?.contains { $0 > previous } ?? true
+                replacements[index] = Replacement(
+                    retention: origin.retention, mayRewrite: isRedefined && !hasKey)
             }
         }
     }
@@ -61,44 +75,34 @@ struct RewriteDetector {
             let index = indexes.uint64(at: row)
             guard var commit = replacements[index], !commit.isRewrite else { continue }
             let time = commit.retention.flatMap {
-                Self.microseconds(in: changes.rows.columns[$0.column], at: row)
+                CommitTime(in: changes.rows.columns[$0.column], at: row)?.microseconds
             }
             if operation == .delete {
                 var limit = Int64.max
                 if let time, let period = commit.retention?.period,
-                    let now = Self.microseconds(in: changes.times, at: row),
-                    time < CommitTime(microseconds: now).rewound(by: period).microseconds
+                    let now = CommitTime(in: changes.times, at: row),
+                    time < now.rewound(by: period).microseconds
                 {
                     limit = time
                 }
                 commit.latestDeletedMicroseconds = max(
                     commit.latestDeletedMicroseconds ?? .min, limit)
             } else if operation == .insert, let limit = commit.latestDeletedMicroseconds {
-                commit.isRewrite = time ?? .max <= limit
+                commit.isRewrite = commit.mayRewrite && time ?? .max <= limit
             }
             replacements[index] = commit
         }
     }
 
-    /// The rewrites that have been found and not yet forgotten.
-    var rewrites: [RaftIndex] { replacements.filter(\.value.isRewrite).keys.sorted() }
+    /// What has been found and not yet forgotten.
+    var findings: Findings {
+        Findings(
+            rewrites: replacements.filter(\.value.isRewrite).keys.sorted(),
+            removals: replacements.filter { $0.value.latestDeletedMicroseconds == .max }.keys
+                .sorted())
+    }
 
     mutating func forget(through index: RaftIndex) {
         replacements = replacements.filter { $0.key > index }
-    }
-
-    private static func microseconds(in column: ArrowArray, at row: Int) -> Int64? {
-        guard case .int(let value) = column.value(at: row) else { return nil }
-        let factor: Int64
-        switch column.type {
-        case .date32: factor = 86_400_000_000
-        case .timestamp(.second, _): factor = 1_000_000
-        case .date64, .timestamp(.millisecond, _): factor = 1000
-        case .timestamp(.microsecond, _): factor = 1
-        case .timestamp(.nanosecond, _): return value / 1000
-        default: return nil
-        }
-        let product = value.multipliedReportingOverflow(by: factor)
-        return product.overflow ? nil : product.partialValue
     }
 }

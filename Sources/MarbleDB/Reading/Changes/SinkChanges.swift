@@ -44,7 +44,7 @@ package struct SinkChanges {
         schema = ArrowSchema(subscription.schema.fields, metadata: metadata)
         storage = database.drafting
         catalog = database.catalog
-        detector = RewriteDetector(after: held.priorChangeIndex)
+        detector = RewriteDetector(after: held.priorChangeIndex, hasKey: key != nil)
         netting = ChangeNetting(
             of: columns.fields, key: try key.map { try HeldChanges.positions(of: $0, in: columns) },
             includesPrevious: subscription.selection.options.includesPrevious, storage: storage)
@@ -90,12 +90,10 @@ package struct SinkChanges {
 
     /// Adds rows of `HeldChanges.changes(after:)`.
     package mutating func add(_ stored: ArrowRecordBatch) throws {
-        if key == nil {
-            try detector.note(journal: stored) { [subscription, catalog] in
-                .init(
-                    of: subscription.table, columns: subscription.selection.selected,
-                    in: catalog.current)
-            }
+        try detector.note(journal: stored) { [subscription, catalog] in
+            .init(
+                of: subscription.table, columns: subscription.selection.selected,
+                in: catalog.current)
         }
         try netting.add(Self.changes(in: stored, schema: netting.schema))
     }
@@ -110,10 +108,10 @@ package struct SinkChanges {
     }
 
     /// Sends the commits up to an entry. A batch either ends with a commit and has a later index, or has only rows of one
-    /// incomplete commit and repeats the index. `send` also receives the findings of `RewriteDetector`.
+    /// incomplete commit and repeats the index.
     package mutating func drain(
         after start: RaftIndex, through end: RaftIndex,
-        _ send: (ChangeSubscription.Batch, _ rewrites: [RaftIndex]) async throws -> Void
+        _ send: (ChangeSubscription.Batch, RewriteDetector.Findings) async throws -> Void
     ) async throws {
         let subscription = subscription
         var keys = liveKeys.take()
@@ -133,11 +131,11 @@ package struct SinkChanges {
                 if count > 0 { complete = next - 1 }
                 for part in [0..<count, count..<rows.rowCount] where !part.isEmpty {
                     let slice = rows.slice(offset: part.lowerBound, length: part.count)
-                    try await send(.init(rows: slice, index: complete), detector.rewrites)
+                    try await send(.init(rows: slice, index: complete), detector.findings)
                 }
             }
         }
-        if let last { try await send(.init(rows: last, index: end), detector.rewrites) }
+        if let last { try await send(.init(rows: last, index: end), detector.findings) }
         detector.forget(through: end)
     }
 }

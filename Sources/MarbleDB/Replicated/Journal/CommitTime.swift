@@ -86,3 +86,20 @@ package struct CommitTime: Sendable, Comparable {
         }
     }
 }
+
+extension CommitTime {
+    /// A value of a timestamp or date column; nil for a null, and for any other type.
+    init?(in column: ArrowArray, at row: Int) {
+        let nanoseconds: Int128
+        switch column.type {
+        case .timestamp(.nanosecond, _): nanoseconds = 1
+        case .timestamp(.microsecond, _): nanoseconds = 1000
+        case .timestamp(.millisecond, _), .date64: nanoseconds = 1_000_000
+        case .timestamp(.second, _): nanoseconds = 1_000_000_000
+        case .date32: nanoseconds = 86_400_000_000_000
+        default: return nil
+        }
+        guard case .int(let value) = column.value(at: row) else { return nil }
+        self.init(microseconds: Int64(clamping: Int128(value) * nanoseconds / 1000))
+    }
+}

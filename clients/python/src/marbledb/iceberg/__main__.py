@@ -66,7 +66,7 @@ def _parse() -> argparse.Namespace:
     add(
         "--append-rewrites",
         action="store_true",
-        help="With --ignore-deletes and no key, append the rows that a migration, copy or rebuild changes.",
+        help="With --ignore-deletes, neither stop nor warn at a migration, copy or rebuild that changes rows.",
     )
     add("--once", action="store_true", help="Deliver what is committed, and exit.")
     add("--remove", action="store_true", help="Remove the sink, release its retained changes, and exit.")

@@ -68,6 +68,19 @@ def first_refusal(rows: pa.RecordBatch, request: Request, rewrites: list[int]) -
     )
 
 
+def removal_warning(rows: pa.RecordBatch, request: Request, removals: list[int]) -> str | None:
+    """A warning if the rows include the ignored deletes of a commit after which rows are often loaded again."""
+    if not request.ignores_deletes or request.appends_rewrites or not removals:
+        return None
+    if not (found := set(removals).intersection(having(rows, "delete")["_index"].unique().to_pylist())):
+        return None
+    return (
+        f"the commit at index {min(found)} deletes rows in a truncation, replacement or full refresh, so the target "
+        "repeats any of them that are inserted again, even with another key or other values. If you have reloaded rows, "
+        "run the command once with --recopy and another --target"
+    )
+
+
 def append_warnings(hold: Hold, has_key: bool, ignores_deletes: bool) -> Iterator[str]:
     """What the operator should know at the start."""
     if ignores_deletes and not has_key:

@@ -8,7 +8,7 @@ import pyarrow as pa
 
 from .._cluster import Cluster
 from ..errors import Error, UnavailableError
-from ._archive import ArchivedRows, Backfill, append_warnings, first_refusal, having
+from ._archive import ArchivedRows, Backfill, append_warnings, first_refusal, having, removal_warning
 from ._checkpoint import Checkpoint
 from ._columns import LOG_COLUMNS, stored_schema
 from ._feed import Feed, count_through
@@ -22,6 +22,8 @@ _IDLE_COMMIT_SECONDS = 600
 #: How often an idle sink looks for a rollback.
 _CHECK_SECONDS = 10
 _CONFIRMATION_SECONDS = 1
+#: Each full refresh can cause the warning about a removal.
+_REMOVAL_WARNING_SECONDS = 3600
 
 
 class Delivery:
@@ -30,10 +32,12 @@ class Delivery:
     _schema: pa.Schema
     _last_feed: Feed
 
-    def __init__(self, request: Request, cluster: Cluster, hold: Hold, target: Target, progress: Progress) -> None:
+    def __init__(
+        self, request: Request, cluster: Cluster, holds: Holds, hold: Hold, target: Target, progress: Progress
+    ) -> None:
         self._request = request
         self._cluster = cluster
-        self._holds = Holds(cluster, request.name)
+        self._holds = holds
         self._hold = hold
         self._is_declared = False
         self._target = target
@@ -42,6 +46,7 @@ class Delivery:
         self._has_changes = False
         self._commit_time = time.monotonic()
         self._next_check = self._commit_time + _CHECK_SECONDS
+        self._next_removal_warning = self._commit_time
 
     def run(self, resumes: bool) -> None:
         """Returns only if the request doesn't follow."""
@@ -56,6 +61,8 @@ class Delivery:
         self._confirm()
         if warning := self._last_feed.view_warning:
             raise SinkError(f"{warning}. The target has those rows; run the sink again after the repair")
+        if warning := self._holds.new_warning:
+            raise SinkError(f"{warning}. All other changes were delivered")
 
     def _open(self, **keys: object) -> Feed:
         if self._request.key is not None:
@@ -207,6 +214,10 @@ class Delivery:
                 self._target.write(having(rows.slice(0, count_through(rows, index - 1)), "insert"))
                 self._commit_if_new(index - 1)
             raise error
+        now = time.monotonic()
+        if now >= self._next_removal_warning and (text := removal_warning(rows, self._request, self._last_feed.removals)):
+            self._next_removal_warning = now + _REMOVAL_WARNING_SECONDS
+            log(f"warning: {text}")
         self._target.write(having(rows, "insert", *changes))
 
     def _note_change(self, rows: pa.RecordBatch) -> None:

@@ -36,6 +36,8 @@ class Feed:
         self.view_warning: str | None = None
         #: The current commits whose inserts may be existing rows with new values.
         self.rewrites: list[int] = []
+        #: The current commits that deleted unexpired rows while they replaced all rows.
+        self.removals: list[int] = []
         self._follows: bool = ticket["follow"]
 
     def __iter__(self) -> Iterator[pa.RecordBatch | int]:
@@ -60,6 +62,7 @@ class Feed:
             if warning or self._follows:
                 self.view_warning = warning
             self.rewrites = progress.get("rewrites", [])
+            self.removals = progress.get("removals", [])
             self.columns_changed = "columns_changed" in progress
             reached = progress.get("columns_changed", progress.get("index"))
             if reached is not None and reached >= last_row_index:

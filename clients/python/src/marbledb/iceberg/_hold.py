@@ -36,6 +36,8 @@ class Holds:
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster = cluster
         self._name = name
+        #: The warning about changes that were undelivered when one of these calls was made.
+        self.new_warning: str | None = None
 
     def current(self) -> Hold | None:
         found = self._cluster.action("hold_changes", {"name": self._name})
@@ -62,4 +64,7 @@ class Holds:
         self._cluster.action("hold_changes", {"name": self._name, "remove": True})
 
     def _call(self, **body: object) -> Hold:
-        return _parsed(self._cluster.action("hold_changes", {"name": self._name, **body}))
+        found = self._cluster.action("hold_changes", {"name": self._name, **body})
+        if found.get("warning_is_new"):
+            self.new_warning = found["warning"]
+        return _parsed(found)

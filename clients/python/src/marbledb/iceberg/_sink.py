@@ -72,7 +72,7 @@ class Sink:
                     self._request = replace(self._request, recopies=False)
                 try:
                     resumes = not self._request.recopies and self._resumes(hold, target)
-                    Delivery(self._request, self._cluster, hold, target, self._progress).run(resumes)
+                    Delivery(self._request, self._cluster, self._holds, hold, target, self._progress).run(resumes)
                 except Error as error:
                     if not is_transient(error):
                         self._check_current(hold, target)
