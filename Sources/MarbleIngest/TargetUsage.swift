@@ -7,7 +7,7 @@ package struct TargetUsage: Decodable, Sendable {
         case holds
         case isArchived = "archived"
         case expiryCutoffMicroseconds = "expiry_cutoff_us"
-        case retentionMicroseconds = "retention_us"
+        case horizonMicroseconds = "expired_before_us"
     }
 
     /// The columns that materialized views use.
@@ -22,8 +22,11 @@ package struct TargetUsage: Decodable, Sendable {
     package var isArchived: Bool = false
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoffMicroseconds: Int64?
-    /// The retention period; nil without retention.
-    package var retentionMicroseconds: Int64?
+    /// By column: sinks may have received rows before this time, which then expired under an earlier retention.
+    package var horizonMicroseconds: [String: Int64] = [:]
+
+    /// Whether the table has retention, or lacks rows because of an earlier one.
+    package var hasExpiry: Bool { expiryCutoffMicroseconds != nil || !horizonMicroseconds.isEmpty }
 }
 
 extension [TableDefinition] {

@@ -41,8 +41,8 @@ struct TableRecord: Codable, Equatable, Sendable {
     var leftIndex: UInt64?
     /// Nil while the table is followed, and before its first copy.
     var interruption: Interruption?
-    /// Nil if the target has never had retention.
-    var retention: RetentionHistory?
+    /// Those of `TargetUsage.horizonMicroseconds` whose rows a copy has restored.
+    var restoredHorizons: [String: Int64]?
     /// When each `SinkCaveat` last occurred, in seconds since 1970.
     var caveats: [String: Int64]?
 
@@ -60,7 +60,12 @@ struct TableRecord: Codable, Equatable, Sendable {
         TableRecord(
             name: name, oid: oid, bindings: bindings, nextName: nextName, formerNames: formerNames,
             isBorrowed: isBorrowed, leftIndex: leftIndex, interruption: interruption,
-            retention: retention, caveats: caveats)
+            restoredHorizons: restoredHorizons, caveats: caveats)
+    }
+
+    /// Those of the target's horizons before which it may still lack rows.
+    func unrestored(_ horizons: [String: Int64]) -> [String: Int64] {
+        horizons.filter { restoredHorizons?.values.contains($0.value) != true }
     }
 
     /// Passes the target on to an upstream table. Another table's columns are matched by name.

@@ -28,7 +28,7 @@ final class ExpiredUpdates {
         var written = commit.writtenTables.contains(name.stored) ? consume earlier : []
         // Inserts and deletes of a table without retention must not wait for the list of tables.
         if net.written.contains(where: { $0.origin != nil })
-            || ledger.records.contains(where: { $0.retention != nil && $0.name == name })
+            || net.isTruncated || ledger.tablesWithExpiry.contains(name.stored)
         {
             try await refreshDefinitions()
         }
@@ -73,11 +73,13 @@ final class ExpiredUpdates {
     private func possibleCutoff(of target: TargetTable) -> RetentionCutoff? {
         let usage = definitions.usage(of: target.name.stored)
         guard usage.isArchived else { return nil }
-        let history = ledger.records.first { $0.name == target.name }?.retention
+        let record = ledger.records.first { $0.name == target.name }
+        let horizons = record?.unrestored(usage.horizonMicroseconds) ?? [:]
+        let formerColumns = horizons.keys.filter { target.position(of: $0) != nil }
         return RetentionCutoff(
             of: target,
             column: definitions.retentionColumn(of: target.name.stored)
-                ?? (history?.period ?? history?.horizon)?.column,
+                ?? formerColumns.min(),
             microseconds: usage.expiryCutoffMicroseconds.map { $0 &+ Self.marginMicroseconds } ?? 0)
     }
 

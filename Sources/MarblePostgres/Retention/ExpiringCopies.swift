@@ -9,8 +9,8 @@ final class ExpiringCopies {
     private var filters: [UInt32: ExpiredRowFilter] = [:]
     /// How many rows each target had before its filter read it.
     private var rowCounts: [TableName: Int64] = [:]
-    /// The targets whose copies restore the rows that expired under an earlier retention.
-    private var restored: [TableName] = []
+    /// The horizons of the targets whose copies restore the rows that expired under an earlier retention.
+    private(set) var restored: [TableName: [String: Int64]] = [:]
 
     /// The records of the targets whose next copy omits the expired rows.
     static func records(in ledger: SourceLedger) async throws -> [TableRecord] {
@@ -19,8 +19,7 @@ final class ExpiringCopies {
         let definitions = try await ledger.cluster.definitions()
         return interrupted.filter {
             let usage = definitions.usage(of: $0.name.stored)
-            return (usage.expiryCutoffMicroseconds != nil || $0.retention?.horizon != nil)
-                && usage.isArchived
+            return usage.hasExpiry && usage.isArchived
         }
     }
 
@@ -35,7 +34,8 @@ final class ExpiringCopies {
             let usage = try await cluster.usage(of: record.name.stored)
             guard let target = targets[record.oid], let stop = record.interruption,
                 let table = plan.tables.first(where: { $0.oid == record.oid }),
-                let cutoff = chooseCutoff(of: target, usage, horizon: record.retention?.horizon)
+                let cutoff = chooseCutoff(
+                    of: target, usage, horizons: record.unrestored(usage.horizonMicroseconds))
             else { continue }
             var filter = ExpiredRowFilter(
                 target, of: table, cutoff: cutoff,
@@ -55,21 +55,22 @@ final class ExpiringCopies {
 
     /// The rows that expired under an earlier retention stay absent, unless the operator has specified `--recopy`.
     private func chooseCutoff(
-        of target: TargetTable, _ usage: TargetUsage, horizon: RetentionHistory.Limit?
+        of target: TargetTable, _ usage: TargetUsage, horizons: [String: Int64]
     ) -> RetentionCutoff? {
         let current = RetentionCutoff(of: target, microseconds: usage.expiryCutoffMicroseconds)
-        guard let horizon else { return current }
+        guard let horizon = horizons.values.max() else { return current }
         // A column that no longer exists may have been renamed.
-        let column = target.position(of: horizon.column) == nil ? current?.column : horizon.column
-        let isSameColumn = current == nil || current?.column == column
-        if isSameColumn, horizon.microseconds <= usage.expiryCutoffMicroseconds ?? .min {
+        let columns = horizons.keys.filter { target.position(of: $0) != nil }
+        let column = current?.column ?? columns.first
+        let isSameColumn = columns.allSatisfy { $0 == column }
+        if isSameColumn, horizon <= usage.expiryCutoffMicroseconds ?? .min {
             return current
         }
         guard isSameColumn, ledger.checkpoint.lsn != nil,
             let earlier = RetentionCutoff(
-                of: target, column: column, microseconds: horizon.microseconds)
+                of: target, column: column, microseconds: horizon)
         else {
-            restored.append(target.name)
+            restored[target.name] = usage.horizonMicroseconds
             return current
         }
         return earlier
@@ -130,7 +131,7 @@ final class ExpiringCopies {
 
     /// Precedes the commit of the copies, so that a crash can't lose the reports.
     func noteCaveats() {
-        for name in restored { ledger.note(.restored, of: name) }
+        for name in restored.keys { ledger.note(.restored, of: name) }
         for filter in filters.values {
             if filter.omittedCount > 0, filter.cutoff != filter.currentCutoff {
                 ledger.note(.withheld, of: filter.target.name)

@@ -62,8 +62,8 @@ struct CatchUp {
             records: ledger.records.map {
                 var record = $0.unfollowed
                 record.shape = shapes[record.name]
-                if ledger.checkpoint.lsn == nil, record.isFollowed {
-                    record.retention?.horizon = nil
+                if record.isFollowed, let horizons = expiring.restored[record.name] {
+                    record.restoredHorizons = horizons
                 }
                 return record
             })

@@ -5,6 +5,8 @@ internal import MarbleIngest
 final class SourceLedger {
     let progress: SourceProgress
     var checkpoint: Checkpoint
+    /// The tables for which `TargetUsage.hasExpiry` was true at the last survey.
+    var tablesWithExpiry: Set<String> = []
     private let state: SourceState
     /// The retention columns, by table. A transaction doesn't read these tables, because an expiry could then abort it.
     private var expiring: [String: String] = [:]

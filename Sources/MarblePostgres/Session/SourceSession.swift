@@ -59,10 +59,11 @@ final class SourceSession {
 
     // MARK: Planning
 
-    /// Notes changes of the targets' retention, and warns of their swapped columns.
+    /// Notes which targets have rows that expire, and warns of swapped columns.
     private func surveyTargets() async throws {
         let definitions = try await ledger.cluster.definitions()
-        try await RetentionSurvey(ledger: ledger).run(with: definitions)
+        ledger.tablesWithExpiry = Set(
+            definitions.filter { $0.usage?.hasExpiry == true }.map(\.name))
         for table in definitions {
             guard
                 let swap = ColumnSwap(

@@ -62,7 +62,11 @@ struct TableActions: Sendable {
             writer.member("reader_names", strings: usage.readerNames.sorted())
             writer.member("holds", strings: usage.holds.sorted())
             writer.member("archived", usage.isArchived)
-            if let period = usage.retentionMicroseconds { writer.member("retention_us", period) }
+            writer.object("expired_before_us") { writer in
+                for (column, cutoff) in usage.horizons.sorted(by: { $0.key < $1.key }) {
+                    writer.member(column, cutoff.microseconds)
+                }
+            }
             if let cutoff = usage.expiryCutoff {
                 writer.member("expiry_cutoff_us", cutoff.microseconds)
             }

@@ -3,12 +3,14 @@
 import itertools
 import os
 import threading
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import pytest
 from kafka_outlet import new_outlet, single_node  # noqa: F401
 from lakes import Lake
+
 from rig.client import act, read_system
 from rig.commits import last_index
 from rig.grants import SharedCluster
@@ -117,6 +119,11 @@ PROJECTIONS = [
 
 
 def check_equal_rows(nodes, table, seed, layout=""):
+    """On an overloaded machine, a refresh can miss the pause. That must be reported, and must not happen every time."""
+    assert any(equal_rows_arrive(nodes, f"{table}_{attempt}", seed, layout) for attempt in range(5))
+
+
+def equal_rows_arrive(nodes, table, seed, layout):
     random, node, view = Random(SEED * 100 + seed), nodes[0], table
     create_source(node, table, layout=layout)
     for options, query in PROJECTIONS[seed]:
@@ -133,11 +140,12 @@ def check_equal_rows(nodes, table, seed, layout=""):
     for _ in range(10):
         write()
     sql(node, f"refresh materialized view {view}")
-    if archive.ids() != sorted(written):
-        # On an overloaded machine, a refresh can miss the pause.
+    delivered = archive.ids()
+    assert Counter(delivered) <= Counter(written)
+    if len(delivered) < len(written):
         wait_until(archive.warning, 10, "the missing rows are reported")
-        pytest.skip("the view was too slow for a pause, which was reported")
     sql(node, f"drop table {table} cascade")
+    return len(delivered) == len(written)
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=SLOW) for each in range(1, len(PROJECTIONS)))])
@@ -319,3 +327,30 @@ def test_an_iceberg_sink_declares_whether_it_appends(cluster, table, tmp_path, m
     sql(cluster.nodes[0], f"create materialized view {table} as from {table}_in")
     Lake(tmp_path).sink(cluster, table, "--mode", mode, "--once").wait_exit(0)
     assert declarations(cluster.nodes[0], table) == [mode != "upsert"]
+
+
+def test_the_horizon_of_an_archived_table_outlasts_its_retention_and_name(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+
+    def horizons():
+        tables = act(node, "tables", {"usage": True})["tables"]
+        return {each["name"]: found for each in tables if (found := each.get("usage", {}).get("expired_before_us"))}
+
+    sql(node, f"create table t as select timestamptz {OLD} as taken")
+    act(node, "hold_changes", {"name": "first", "table": "t"})
+    sql(node, "alter table t set (retention = '1 day', retention_column = 'taken')")
+    assert horizons() == {}
+    sql(node, "alter table t set (retention = '2 days')")
+    cutoff = horizons()["t"]["taken"]
+    for change in "reset (retention)", "rename taken to seen", "rename to u":
+        sql(node, f"alter table t {change}")
+    index = last_index(node)
+    wait_until(lambda: act(node, "discard_log", {"index": index})["discarded"], 60, "a snapshot has the horizon")
+    node.kill()
+    node.start()
+    wait_until(node.is_serving, 60, "the node has restarted")
+    assert horizons() == {"u": {"seen": cutoff + 1}}
+    sql(node, "drop table u")
+    sql(node, "create table u (taken timestamptz)")
+    act(node, "hold_changes", {"name": "second", "table": "u"})
+    assert horizons() == {}

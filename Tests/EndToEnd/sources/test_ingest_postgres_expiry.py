@@ -178,6 +178,20 @@ def test_only_a_requested_copy_restores_the_rows_of_a_longer_retention(pipeline,
     pipeline.problem("twice", kind="inexact_sinks")
 
 
+@pytest.mark.parametrize("is_view", [False, pytest.param(True, marks=slow)])
+def test_a_copy_omits_the_rows_of_a_retention_that_the_source_never_saw(pipeline, kafka, is_view):
+    archive = Archive(pipeline, kafka, "primary key", "timestamptz", is_view, "30 days")
+    archive.insert(-5, 5)
+    pipeline.catch_up()
+    pipeline.command.stop()
+    pipeline.sql(f"alter table {pipeline.target('t')} set (retention = '1 minute')")
+    wait_until(lambda: len(pipeline.rows()) == 1, 60, "the old row has expired")
+    pipeline.sql(f"alter table {pipeline.target('t')} set (retention = '30 days')")
+    pipeline.upstream("alter table t alter n type int using n + 0")
+    pipeline.start()
+    archive.check()
+
+
 @slow
 def test_a_rollup_counts_an_updated_expired_row_once(pipeline):
     pipeline.follow("create table t (id int primary key, placed timestamptz, n int); insert into t values (1, '2001-01-01', 0)")

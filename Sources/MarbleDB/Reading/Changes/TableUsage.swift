@@ -14,8 +14,8 @@ package struct TableUsage: Sendable {
     package var isArchived: Bool = false
     /// The rows before this time are due to expire; nil without retention.
     package var expiryCutoff: CommitTime?
-    /// The retention period; nil without retention.
-    package var retentionMicroseconds: Int64?
+    /// By column: sinks may have received rows before this time, which then expired under an earlier retention.
+    package var horizons: [String: CommitTime] = [:]
 }
 
 extension SharedCatalog {
@@ -47,9 +47,8 @@ extension SharedCatalog {
         for table in catalog.all {
             guard let period = table.options.retention?.period else { continue }
             usages[table.name, default: TableUsage()].expiryCutoff = now.rewound(by: period)
-            usages[table.name]?.retentionMicroseconds = Int64(
-                clamping: period.attoseconds / 1_000_000_000_000)
         }
+        for (table, cutoffs) in catalog.horizons.byTable { usages[table]?.horizons = cutoffs }
         return usages
     }
 }

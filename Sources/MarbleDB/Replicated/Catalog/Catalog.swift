@@ -17,6 +17,7 @@ struct Catalog: Sendable {
     var versions = DefinitionVersions()
     var positions: NamedPositions = NamedPositions()
     var holds: HoldRegistry = HoldRegistry()
+    var horizons: ExpiryHorizons = ExpiryHorizons()
 
     /// For each truncated table, by its current ID: the ID that it had before its first truncation. Snapshots don't store this.
     private var firstIDs: [UInt64: UInt64] = [:]

@@ -82,7 +82,7 @@ extension RaftFeatures {
     /// Expiry that conflicts only with deletes of its own rows, and that waits for the views of appending sinks, or stops those.
     package static let checkedExpiry: RaftFeatures = RaftFeatures(rawValue: 1 << 33)
 
-    /// Snapshots that record which table each write of a session went to.
+    /// Snapshots that record which table each write of a session went to, and how far archived tables have expired.
     package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
 
     /// Positions of rollups with a census of the source.

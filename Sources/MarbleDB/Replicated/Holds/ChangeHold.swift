@@ -118,6 +118,9 @@ struct HoldRegistry: Sendable {
 
     func isHeld(_ table: String) -> Bool { namesByTable[table] != nil }
 
+    /// Whether a table has a sink that appends, or hasn't declared that it doesn't.
+    func isArchived(_ table: String) -> Bool { holds(of: table).contains { $0.appends != false } }
+
     /// The entry up to which no sink needs a table's changes; nil if the table has no hold.
     func releasedIndex(of table: String) -> RaftIndex? {
         holds(of: table).map(\.releasedIndex).min()

@@ -87,6 +87,11 @@ struct JournalStateMachine: Sendable {
                 catalog.holds.note(isGone ? .dropped : .tooWide, of: old.name)
             }
             if let old, let new { catalog.holds.rename(old.name, to: new.name) }
+            if let old {
+                let isArchived = old.options.retention != nil && current.isArchived(old.name)
+                catalog.horizons.follow(
+                    old, to: isGone ? nil : new, at: time, isArchived: isArchived)
+            }
             if let vacatedName, !StagingTable.isName(vacatedName) {
                 for name in catalog.journals.keys {
                     catalog.journals[name]?.noteVacancy(of: vacatedName, at: index)

@@ -34,7 +34,7 @@ final class WriteSequencer: Sendable {
         !omitsImports.load(ordering: .relaxed) && features.contains(.importLedger)
     }
 
-    /// The same for the `SessionTargets`.
+    /// The same for the `SessionTargets` and the `ExpiryHorizons`.
     var storesTargets: Bool {
         !omitsImports.load(ordering: .relaxed) && features.contains(.sessionTargets)
     }

@@ -29,7 +29,8 @@ struct ReplicatedState: Sendable {
             keepsFiles: false, patience: .untilFailure,
             layout: storage.distribution.layout, memtableScale: storage.memtableScale,
             journals: catalog.journals,
-            objects: catalog.objects, positions: catalog.positions, holds: catalog.holds)
+            objects: catalog.objects, positions: catalog.positions, holds: catalog.holds,
+            horizons: sequencer.storesTargets ? catalog.horizons : ExpiryHorizons())
     }
 
     /// The state for one of this node's own snapshots.

@@ -42,6 +42,8 @@ enum SnapshotFormat {
         case hold = 29
         /// Follows the sessions, with their `SessionTargets`.
         case sessionTargets = 30
+        /// Follows the holds, with one of the `ExpiryHorizons`.
+        case horizon = 31
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -69,7 +71,7 @@ enum SnapshotFormat {
     static let holdsIncrement: UInt32 = 384
     /// Added to any of these if the snapshot has `SessionTargets`.
     static let targetsIncrement: UInt32 = 768
-    /// Added to any of these if a hold has a declared kind, or was overtaken by expiry.
+    /// Added to any of these if a hold has a declared kind, or was overtaken by expiry, or if a table has a horizon.
     static let holdKindsIncrement: UInt32 = 1536
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.

@@ -84,6 +84,9 @@ struct SnapshotReader {
         while let hold = try take(.hold, from: source) {
             try HoldRegistry.restore(hold, into: &catalog)
         }
+        while let horizon = try take(.horizon, from: source) {
+            try catalog.horizons.restore(horizon)
+        }
         while let object = try take(.object, from: source) { try catalog.objects.restore(object) }
         while let position = try take(.position, from: source) {
             try catalog.positions.restore(position)

@@ -41,6 +41,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
     var objects = CatalogObjects()
     var positions: NamedPositions = NamedPositions()
     var holds: HoldRegistry = HoldRegistry()
+    var horizons: ExpiryHorizons = ExpiryHorizons()
     /// What is saved beside the snapshot, and where.
     var effective: (entries: EffectiveEntries, path: String)?
 
@@ -86,15 +87,15 @@ struct DatabaseCapture: RaftSnapshotCapture {
         let importsIncrement: UInt32 =
             sessions.imports.isEmpty ? 0 : SnapshotFormat.importsIncrement
         let tails: [ByteBuffer] = JournalTail.records(of: journals)
+        let hasHoldKinds = holds.sorted.contains {
+            $0.appends != nil || $0.loss == .overtaken || $0.hasExpiryState
+        }
         let increments: [UInt32] = [
             increment, streamIncrement, objectsIncrement, positionsIncrement, scaleIncrement,
             importsIncrement, tails.isEmpty ? 0 : SnapshotFormat.tailsIncrement,
             holds.count == 0 ? 0 : SnapshotFormat.holdsIncrement,
             storesSessionTargets ? SnapshotFormat.targetsIncrement : 0,
-            holds.sorted.contains {
-                $0.appends != nil || $0.loss == .overtaken || $0.hasExpiryState
-            }
-                ? SnapshotFormat.holdKindsIncrement : 0,
+            hasHoldKinds || !horizons.byTable.isEmpty ? SnapshotFormat.holdKindsIncrement : 0,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion
@@ -145,6 +146,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         }
         for record in tails { try Self.write(.journalTail, record, to: sink) }
         for record in holds.records { try Self.write(.hold, record, to: sink) }
+        for record in horizons.records { try Self.write(.horizon, record, to: sink) }
         for record in objects.records { try Self.write(.object, record, to: sink) }
         for record in positions.records { try Self.write(.position, record, to: sink) }
         try writeStreams(to: sink)
