@@ -1,5 +1,6 @@
 """A rollup's bucket may differ from its query only if it reports late rows, or outlives rows that were removed late."""
 
+from collections import Counter
 from datetime import timedelta
 
 from ..model.rows import difference, subtract
@@ -20,7 +21,9 @@ def repair_late_buckets(pipeline, rollup):
         rows = _in_bucket(found, bucket)
         problem = f"rollup {rollup.name} {difference(rows, _in_bucket(oracle.rows(rollup), bucket))}"
         require(bucket in late, f"although no change was late, {problem}")
-        if bucket not in reported:
+        if bucket in reported:
+            require(_is_within_late_changes(oracle, rollup, bucket, rows, late[bucket]), f"beyond its late changes, {problem}")
+        else:
             results = oracle.outliving(rollup, [each for each in late[bucket] if each.is_removal])
             outlives = any(not difference(rows, _in_bucket(each, bucket)) for each in results)
             require(outlives, f"outside the reported late rows ({start} to {end}), {problem}")
@@ -33,6 +36,18 @@ def repair_late_buckets(pipeline, rollup):
             oracle.fix_bucket(rollup, bucket, _in_bucket(found, bucket))
         elif bucket not in reported:
             _recompute(pipeline, rollup, bucket, bucket + timedelta(seconds=1))
+
+
+def _is_within_late_changes(oracle, rollup, bucket, rows, changes):
+    """Whether each site's count is between the result without the late additions, and that without the late removals."""
+
+    def counts(some):
+        return sum((Counter({row["site"]: row["n"]}) for row in _in_bucket(some, bucket)), Counter())
+
+    lowest = counts(oracle.ignoring(rollup, [each for each in changes if not each.is_removal]))
+    # A union of a table with itself has each row twice.
+    highest = counts(oracle.rows(rollup)) + Counter(each.row["site"] for each in changes if each.is_removal for _ in range(2))
+    return lowest <= counts(rows) <= highest
 
 
 def _in_bucket(rows, bucket):

@@ -34,6 +34,8 @@ def check_view(pipeline, view):
     expected = pipeline.oracle.rows(view)
     problem = difference(pipeline.sql.query(f"select * from {view.name}"), expected)
     require(not problem, f"view {view.name} {problem}")
+    if pipeline.sql.warnings:
+        eventually(lambda: pipeline.sql.error(f"from {view.name}") or pipeline.sql.warnings, f"view {view.name} still warns:")
     if not view.is_rollup:
         _check_definition(pipeline, view, expected)
 

@@ -9,10 +9,10 @@ from .choices import pick
 from .views import can_rebuild
 
 
-def _alter(pipeline, table, action):
+def _alter(pipeline, table, action, disruption="migration"):
     """Applies a change that the model already has."""
     pipeline.record.reach("upstream migration" if table.input == "postgres" else "migration")
-    pipeline.disrupt(table, "migration")
+    pipeline.disrupt(table, disruption)
     pipeline.inputs[table].alter(action)
     await_table(pipeline, table)
 
@@ -32,7 +32,9 @@ def add_column(pipeline, random):
     default = random.choice([None, 500, 500])
     table.columns[name] = "int"
     table.migrate(lambda row: row | {name: default})
-    _alter(pipeline, table, f"add column {name} int" + f" default {default}" * bool(default))
+    # The source fills in an upstream default with a copy, which can also combine deletes with new rows.
+    disruption = "migration" if table.input == "postgres" and default else "added column"
+    _alter(pipeline, table, f"add column {name} int" + f" default {default}" * bool(default), disruption)
 
 
 def rename_column(pipeline, random):

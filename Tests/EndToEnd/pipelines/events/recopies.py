@@ -20,7 +20,7 @@ def recopy_source(pipeline, _):
         source.catch_up()
         if "ahead of their time" in source.problems() + source.command.output():
             for table in tables:
-                table.reloaded += {row["id"] for row in table.rows if table.is_due(row["taken"], pipeline.now)}
+                table.reloaded += table.early & {row["id"] for row in table.rows if table.is_due(row["taken"], pipeline.now)}
         if has_backlog and "the sinks lack" in source.command.output():
             for table in tables:
                 table.omitted |= {each.row["id"] for each in table.changes if table.is_due(each.row["taken"], pipeline.now)}

@@ -7,7 +7,7 @@ from collections import defaultdict
 import duckdb
 import pyarrow as pa
 
-from .rows import in_utc
+from .rows import in_utc, subtract
 from .times import HOUR
 
 
@@ -53,7 +53,11 @@ class Oracle:
         for count in range(len(removals), 0, -1):
             for ignored in itertools.combinations(removals, count):
                 with contextlib.suppress(duckdb.ConversionException):
-                    yield [in_utc(each) for each in self._evaluate(rollup, False, ignored).to_pylist()]
+                    yield self.ignoring(rollup, ignored)
+
+    def ignoring(self, rollup, changes):
+        """The rollup's rows if it had ignored some changes."""
+        return [in_utc(each) for each in self._evaluate(rollup, False, changes).to_pylist()]
 
     def fix_bucket(self, rollup, start, rows):
         """Accepts a bucket that has ignored late changes, and cannot be recomputed. It must not change again."""
@@ -65,12 +69,14 @@ class Oracle:
         result = self._query(f"select {view.bucket.format('taken')} as start from times", view.zone, {"times": source})
         return [in_utc(each)["start"] for each in result.to_pylist()]
 
-    def _evaluate(self, relation, expires, ignored_removals=()):
+    def _evaluate(self, relation, expires, ignored=()):
         if relation.kind == "table":
-            kept = [each.row for each in ignored_removals if each in relation.changes]
-            return relation.arrow(relation.live_rows(self.now) if expires else relation.rows + kept)
+            own = [each for each in ignored if each in relation.changes]
+            rows = relation.rows + [each.row for each in own if each.is_removal]
+            rows = subtract(rows, [each.row for each in own if not each.is_removal])
+            return relation.arrow(relation.live_rows(self.now) if expires else rows)
         expires = expires and not relation.is_rollup
-        sources = {each.name: self._evaluate(each, expires, ignored_removals) for each in relation.sources}
+        sources = {each.name: self._evaluate(each, expires, ignored) for each in relation.sources}
         result = self._query(relation.query(), relation.zone, sources)
         if fixed := self._fixed_buckets[relation]:
             others = [row for row in map(in_utc, result.to_pylist()) if row["start"] not in fixed]

@@ -47,6 +47,8 @@ class Table:
     changes: list = field(default_factory=list)
     #: The IDs of the deleted rows.
     deleted: set = field(default_factory=set)
+    #: The IDs of the rows that were written ahead of their time.
+    early: set = field(default_factory=set)
     #: The IDs of the rows that sinks may lack, because the source has reported that a copy omitted expired rows.
     omitted: set = field(default_factory=set)
     #: The IDs of the rows that sinks may repeat, once for each copy that has reported loading expired rows.

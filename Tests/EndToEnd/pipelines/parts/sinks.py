@@ -123,7 +123,11 @@ class KafkaSink(CommandSink):
                 return
             require(may_retry, f"{self.label} retries in every run: {output}")
             self.pipeline.record.log(f"{self.name} starts over, because it may have aborted a transaction: {output}")
+            self._verify_despite_abort()
             self._recopy()
+
+    def _verify_despite_abort(self):
+        """Checks what a new copy would hide."""
 
     def _create_topic(self):
         self.topic = self.kafka.create_topic(partitions=2)
@@ -154,15 +158,18 @@ class AppendingKafkaSink(KafkaSink):
     def arguments(self):
         return [*super().arguments(), "--envelope", "append", *["--ignore-deletes"] * (self.relation.kind != "final")]
 
-    def verify(self):
+    def verify(self, may_repeat=False):
         found = self._comparable(from_json(each.value()) for each in self.kafka.consume(self.topic))
         history = self._comparable(self.pipeline.oracle.history(self.relation))
         omitted = set().union(*(table.omitted for table in self.relation.tables))
         required = [row for row in subtract(history, self._before_copy) if row.get("id") not in omitted]
         reloaded = [each for table in self.relation.tables for each in table.reloaded]
         repeated = [row for each in reloaded for row in history if row.get("id") == each]
-        problem = difference(found, required, optional=subtract(history, required) + repeated)
+        problem = difference(found, required, optional=found if may_repeat else subtract(history, required) + repeated)
         require(not problem, f"{self.label} {problem}")
+
+    def _verify_despite_abort(self):
+        self.verify(may_repeat=True)
 
     def _recover(self):
         is_rewritten = "rewrite" in self.disruptions and not self.disruptions & self.stops_after

@@ -21,14 +21,15 @@ class Subscriber(Consumer):
         return ["id"] if self.relation.kind == "table" and self.relation.has_key else None
 
     def finish(self):
+        is_migrated = bool(self.disruptions & {"migration", "added column"})
         # The manual requires a reload after a restore, and to get the values that a migration gave to existing rows.
-        if "restore" in self.disruptions or ("migration" in self.disruptions and self.relation.kind == "table"):
+        if "restore" in self.disruptions or (is_migrated and self.relation.kind == "table"):
             self._index = None
         try:
             self._poll()
         except psycopg.Error as error:
             is_renamed = "rename" in self.disruptions and self.relation.kind == "table"
-            may_reload = is_renamed or "migration" in self.disruptions or not self.relation.keeps_changes
+            may_reload = is_renamed or is_migrated or not self.relation.keeps_changes
             require(may_reload and error.sqlstate in _MUST_RELOAD, f"{self.label} cannot resume: {error}")
             self.pipeline.record.log(f"{self.name} reloads after: {error}")
             self._index = None
@@ -63,6 +64,8 @@ class Subscriber(Consumer):
                 self._rows.append(row)
             elif row in self._rows:
                 self._rows.remove(row)
+            else:
+                require(key or self.relation.kind == "table", f"{self.label} receives the delete of an absent row: {row}")
 
 
 class KeyedSubscriber(Subscriber):

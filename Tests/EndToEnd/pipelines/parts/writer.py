@@ -51,5 +51,6 @@ class Writer:
 
     def _acknowledge(self, table, removed, added):
         table.rows = [row for row in table.rows if row not in removed] + added
+        table.early |= {row["id"] for row in added if row["taken"] >= self._pipeline.now}
         table.changes += [Change(row, True, self._pipeline.now) for row in removed]
         table.changes += [Change(row, False, self._pipeline.now) for row in added]
