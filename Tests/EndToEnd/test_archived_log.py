@@ -75,7 +75,6 @@ def test_a_state_between_backups_is_restored_from_the_archived_log(make_cluster,
     assert read(restored.nodes[0], "events")["id"].to_pylist() == list(range(25))
 
 
-@pytest.mark.slow
 def test_the_log_of_a_cluster_that_went_back_is_kept_apart(make_cluster, tmp_path):
     cluster = make_cluster(size=1)
     node, directory = cluster.nodes[0], tmp_path / "backups"

@@ -13,7 +13,8 @@ DEFAULT_COUNT = 30
 FIRST = int(os.environ.get("MARBLE_WORKLOAD_SEED", 0))
 COUNT = int(os.environ.get("MARBLE_WORKLOAD_SEEDS", 1 if "MARBLE_WORKLOAD_SEED" in os.environ else DEFAULT_COUNT))
 IS_SELECTED = "MARBLE_WORKLOAD_SEED" in os.environ or "MARBLE_WORKLOAD_SEEDS" in os.environ
-COUNTS = [COUNT] if IS_SELECTED else [2, pytest.param(COUNT, marks=pytest.mark.slow)]
+#: The first seeds each begin with another kind of open client.
+COUNTS = [COUNT] if IS_SELECTED else [len(plans.CLIENTS), pytest.param(COUNT, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("seed_count", COUNTS)

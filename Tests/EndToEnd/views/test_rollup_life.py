@@ -132,7 +132,6 @@ def test_stages_lose_their_frozen_groups(db):
     db.check()
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="preloads a library")
 def test_one_fast_clock_prunes_no_open_group(make_cluster):
     cluster = make_cluster()

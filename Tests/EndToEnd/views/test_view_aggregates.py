@@ -239,7 +239,7 @@ def test_only_short_buckets_lack_reserves(db, key, has_reserve):
     follow(db, "delete from t where id < 100")
 
 
-@pytest.mark.parametrize(("seed", "step_count"), [(0, 2), *(pytest.param(seed, 40, marks=pytest.mark.slow) for seed in range(6))])
+@pytest.mark.parametrize(("seed", "step_count"), [(0, 4), *(pytest.param(seed, 40, marks=pytest.mark.slow) for seed in range(6))])
 def test_extremes_under_random_changes(db, seed, step_count):
     random, end = Random(seed), 6000
     db.run(insert(0, end))
