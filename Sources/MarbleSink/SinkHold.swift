@@ -5,6 +5,11 @@ internal import NIOCore
 
 /// The cluster's record of a sink, which retains the changes after `delivered`.
 struct SinkHold: Decodable, Sendable {
+    private enum CodingKeys: String, CodingKey {
+        case id, table, delivered, offered, updates, deletes, appends, warning
+        case warningIsNew = "warning_is_new"
+    }
+
     let id: String
     /// The table's current name.
     let table: String

@@ -190,7 +190,6 @@ def test_that_report_survives_a_snapshot(make_cluster):
     assert netted.warning() and "appends" not in act(node, "hold_changes", {"name": netted.name})
 
 
-@SLOW
 def test_only_the_run_that_passes_that_expiry_fails(out):
     create_source(out.cluster.nodes[0], f"{out.name}_in")
     out.sql("create materialized view $t as select id from $t_in where taken < now()")
