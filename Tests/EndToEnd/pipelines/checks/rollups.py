@@ -4,6 +4,7 @@ from collections import Counter
 from datetime import timedelta
 
 from ..model.rows import difference, subtract
+from ..model.shapes import DAILY_BUCKETS
 from ..record import require
 
 
@@ -28,10 +29,14 @@ def repair_late_buckets(pipeline, rollup):
             outlives = any(not difference(rows, _in_bucket(each, bucket)) for each in results)
             require(outlives, f"outside the reported late rows ({start} to {end}), {problem}")
 
+    has_skipped = False
     if reported:
         _recompute(pipeline, rollup, start, end)
+        has_skipped = any("skipped the oldest buckets" in each for each in pipeline.sql.notices + pipeline.sql.warnings)
+        wrong = [bucket for bucket in _compare(pipeline, rollup)[1] if bucket in wrong]
     for bucket in wrong:
-        if _has_lost_rows(pipeline, rollup, bucket):
+        if _may_have_lost_rows(pipeline, rollup, bucket):
+            require(has_skipped or bucket not in reported, f"recomputing {rollup.name} skips {bucket} without a notice")
             pipeline.record.log(f"retention prevents the repair of {rollup.name} at {bucket}")
             oracle.fix_bucket(rollup, bucket, _in_bucket(found, bucket))
         elif bucket not in reported:
@@ -54,7 +59,10 @@ def _in_bucket(rows, bucket):
     return [row for row in rows if row["start"] == bucket]
 
 
-def _has_lost_rows(pipeline, rollup, bucket):
+def _may_have_lost_rows(pipeline, rollup, bucket):
+    if rollup.bucket in DAILY_BUCKETS and rollup.sources[0].kind != "table":
+        # The manual's tolerance is 4% of the minimum period.
+        bucket -= timedelta(hours=25 + rollup.shape.freeze_hours) / 25
     return rollup.sources[0].kind != "buckets" and any(table.is_due(bucket, pipeline.now) for table in rollup.tables)
 
 

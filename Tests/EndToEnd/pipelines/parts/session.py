@@ -33,6 +33,8 @@ class Session:
         self._record = record
         #: The warnings of the last statement.
         self.warnings = []
+        #: Its other notices.
+        self.notices = []
 
     def connect(self, zone="UTC"):
         url = f"postgresql://test@{self._deployment.next_node().endpoint}/marble?sslmode=disable&gssencmode=disable"
@@ -46,6 +48,7 @@ class Session:
         may_be_done = False
         for may_retry in attempts():
             self.warnings = []
+            self.notices = []
             try:
                 with self.connect(zone) as connection:
                     cursor = connection.execute(repetition if may_be_done and repetition else statement)
@@ -73,3 +76,5 @@ class Session:
     def _note(self, notice):
         if notice.severity_nonlocalized == "WARNING":
             self.warnings.append(notice.message_primary)
+        else:
+            self.notices.append(notice.message_primary)
