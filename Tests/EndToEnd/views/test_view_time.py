@@ -3,12 +3,13 @@
 import contextlib
 import datetime as dt
 import os
+import re
 import time
 from random import Random
 
 import pytest
+from pyarrow import flight
 from rig.client import act
-from rig.commits import last_index, logged
 from rig.processes import wait_until
 from rig.table_files import wait_written
 from view_queries import over_series, sessions
@@ -43,9 +44,11 @@ def compare_digests(db):
         assert db.sql(digest.format(f"from {name}")) == db.sql(digest.format(query)), query
 
 
-def move_to_files(cluster, db, after):
-    """Compacts the sources, the views and the stages that were created after a log index."""
-    stages = [each["table"] for each in logged(db.node, "create_table", after) if "marble.staging." in each["table"]]
+def move_to_files(cluster, db):
+    """Compacts the sources, the views and their stages."""
+    # A snapshot can discard the stages' creation from the Raft log, but not from the audit log.
+    _, audited = db.node.process.output().split(f'"{db.stored("p")}"', 1)
+    stages = set(re.findall(r"marble\.staging\.[-0-9A-F]{36}", audited))
     for name in [*map(db.stored, ["p", "q", *db.queries]), *stages]:
         # A view's own table has lost its first name.
         with contextlib.suppress(KeyError):
@@ -116,7 +119,7 @@ class Series:
 
 @pytest.mark.parametrize(("seed", "is_brief"), [(1, True), *(slow(seed, False) for seed in range(18))])
 def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, seed, is_brief):
-    random, first_index = Random(SEED + seed), last_index(db.node)
+    random = Random(SEED + seed)
     db.run(f"set timezone = '{'UTC' if seed % 3 == 0 else 'Europe/Berlin'}'")
     series = Series(db, random, random.choice([SPRING, AUTUMN]), is_partitioned=seed % 5 == 4)
     queries = over_series(random)
@@ -132,7 +135,7 @@ def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, se
         steps = [series.retract_latest, series.expire]
     for number, step in enumerate([*random.sample(steps, len(steps)), series.mix]):
         if seed % 2 and number % 4 == 0:
-            move_to_files(cluster, db, first_index)
+            move_to_files(cluster, db)
         for table in random.choice(["p", "q", "pq", "pq"]):
             step(table)
         compare(db, step.__name__)
@@ -249,10 +252,9 @@ BASIC = ["clock", "latest", "neighbors", "running", "moving_range", "preceding_m
 def test_rows_examined_stay_flat_at_ten_times_the_history(cluster, table, names, size, is_filed):
     def costs(count):
         with in_new_schema(cluster.nodes[0], f"{table}_{count}") as db:
-            first_index = last_index(db.node)
             create_readings(db, count, names)
             if is_filed:
-                move_to_files(cluster, db, first_index)
+                move_to_files(cluster, db)
             found = {}
             for step, (start, end) in {"appended": (5, 10), "late": (0, 5)}.items():
                 counts = examined(db, *(readings(each, count + start, count + end) for each in "pq"))
@@ -279,6 +281,7 @@ def test_ranges_of_a_table_without_a_key_read_only_their_batches(db):
 @pytest.mark.parametrize("name", ["running", "neighbors", "moving_range", "preceding_match", "outer_ranged", "average"])
 def test_a_refresh_over_time_can_exceed_its_memory(make_cluster, name):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 192 << 20]).nodes[0]) as db:
+        db.options = flight.FlightCallOptions(timeout=600)
         create_readings(db, 10, [name])
         for writes in (
             [readings(each, 10, 200_000) for each in "pq"],
