@@ -136,9 +136,7 @@ struct RefreshRound {
         }
         var numbers: [String: Int] = [:]
         for own in plan.members {
-            let currentAt = own.currentAt.map {
-                node.runtime.wallTime.rewound(by: node.runtime.now - $0)
-            }
+            let currentAt = own.currentAt.flatMap { plan.reading?.time(at: $0) }
             guard
                 let refresher = ViewRefresher(
                     own.view, on: node, clock: clock, currentAt: currentAt,

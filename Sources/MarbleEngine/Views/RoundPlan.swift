@@ -32,4 +32,6 @@ struct RoundPlan: Sendable {
     var claims: Bool
     /// They start the journals for the only member, or publish it, instead of refreshing it.
     var definitionChanges: [ObjectChange]
+    /// Converts the members' `currentAt` to wall times.
+    var reading: ClockReading?
 }

@@ -32,6 +32,8 @@ package final class ViewService: Sendable {
         var requests: [Request] = []
         /// The end of an interval for which a timer is set.
         var timerEnd: Instant?
+        /// That of the scheduler's last look at the log.
+        var reading: ClockReading?
         var analysis: ExposureAnalysis?
         /// By table: the names of the views for which its expiry waits, and since when.
         var expiryWaits: [String: (views: [String], start: Instant)] = [:]
@@ -328,7 +330,12 @@ package final class ViewService: Sendable {
 
     private func startDue(_ state: inout State) {
         guard let evaluator = state.evaluator else { return }
-        let now = node.runtime.now
+        let reading = ClockReading(time: node.runtime.wallTime, instant: node.runtime.now)
+        let now = reading.instant
+        // Writes from before a jump would otherwise get a later origin, and rollups would ignore them as late.
+        if exchange(&state.reading, with: reading).map(reading.hasJumped) == true {
+            state.scheduler.forgetLastCurrent()
+        }
         // A view that reads the clock needs groups, and proves the feature while that of a member is unknown.
         let isGrouped =
             node.database.membersHave(.viewGroups)
@@ -364,8 +371,9 @@ package final class ViewService: Sendable {
         let due = state.scheduler.startDue(
             among: node.raft.shards?.members?.members.filter { !$0.isWitness }.map(\.nodeID)
                 .sorted() ?? [node.id], at: now)
-        for plan in plans + due.plans {
-            state.tasks[plan.id] = node.runtime.spawn {
+        for var plan in plans + due.plans {
+            plan.reading = reading
+            state.tasks[plan.id] = node.runtime.spawn { [plan] in
                 var round = RefreshRound(
                     plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
                     clock: self.clock

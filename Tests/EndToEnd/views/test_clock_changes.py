@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 import pytest
 from rig.clocks import SharedClock
 from rig.processes import wait_until
-from view_session import in_new_schema
+from view_session import RARELY, in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
 CHANGES = {
@@ -91,3 +91,19 @@ def test_expiry_spares_an_open_bucket_that_a_clock_change_has_lengthened(make_cl
             for statement in f"insert into {table} values ('{change}', 99)", f"delete from {table} where n = 99":
                 db.run(statement, f"refresh materialized view {table}_v")
             assert sorted(db.refreshed(f"{table}_v")) == expected
+
+
+@pytest.mark.quick_cases("full")
+@pytest.mark.parametrize("refresh", ["full", "incremental"])
+def test_a_punctual_row_counts_although_the_system_clock_jumps_before_its_refresh(make_cluster, tmp_path, refresh):
+    clock = SharedClock(tmp_path)
+    start = datetime.fromisoformat("2060-01-01 00:05:00Z")
+    clock.set(start)
+    (node,) = make_cluster(size=1, launcher=["env", f"LD_PRELOAD={clock.library}"]).nodes
+    with in_new_schema(node, "s") as db:
+        db.run("create table t (taken timestamptz)")
+        db.create("copied", "from t", RARELY.replace("(", f"(refresh = '{refresh}', "))
+        db.create("v", f"select {BUCKETS['hour']} as start, count(*) as c from copied group by 1", "with (freeze_after = '2 hours')")
+        db.run("insert into t values (now())", "refresh materialized view v", "insert into t values (now())")
+        clock.set(start + timedelta(hours=10))
+        assert db.refreshed("v") == [(start.replace(minute=0), 2)]
