@@ -87,4 +87,6 @@ class Oracle:
         for name, rows in sources.items():
             self._database.register(name, rows)
         self._database.execute(f"set TimeZone = '{zone}'")
-        return pa.table(self._database.sql(query.replace("now()", f"timestamptz '{self.now}'")))
+        # An error in a streamed result would arrive as Arrow's OSError.
+        self._database.execute("create or replace table result as " + query.replace("now()", f"timestamptz '{self.now}'"))
+        return pa.table(self._database.table("result"))
