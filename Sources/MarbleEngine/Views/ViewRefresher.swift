@@ -130,7 +130,7 @@ final class ViewRefresher: Sendable {
             releaseInputs()
             running.withLockedValue { $0 = (nil, $0.refresh?.examinedRowCount ?? 0) }
         }
-        try catalog.checkRetentions(of: view)
+        try catalog.checkRetentions(of: view, at: node.runtime.wallTime)
         // Only written rows can be read in place.
         for source in view.sources where view.isIncremental {
             guard try await JournalReader.waitUntilWritten(source.table, on: node) else {

@@ -7,8 +7,11 @@ import operator
 from datetime import datetime, timedelta
 
 import pytest
+from rig.client import act
 from rig.clocks import SharedClock
+from rig.grants import SharedCluster
 from rig.processes import wait_until
+from rig.sql import REFUSED
 from view_session import RARELY, in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -63,8 +66,7 @@ def test_recomputing_a_bucket_of_unchanged_rows_changes_nothing(db, kind):
         db.check()
 
 
-@pytest.mark.quick_cases("Europe/Berlin-*")
-@pytest.mark.parametrize(
+each_repeated_hour = pytest.mark.parametrize(
     ("zone", "change"),
     [
         ("Europe/Berlin", "2060-10-31 01:00:00Z"),
@@ -72,6 +74,10 @@ def test_recomputing_a_bucket_of_unchanged_rows_changes_nothing(db, kind):
         ("Australia/Lord_Howe", "2060-04-03 15:00:00Z"),
     ],
 )
+
+
+@pytest.mark.quick_cases("Europe/Berlin-*")
+@each_repeated_hour
 def test_expiry_spares_an_open_bucket_that_a_clock_change_has_lengthened(make_cluster, tmp_path, zone, change):
     clock = SharedClock(tmp_path)
     clock.set(datetime.fromisoformat(change) + timedelta(minutes=140))
@@ -91,6 +97,32 @@ def test_expiry_spares_an_open_bucket_that_a_clock_change_has_lengthened(make_cl
             for statement in f"insert into {table} values ('{change}', 99)", f"delete from {table} where n = 99":
                 db.run(statement, f"refresh materialized view {table}_v")
             assert sorted(db.refreshed(f"{table}_v")) == expected
+
+
+@pytest.mark.quick_cases("Europe/Berlin-*")
+@each_repeated_hour
+def test_a_readers_rollup_keeps_the_rows_of_a_lengthened_bucket(tmp_path, zone, change):
+    clock = SharedClock(tmp_path)
+    clock.set(datetime.fromisoformat(change) + timedelta(minutes=110))
+    cluster = SharedCluster(tmp_path / "cluster", size=1)
+    cluster.launcher = ["env", f"LD_PRELOAD={clock.library}"]
+    cluster.token("guest", "admin", "s.*", "main.*:reader")
+    with cluster, in_new_schema(cluster.caller("guest", cluster.nodes[0]), "s") as db:
+        root = cluster.caller("root", cluster.nodes[0])
+        root.sql(f"create table t as select timestamptz '{change}' + to_minutes(10 * range) as taken, range as n from range(-6, 12)")
+        root.sql("alter table t set (retention = '3 hours', retention_column = 'taken')")
+        db.run(f"set TimeZone = '{zone}'")
+        db.create("copied", "from main.t")
+        db.create("v", f"select {BUCKETS['hour']} as start, count(*) as c from copied group by 1", "with (freeze_after = '2 hours')")
+        expected = sorted(db.refreshed("v"))
+        assert any(each["value"] for each in act(root, "metrics")["metrics"] if each["name"] == "view_retention_conflict")
+
+        clock.set(datetime.fromisoformat(change) + timedelta(minutes=140))
+        wait_until(lambda: not root.sql("from t where n = -6"), 60, "the bucket's first row has expired")
+        with pytest.raises(REFUSED, match="keeps its rows.*clock change"):
+            db.refreshed("v")
+        clock.set(datetime.fromisoformat(change) + timedelta(minutes=181))
+        assert sorted(db.refreshed("v")) == expected
 
 
 @pytest.mark.quick_cases("full")

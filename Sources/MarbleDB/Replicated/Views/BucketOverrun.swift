@@ -4,7 +4,7 @@ import Foundation
 ///
 /// When the clocks go back, `date_trunc` gives both occurrences of the repeated hour one bucket. Stored definitions lack that hour,
 /// and the logs of earlier releases depend on their minimum, so the leader delays expiry instead.
-enum BucketOverrun {
+struct BucketOverrun {
     /// The members of `MaterializedView.plan` that describe the bucket (`docs/formats/views.md`).
     private struct Program: Decodable {
         let plan: Plan
@@ -26,30 +26,53 @@ enum BucketOverrun {
     /// Times in January and July of 2026, in seconds since 1970.
     private static let seasonSeconds: (Double, Double) = (1_768_000_000, 1_783_500_000)
 
-    /// For the buckets that freeze within a day of a time, or, without a time, for those of any year.
-    static func of(_ view: MaterializedView, at time: CommitTime?) -> Duration {
+    private let freeze: Freeze
+    /// Nil for a zone that only DuckDB knows.
+    private let zone: TimeZone?
+    private let retentionSecondsMin: Double
+
+    /// Nil unless the view is a rollup whose buckets follow a local clock.
+    init?(of view: MaterializedView) {
         guard let secondsMin = view.freeze?.retentionSecondsMin, view.plan.contains("timeZone"),
             let program = try? JSONDecoder().decode(Program.self, from: Data(view.plan.utf8)),
-            let zone = program.timeZone, let type = program.plan.types[program.plan.freeze.column],
+            let name = program.timeZone, let type = program.plan.types[program.plan.freeze.column],
             type.contains("ZONE") || type.contains("TZ")
-        else { return .zero }
-        let freeze = program.plan.freeze
-        let start = time.map { Double($0.microseconds) / 1e6 - secondsMin }
-        let shift = shiftSeconds(
-            in: zone,
-            between: start.map { ($0 - daySeconds, $0 + freeze.bucketSeconds + daySeconds) }
-                ?? seasonSeconds)
+        else { return nil }
+        freeze = program.plan.freeze
+        zone = TimeZone(identifier: name)
+        retentionSecondsMin = secondsMin
+    }
+
+    /// For the buckets that freeze within a day of a time, or, without a time, for those of any year.
+    func duration(at time: CommitTime?) -> Duration {
+        let start = time.map { Double($0.microseconds) / 1e6 - retentionSecondsMin }
+        let (earlier, later) =
+            start.map { ($0 - Self.daySeconds, $0 + freeze.bucketSeconds + Self.daySeconds) }
+            ?? Self.seasonSeconds
+        // An unknown zone is presumed to change by an hour.
+        let shift = zone == nil ? 3600 : abs(offsetSeconds(at: earlier) - offsetSeconds(at: later))
         // The minimum for a day or more already has an additional hour.
-        guard freeze.bucketSeconds < daySeconds else { return .seconds(max(shift - 3600, 0)) }
+        guard freeze.bucketSeconds < Self.daySeconds else { return .seconds(max(shift - 3600, 0)) }
         let isLocalHour =
             freeze.bucketSeconds == 3600 && freeze.bucket.lowercased().contains("trunc")
         return isLocalHour ? .seconds(shift) : .zero
     }
 
-    /// By how much a zone's offsets differ at two times. A zone that only DuckDB knows is presumed to change by an hour.
-    private static func shiftSeconds(in name: String, between times: (Double, Double)) -> Int {
-        guard let zone = TimeZone(identifier: name) else { return 3600 }
-        let earlier = zone.secondsFromGMT(for: Date(timeIntervalSince1970: times.0))
-        return abs(earlier - zone.secondsFromGMT(for: Date(timeIntervalSince1970: times.1)))
+    /// Whether the rows that expire at a time belong to a lengthened bucket that is still open.
+    ///
+    /// - Parameter slack: by how much the retention exceeds the rollup's minimum.
+    func isExpiring(at time: CommitTime, slack: Duration) -> Bool {
+        let overrun = duration(at: time)
+        guard overrun > slack else { return false }
+        let cutoff = Double(time.rewound(by: slack).microseconds) / 1e6 - retentionSecondsMin
+        let unit = min(freeze.bucketSeconds, Self.daySeconds)
+        let elapsed = (cutoff + offsetSeconds(at: cutoff)).truncatingRemainder(dividingBy: unit)
+        let lastSecond = cutoff - elapsed + freeze.bucketSeconds + overrun / .seconds(1) - 1
+        return .seconds(elapsed) < overrun - slack
+            && offsetSeconds(at: cutoff) > offsetSeconds(at: lastSecond)
+    }
+
+    private func offsetSeconds(at seconds: Double) -> Double {
+        Double(zone?.secondsFromGMT(for: Date(timeIntervalSince1970: seconds)) ?? 0)
     }
 }

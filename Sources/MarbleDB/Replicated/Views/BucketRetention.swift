@@ -43,10 +43,9 @@ package struct BucketRetention: Sendable {
     ///
     /// - Parameter watermark: the rollup lacks no earlier write; nil if it lacks none.
     func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
-        min(
-            (watermark ?? now).rewound(
-                by: RollupRetention.grace + BucketOverrun.of(view, at: watermark ?? now) - slack),
-            now)
+        let time = watermark ?? now
+        let overrun = BucketOverrun(of: view)?.duration(at: time) ?? .zero
+        return min(time.rewound(by: RollupRetention.grace + overrun - slack), now)
     }
 }
 

@@ -24,7 +24,11 @@ struct RollupRetention: Sendable {
 
     /// The same for the longest bucket that freezes around a time, or at any time.
     func slackMin(at time: CommitTime? = nil) -> Duration {
-        slack - BucketOverrun.of(view, at: time)
+        slack - overrun(at: time)
+    }
+
+    private func overrun(at time: CommitTime?) -> Duration {
+        BucketOverrun(of: view)?.duration(at: time) ?? .zero
     }
 
     static func slack(of period: Duration, secondsMin: Double) -> Duration {
@@ -73,11 +77,24 @@ struct RollupRetention: Sendable {
         )
     }
 
+    /// Throws while expiry, which doesn't wait for a rollup that yields, empties a bucket that a clock change keeps open.
+    func checkClockChange(at now: CommitTime) throws(DatabaseError) {
+        // The check begins early and ends late, because expiry and refreshes read the clock at different moments.
+        let times = [-2, 0, 2].map { now.rewound(by: Self.grace * $0) }
+        guard isOnTimeColumn, let buckets = BucketOverrun(of: view),
+            times.contains(where: { buckets.isExpiring(at: $0, slack: slack) })
+        else { return }
+        throw DatabaseError(
+            .failedPrecondition,
+            "rows are expiring from an open bucket of materialized view \"\(view.name)\", which a clock change has lengthened; the view resumes when that bucket freezes. To prevent this, lengthen the retention or shorten freeze_after by \(buckets.duration(at: now).components.seconds) seconds"
+        )
+    }
+
     /// The time as of which the table's rows may expire.
     ///
     /// - Parameter watermark: the rollup lacks no earlier write; nil if it lacks none.
     func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
-        let margin = margin(overrun: BucketOverrun.of(view, at: min(watermark ?? now, now)))
+        let margin = margin(overrun: overrun(at: min(watermark ?? now, now)))
         let wanted: CommitTime = min(min(watermark ?? now, now).rewound(by: margin), now)
         return yields ? max(wanted, now.rewound(by: Self.grace)) : wanted
     }
@@ -199,9 +216,12 @@ extension SharedCatalog {
     }
 
     /// Throws if a table to which a rollup yields has got a retention that would remove rows from its open buckets.
-    package func checkRetentions(of view: MaterializedView) throws(DatabaseError) {
+    package func checkRetentions(of view: MaterializedView, at now: CommitTime)
+        throws(DatabaseError)
+    {
         for rollup in current.retentions(of: view) where rollup.yields {
             try rollup.check(namesTable: view.relations.contains(rollup.rule.table))
+            if !isExpirySuspended { try rollup.checkClockChange(at: now) }
         }
     }
 
