@@ -31,7 +31,7 @@ package struct IngestRun: Sendable {
             if !ingest.isTemporary,
                 ingest.qualifiers.first?.sqlKey == SQLCatalog.temporaryName.sqlKey
             {
-                try path.written(parts)
+                try path.written(parts, isReplaced: ingest.ifThere == .replace)
             } else {
                 try path.created(parts, isTemporary: ingest.isTemporary, acceptsStored: true)
             }

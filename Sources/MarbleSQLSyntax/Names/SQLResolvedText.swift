@@ -51,7 +51,10 @@ package struct SQLResolvedText: Sendable {
             var path: SQLSearchPath = path
             // The name may be that of a setting.
             if tokens.isWord(reference.range.lowerBound - 1, "SHOW") { path.defaultsToMain = true }
-            guard let relation = try path.relation(reference.parts) else {
+            let relation =
+                reference.isTarget
+                ? try path.target(reference.parts) : try path.relation(reference.parts)
+            guard let relation else {
                 // Tools qualify `information_schema` with their database, but DuckDB has it only in `system`.
                 if reference.parts.count == 3,
                     reference.parts[0].sqlKey == SQLSearchPath.catalogName.sqlKey

@@ -122,6 +122,17 @@ package struct SQLSearchPath: Sendable {
         throw SQLError(.tableNotFound, "there is no table \"\(name)\"")
     }
 
+    /// The same for the table whose rows a statement changes. Unlike in a query, `temp.t` never stands for a permanent table.
+    func target(_ parts: [String]) throws(SQLError) -> Relation? {
+        let found = try relation(parts)
+        if case .temporary = try qualifier(of: parts), catalog != nil,
+            found?.catalog != Self.temporaryName
+        {
+            throw SQLError(.tableNotFound, "there is no temporary table \"\(parts.last ?? "")\"")
+        }
+        return found
+    }
+
     /// The stored name of a table or view that a statement changes.
     package func existing(_ parts: [String]) throws(SQLError) -> String {
         guard let relation = try relation(parts, isChanged: true) else { throw Self.builtIn(parts) }
@@ -143,9 +154,10 @@ package struct SQLSearchPath: Sendable {
     }
 
     /// The stored name of a table that is written, and is created in `main` if it is missing.
-    package func written(_ parts: [String]) throws(SQLError) -> String {
-        guard let relation = try relation(parts) else { throw Self.builtIn(parts) }
-        return relation.stored
+    package func written(_ parts: [String], isReplaced: Bool = false) throws(SQLError) -> String {
+        let found = isReplaced ? try target(parts) : try relation(parts)
+        guard let found else { throw Self.builtIn(parts) }
+        return found.stored
     }
 
     /// Throws if the caller may not use a schema such as `s` or `memory.s`, whether or not it exists.

@@ -204,6 +204,14 @@ def test_a_session_with_cookies_has_its_own_schema_and_tables(node, s):
     wait_until(lambda: stored.split(".")[2] in logged(node, "drop_object"), 30, "the session's tables are dropped")
 
 
+def test_an_ingestion_into_the_catalog_temp_does_not_replace_a_permanent_table(node):
+    with driver(node) as connection, connection.cursor() as cursor:
+        cursor.adbc_ingest("spared", pa.table({"a": [1]}))
+        with pytest.raises(adbc.Error, match='no temporary table "spared"'):
+            cursor.adbc_ingest("spared", pa.table({"a": [2]}), mode="replace", catalog_name="temp")
+        execute(connection, "drop table spared")
+
+
 def test_a_session_has_a_limited_number_of_temporary_objects(node):
     with driver(node.cluster.leader()) as connection, connection.cursor() as cursor:
         for number in range(200):
