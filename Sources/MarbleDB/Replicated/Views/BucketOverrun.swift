@@ -58,18 +58,18 @@ struct BucketOverrun {
         return isLocalHour ? .seconds(shift) : .zero
     }
 
-    /// Whether the rows that expire at a time belong to a lengthened bucket that is still open.
+    /// How much later than the minimum retention assumes the bucket freezes whose rows expire at a time.
     ///
     /// - Parameter slack: by how much the retention exceeds the rollup's minimum.
-    func isExpiring(at time: CommitTime, slack: Duration) -> Bool {
-        let overrun = duration(at: time)
-        guard overrun > slack else { return false }
+    func remainder(at time: CommitTime, slack: Duration) -> Duration {
+        let overrun = duration(at: time.rewound(by: slack))
+        guard overrun > .zero else { return .zero }
         let cutoff = Double(time.rewound(by: slack).microseconds) / 1e6 - retentionSecondsMin
         let unit = min(freeze.bucketSeconds, Self.daySeconds)
         let elapsed = (cutoff + offsetSeconds(at: cutoff)).truncatingRemainder(dividingBy: unit)
         let lastSecond = cutoff - elapsed + freeze.bucketSeconds + overrun / .seconds(1) - 1
-        return .seconds(elapsed) < overrun - slack
-            && offsetSeconds(at: cutoff) > offsetSeconds(at: lastSecond)
+        guard offsetSeconds(at: cutoff) > offsetSeconds(at: lastSecond) else { return .zero }
+        return max(overrun - .seconds(elapsed), .zero)
     }
 
     private func offsetSeconds(at seconds: Double) -> Double {

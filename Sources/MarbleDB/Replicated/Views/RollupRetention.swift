@@ -27,9 +27,18 @@ struct RollupRetention: Sendable {
         slack - overrun(at: time)
     }
 
-    private func overrun(at time: CommitTime?) -> Duration {
-        BucketOverrun(of: view)?.duration(at: time) ?? .zero
+    /// The same for the bucket whose rows expire at a time.
+    func slack(ofBucketExpiringAt time: CommitTime) -> Duration {
+        let remainder = buckets?.remainder(at: time, slack: slack) ?? .zero
+        return remainder > .zero ? slackMin(at: time.rewound(by: slack)) : slack
     }
+
+    /// Nil if clock changes don't matter. A direct, additive rollup reads only the journal, so it can yield without a loss.
+    private var buckets: BucketOverrun? {
+        yields && isDirect && view.freeze?.isAdditive == true ? nil : BucketOverrun(of: view)
+    }
+
+    private func overrun(at time: CommitTime?) -> Duration { buckets?.duration(at: time) ?? .zero }
 
     static func slack(of period: Duration, secondsMin: Double) -> Duration {
         // A period has whole milliseconds, but the quotient of two durations is inexact.
@@ -81,12 +90,12 @@ struct RollupRetention: Sendable {
     func checkClockChange(at now: CommitTime) throws(DatabaseError) {
         // The check begins early and ends late, because expiry and refreshes read the clock at different moments.
         let times = [-2, 0, 2].map { now.rewound(by: Self.grace * $0) }
-        guard isOnTimeColumn, let buckets = BucketOverrun(of: view),
-            times.contains(where: { buckets.isExpiring(at: $0, slack: slack) })
+        guard isOnTimeColumn, let buckets,
+            times.contains(where: { buckets.remainder(at: $0, slack: slack) > slack })
         else { return }
         throw DatabaseError(
             .failedPrecondition,
-            "rows are expiring from an open bucket of materialized view \"\(view.name)\", which a clock change has lengthened; the view resumes when that bucket freezes. To prevent this, lengthen the retention or shorten freeze_after by \(buckets.duration(at: now).components.seconds) seconds"
+            "rows are expiring from an open bucket of materialized view \"\(view.name)\", which a clock change has lengthened; the view ignores further changes of that bucket, and resumes when it freezes. To prevent this, lengthen the retention or shorten freeze_after by \(buckets.duration(at: now).components.seconds) seconds"
         )
     }
 
@@ -230,9 +239,9 @@ extension SharedCatalog {
     /// Nil if expiry waits for the rollup, or is suspended.
     package func expiredTime(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
         guard !isExpirySuspended else { return nil }
+        let time = now.rewound(by: RollupRetention.grace)
         return current.retentions(of: view).filter(\.yields).map {
-            now.rewound(
-                by: RollupRetention.grace + max($0.slackMin(at: now.rewound(by: $0.slack)), .zero))
+            time.rewound(by: max($0.slack(ofBucketExpiringAt: time), .zero))
         }.max()
     }
 
