@@ -20,12 +20,12 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 from pyarrow import flight
-from rig import placement, shards
+from rig import memory_limits, placement, shards
 from rig.client import act
 from rig.cluster import Cluster
 from rig.processes import ROOT
 
-from . import index, memory_limits, sql, tables
+from . import index, sql, tables
 from .cells import Goal, column, factor, markdown, ratios, spread, verdict
 from .results import Parts
 

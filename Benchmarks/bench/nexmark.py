@@ -12,11 +12,11 @@ from typing import Any
 
 import duckdb
 import pyarrow as pa
+from rig.process_tree import process_tree
 
 from . import flink, tables
 from .nexmark_events import CYCLE, SHARES, columns_of, generate
 from .nexmark_queries import QUERIES, Query
-from .shapes import process_tree
 from .view_case import (
     ERRORS,
     ON_REQUEST,

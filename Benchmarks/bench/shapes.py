@@ -1,7 +1,6 @@
 """Everyday statements on a shop's tables, on one node and on five, beside DuckDB on its own database file."""
 
 import argparse
-import contextlib
 import datetime
 import math
 import statistics
@@ -9,7 +8,6 @@ import sys
 import tempfile
 import time
 import warnings
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -20,6 +18,7 @@ import pyarrow as pa
 from rig import placement
 from rig.client import act
 from rig.cluster import Cluster
+from rig.process_tree import process_tree
 from rig.processes import ROOT, wait_until
 
 from . import sql, tables
@@ -176,15 +175,6 @@ def duckdb_text(shape: Shape) -> str:
         return shape.text
     source = shape.text[shape.text.index("select") : shape.text.index("on conflict")]
     return f"update orders set total = c.total + 1 from ({source}) c where orders.number = c.number"
-
-
-def process_tree(pid: int) -> Iterator[int]:
-    yield pid
-    for children in Path(f"/proc/{pid}/task").glob("*/children"):
-        # A thread can exit after it was listed.
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            for child in children.read_text().split():
-                yield from process_tree(int(child))
 
 
 class Meter:

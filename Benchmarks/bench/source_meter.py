@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from rig.process_tree import process_tree
 from rig.processes import CLOCK_TICKS
 
-from .shapes import process_tree
 from .view_case import Failure
 
 POLL_SECONDS = 0.01

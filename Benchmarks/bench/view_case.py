@@ -17,9 +17,9 @@ import pyarrow as pa
 from pyarrow import flight
 from rig.client import read_system
 from rig.cluster import Cluster
+from rig.process_tree import process_tree
 from rig.processes import ROOT
 
-from .shapes import process_tree
 
 RESULTS = ROOT / "bench-results"
 #: Leaves the refreshes to REFRESH statements.

@@ -13,10 +13,11 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+from rig import memory_limits
 from rig.client import act
 from rig.processes import ROOT
 
-from . import memory_limits, nexmark, provenance, tables, view_clickhouse, view_cost, view_sliding
+from . import nexmark, provenance, tables, view_clickhouse, view_cost, view_sliding
 from .nexmark_events import letters
 from .view_case import Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
 from .view_loads import CREATE_READINGS, DELETES, INSERTS, ORDER_VIEWS, READINGS, ROLLUP, UPDATES, WARM_UPS, Orders, readings
