@@ -1,0 +1,1 @@
+"""The overload test, which docs/internals/overload-test.md describes."""
