@@ -7,6 +7,8 @@ internal import MarbleReplication
 package protocol SQLHost: Sendable {
     /// This node's replica.
     var database: Database { get }
+    /// The node's memory for the work of clients.
+    var account: MemoryAccount { get }
     /// The client that is being served; nil for the node's own statements.
     var caller: (any SQLCaller)? { get set }
     /// What the caller that is being served may do.
@@ -124,6 +126,12 @@ extension SQLHost {
     ) async throws -> (result: Result, rowCount: Int64) {
         try await autocommit(
             begin: { StatementScope(self, draftsByEstimate: $0) }, execute: attempt)
+    }
+
+    /// The caller's part of the account. The node's own statements are counted, but never refused.
+    package var memory: CallerMemory {
+        let owner = caller.map { MemoryOwner(identity: $0.identity, address: $0.address) }
+        return CallerMemory(account, owner: owner ?? .node)
     }
 
     /// The time zone of the caller's session; nil for UTC.

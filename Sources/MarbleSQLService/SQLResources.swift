@@ -1,4 +1,5 @@
 package import MarbleDB
+package import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleViews
 internal import NIOConcurrencyHelpers
@@ -7,6 +8,7 @@ internal import NIOConcurrencyHelpers
 package final class SQLResources: Sendable {
     /// The service from which the SQL process reads.
     package let tables: SQLTables
+    package let account: MemoryAccount
     package let running: RunningStatements
     package let transactions: SQLTransactions
     package let nameSessions: NameSessions
@@ -23,8 +25,10 @@ package final class SQLResources: Sendable {
     let functions: NIOLockedValueBox<FunctionCatalog?> = NIOLockedValueBox(nil)
 
     package init(
-        _ database: Database, running: RunningStatements, nodeID: @escaping @Sendable () -> UInt64
+        _ database: Database, account: MemoryAccount, running: RunningStatements,
+        nodeID: @escaping @Sendable () -> UInt64
     ) {
+        self.account = account
         self.running = running
         tables = SQLTables(database)
         transactions = SQLTransactions(database)

@@ -39,6 +39,13 @@ public final class FlightCallContext: Sendable {
     package let connection: FlightServerConnection?
     /// The server's memory budget for requests.
     package let budget: BufferBudget
+    private let account: MemoryAccount?
+
+    /// The caller's part of the server's account.
+    package var memory: CallerMemory {
+        CallerMemory(
+            account ?? .unlimited, owner: MemoryOwner(identity: identity, address: remoteAddress))
+    }
 
     /// The context of the call's span.
     let serviceContext: ServiceContext?
@@ -54,6 +61,7 @@ public final class FlightCallContext: Sendable {
     package init(_ call: FlightCall) {
         connection = call.stream.connection?.serverConnection
         budget = call.stream.limits.budget
+        account = call.stream.limits.account
         method = call.method
         metadata = call.metadata
         remoteAddress = call.remoteAddress

@@ -63,7 +63,8 @@ public final class FlightServer: Sendable {
             writeHighWatermark: configuration.writeHighWatermark,
             writeLowWatermark: configuration.writeLowWatermark, budget: budget,
             metrics: metrics, tracing: FlightTracing(),
-            messageTimeout: TimeAmount(configuration.messageTimeout))
+            messageTimeout: TimeAmount(configuration.messageTimeout),
+            account: configuration.account)
         let makeAcceptor = { [counterValues] (authentication: ServerAuthentication?) in
             ServerCallAcceptor(
                 service: service, health: configuration.health, limits: limits,

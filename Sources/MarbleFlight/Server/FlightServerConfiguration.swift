@@ -109,6 +109,8 @@ public struct FlightServerConfiguration: Sendable {
     package var guest: GuestProtocol?
     /// The paths that accept bodies of any format over plain HTTP.
     package var upload: HTTPUploadRoute?
+    /// The account that the requests and connections of clients are charged to.
+    package var account: MemoryAccount?
 
     /// Creates a configuration with default settings.
     public init(host: String = "localhost", port: Int = 0) {

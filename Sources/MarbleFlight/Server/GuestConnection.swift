@@ -42,6 +42,7 @@ package final class GuestConnection: Sendable {
     }
 
     package var configuration: FlightServerConfiguration { server.configuration }
+    package var account: MemoryAccount { server.configuration.account ?? .unlimited }
 
     /// Throws, and counts the refusal, if the server has too many connections.
     package func checkLimit() throws(FlightError) {

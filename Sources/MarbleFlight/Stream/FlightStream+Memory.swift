@@ -1,4 +1,11 @@
 extension FlightStream {
+    /// The caller's part of the server's account.
+    package var memory: CallerMemory {
+        CallerMemory(
+            limits.account ?? .unlimited,
+            owner: MemoryOwner(identity: identity, address: remoteAddress))
+    }
+
     /// Reserves memory for a large message that is kept for a while, from the same budget as that of messages
     /// that are still arriving. Callable from any thread.
     ///

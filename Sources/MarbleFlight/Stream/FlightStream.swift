@@ -208,4 +208,6 @@ struct FlightStreamLimits: Sendable {
     var tracing: FlightTracing?
     /// How long a message may take once it has begun, and a single request; `nil`: as long as it takes.
     var messageTimeout: TimeAmount?
+    /// Nil unless the stream belongs to a node's server.
+    var account: MemoryAccount?
 }

@@ -15,14 +15,17 @@ final class LiveSettings: Sendable {
     private let statements: RunningStatements
     private let logging: NodeLogging
     private let callLog: CallLog
+    let account: MemoryAccount
     private let logger: Logger
     private let observer = NIOLockedValueBox<(@Sendable (NodeConfiguration) -> Void)?>(nil)
 
     init(
         _ running: NIOLockedValueBox<NodeConfiguration>, router: LeaderRouter,
         sqlProcess: SQLProcess,
-        statements: RunningStatements, logging: NodeLogging, callLog: CallLog
+        statements: RunningStatements, logging: NodeLogging, callLog: CallLog,
+        account: MemoryAccount
     ) {
+        self.account = account
         runningConfiguration = running
         database = router.node.database
         self.router = router
@@ -78,6 +81,7 @@ final class LiveSettings: Sendable {
             observer.withLockedValue { $0?(configuration) }
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
             database.storage.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
+            account.setLimit(byteCount: database.storage.budget.accountByteCount)
             database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             database.drafting.setLimit(byteCount: configuration.transactionByteCountMax)

@@ -93,6 +93,7 @@ public final class MarbleNode: Service {
         serverConfiguration.filesReserved += peerConnectionCount
         serverConfiguration.resources = services.resources.pages
         serverConfiguration.upload = services.uploads.route
+        serverConfiguration.account = services.account
         serverConfiguration.metricsFactory = metrics
         serverConfiguration.guest = services.postgres.guest
         credentials.apply(to: &serverConfiguration)

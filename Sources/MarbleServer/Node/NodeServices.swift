@@ -14,6 +14,7 @@ internal import NIOCore
 
 /// Creates and connects the components that serve a node's clients. Each depends only on those created before it.
 final class NodeServices: Sendable {
+    let account: MemoryAccount
     let callLog: CallLog
     let router: LeaderRouter
     let engine: Engine
@@ -38,6 +39,7 @@ final class NodeServices: Sendable {
         logging: NodeLogging, eventLoopGroup: any EventLoopGroup
     ) {
         let logger = logging.logger(.node)
+        account = MemoryAccount(limitByteCount: database.storage.budget.accountByteCount)
         callLog = CallLog(logging, catalog: database.catalog)
         let raft = ServerRaft(nodeID: configuration.nodeID)
         let peers = FlightPeers(
@@ -49,7 +51,9 @@ final class NodeServices: Sendable {
         let statements = RunningStatements(timeout: configuration.sql.timeout) {
             sqlMetrics.record($0, $1)
         }
-        sql = SQLResources(database, running: statements) { [weak raft] in raft?.nodeID ?? 0 }
+        sql = SQLResources(database, account: account, running: statements) { [weak raft] in
+            raft?.nodeID ?? 0
+        }
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)
@@ -70,7 +74,7 @@ final class NodeServices: Sendable {
 
         settings = LiveSettings(
             running, router: router, sqlProcess: sqlProcess, statements: statements,
-            logging: logging, callLog: callLog)
+            logging: logging, callLog: callLog, account: account)
         readiness = NodeReadiness(router)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
         let observations = NodeObservations(

@@ -20,6 +20,7 @@ struct NodeSQLHost: SQLHost {
     let systemTables: any SystemTableSource
 
     var database: Database { engine.node.database }
+    var account: MemoryAccount { settings.account }
 
     private var origin: CallLog.Origin { (caller?.identity, caller?.address) }
     var version: String { MarbleVersion.current }

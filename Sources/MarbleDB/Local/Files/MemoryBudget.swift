@@ -23,6 +23,9 @@ package struct MemoryBudget: Sendable, Equatable {
     /// How many sealed rows a large refresh may keep in memory, instead of waiting for their flush.
     var refreshSealedByteCountMax: Int { surplus / 4 }
 
+    /// The size of the account that clients reserve memory from.
+    package var accountByteCount: Int { (320 << 20) + surplus / 4 * 3 }
+
     // MARK: Freed memory
 
     /// The freed memory that each arena of the allocator may keep at its end.
