@@ -2,6 +2,7 @@ package import CoreMetrics
 internal import Logging
 package import MarbleFlight
 internal import MarblePostgresValues
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 package import NIOCore
 
@@ -127,15 +128,28 @@ package final class PostgresServer: Sendable {
                 .cannotConnectNow, "the node is starting; try again, or use another node")
         }
         let guest = stream.socket.guest
-        do { try guest.checkLimit() } catch { throw WireError(.tooManyConnections, error.message) }
         request.writeNegotiation(to: &stream.output)
         var credentials: ClientCredentials?
         if let authentication = guest.authentication {
             credentials = try await ClientCredentials(
                 of: request.user, on: stream, by: authentication)
         }
+        let reserve = try await Self.reservedPlaces(for: request, credentials?.identity())
+        do { try guest.checkLimit(operatorCountMax: reserve) } catch {
+            throw WireError(.tooManyConnections, error.message)
+        }
         if let reason = await refusal() { throw WireError(.cannotConnectNow, reason) }
         return credentials
+    }
+
+    /// How many operators may be connected beyond the limit, including this client.
+    ///
+    /// An application's pool may have an administrator's rights too, so some of the places are only for `psql`.
+    private static func reservedPlaces(for request: LoginRequest, _ identity: SQLIdentity?) -> Int {
+        let isInteractive = request.parameters.contains { $0 == ("application_name", "psql") }
+        guard let identity else { return isInteractive ? 6 : 0 }
+        guard identity.grants == nil, identity.role >= .admin else { return 0 }
+        return isInteractive ? 6 : 3
     }
 
     private func runSession(
@@ -143,7 +157,13 @@ package final class PostgresServer: Sendable {
     ) async throws {
         // A token has a name of its own.
         let user = try await credentials?.identity().name ?? request.user
-        let entry = sessions.add(stream.socket, secretByteCount: request.secretByteCount)
+        let backend = SessionBackend(stream.socket, user: user)
+        let backends = services.sql.resources.backends
+        let listing = backends.add(backend, sessionAddress: stream.socket.address)
+        defer { backends.remove(listing) }
+        let entry = sessions.add(
+            stream.socket, pid: backends.pid(ofAdded: listing),
+            secretByteCount: request.secretByteCount)
         defer { sessions.remove(entry) }
         stream.output.writeMessage("R") { $0.writeInteger(UInt32(0)) }
         stream.output.writeMessage("K") { body in
@@ -154,7 +174,7 @@ package final class PostgresServer: Sendable {
             user: user, database: request.database, parameters: request.parameters,
             address: stream.socket.address, processID: entry.key.processID)
         let connection = ClientConnection(
-            stream, login: login, entry: entry, credentials: credentials)
+            stream, login: login, entry: entry, backend: backend, credentials: credentials)
         await MessageLoop.serve(connection, services)
         if let failure = connection.failure { stream.output.write(failure, as: .fatal) }
     }

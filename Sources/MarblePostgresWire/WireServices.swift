@@ -19,7 +19,7 @@ package struct WireServices: Sendable {
     ) {
         self.sql = sql
         self.changes = changes
-        activity = SessionActivity(sql.resources.running)
+        activity = SessionActivity()
         self.connectionsMax = connectionsMax
         self.logger = logger
         self.logIfSlow = logIfSlow

@@ -12,6 +12,7 @@ package final class SQLResources: Sendable {
     package let running: RunningStatements
     package let transactions: SQLTransactions
     package let nameSessions: NameSessions
+    package let backends: Backends
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<StatementDescription>()
     /// For the callers with `hasExactResults`.
@@ -33,5 +34,6 @@ package final class SQLResources: Sendable {
         tables = SQLTables(database)
         transactions = SQLTransactions(database)
         nameSessions = NameSessions(nodeID: nodeID)
+        backends = Backends(statements: running, transactions: transactions, nodeID: nodeID)
     }
 }

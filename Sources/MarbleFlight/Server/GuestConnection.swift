@@ -45,8 +45,12 @@ package final class GuestConnection: Sendable {
     package var account: MemoryAccount { server.configuration.account ?? .unlimited }
 
     /// Throws, and counts the refusal, if the server has too many connections.
-    package func checkLimit() throws(FlightError) {
-        guard let reserved, reserved.isOverLimit else { return }
+    ///
+    /// - Parameter operatorCountMax: the client stays anyway if fewer operators than this are connected beyond the limit.
+    package func checkLimit(operatorCountMax: Int) throws(FlightError) {
+        guard let reserved, reserved.isOverLimit,
+            !reserved.keepForOperator(countMax: operatorCountMax)
+        else { return }
         server.counters.withLockedValue { $0.connectionsRefused += 1 }
         server.routes.metrics.connectionFailed()
         throw reserved.refusal

@@ -102,12 +102,23 @@ final class ServerConnections: Sendable {
         }
     }
 
+    /// Half of the reserve always remains for other servers.
+    fileprivate func admitOperator(_ key: ObjectIdentifier, countMax: Int) -> Bool {
+        state.withLockedValue { state in
+            let count = state.reserved.values.count { $0 == .administration }
+            guard state.reserved[key] != nil, count < min(countMax, state.limits.reservedMax / 2)
+            else { return false }
+            state.reserved[key] = .administration
+            return true
+        }
+    }
+
     fileprivate func use(of key: ObjectIdentifier) -> ReservedConnection.Use? {
         state.withLockedValue { $0.reserved[key] }
     }
 }
 
-/// A connection that was accepted beyond the server's limit. Other servers may keep using it; other clients
+/// A connection that was accepted beyond the server's limit. Other servers and operators may keep using it; other clients
 /// get an answer, and then the connection is closed.
 struct ReservedConnection: Sendable {
     enum Use: Sendable {
@@ -115,6 +126,8 @@ struct ReservedConnection: Sendable {
         case unknown
         /// Another server uses it.
         case peer
+        /// An operator has logged in on it.
+        case administration
         /// A client's call was refused on it.
         case refused
     }
@@ -125,8 +138,13 @@ struct ReservedConnection: Sendable {
     /// Whether it is still beyond the limit. If not, it counts as an ordinary connection from now on.
     var isOverLimit: Bool { !connections.takePlace(key) }
 
-    /// Whether no other server uses it.
-    var isUnused: Bool { connections.use(of: key) != .peer }
+    /// Whether neither another server nor an operator uses it.
+    var isUnused: Bool { ![.peer, .administration].contains(connections.use(of: key)) }
+
+    /// Keeps the connection open, unless too many operators have one already.
+    func keepForOperator(countMax: Int) -> Bool {
+        connections.admitOperator(key, countMax: countMax)
+    }
 
     /// Keeps the connection open, as another server uses it.
     func keepForPeer() { _ = connections.setUse(.peer, of: key) }

@@ -1,42 +1,33 @@
 internal import Foundation
-internal import MarbleArrow
-internal import MarbleFlight
 internal import MarbleSQLService
-internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The node's sessions, for `pg_stat_activity`.
 final class SessionActivity: Sendable {
-    private let callers: NIOLockedValueBox<[ObjectIdentifier: WireCaller]> = NIOLockedValueBox([:])
-    private let running: RunningStatements
+    private let sessions: NIOLockedValueBox<[ObjectIdentifier: SessionBackend]> = NIOLockedValueBox(
+        [:])
 
-    init(_ running: RunningStatements) { self.running = running }
-
-    func add(_ caller: WireCaller) {
-        callers.withLockedValue { $0[ObjectIdentifier(caller)] = caller }
+    func add(_ session: SessionBackend) {
+        sessions.withLockedValue { $0[ObjectIdentifier(session)] = session }
     }
-    func remove(_ caller: WireCaller) {
-        callers.withLockedValue { $0[ObjectIdentifier(caller)] = nil }
+    func remove(_ session: SessionBackend) {
+        sessions.withLockedValue { $0[ObjectIdentifier(session)] = nil }
     }
 
     /// The rows of `CatalogFact.activity`. Only an administrator of the cluster sees other users' sessions.
     func rows(for host: any SQLHost) -> [[String?]] {
-        let seesAll = host.access.isUnrestricted && host.caller?.identity?.role ?? .admin >= .admin
-        let statements = Dictionary(running.all.map { (ObjectIdentifier($0.caller), $0) }) { $1 }
-        return callers.withLockedValue { $0 }.compactMap { id, caller -> [String?]? in
-            guard seesAll || caller.user?.exact == host.caller?.user?.exact,
-                let settings = (caller.prelude as? CatalogPrelude)?.settings
+        sessions.withLockedValue { $0.values }.compactMap { session -> [String?]? in
+            guard session.activity.isAccessible(with: host.access), let settings = session.settings
             else { return nil }
-            let (login, statement) = (settings.login, statements[id])
-            let idle = settings.transactionMode == nil ? "idle" : "idle in transaction"
+            let login = settings.login
+            let (state, statement) = session.progress
             return [
                 login.database, "\(login.processID)", settings.user,
                 try? settings.value(of: "application_name"),
                 login.address?.ipAddress, login.address?.port?.description,
-                statement?.started.timeIntervalSince1970.description,
-                statement == nil ? idle : "active",
-                statement?.excerpt,
+                statement?.started.timeIntervalSince1970.description, state.rawValue,
+                statement?.sql,
             ]
         }
     }

@@ -6,6 +6,7 @@ internal import NIOCore
 /// The messages from and to a client that has logged in. One task uses it.
 final class ClientConnection {
     let login: Login
+    let backend: SessionBackend
     /// Why the session gets no further messages, unless its client has ended it.
     private(set) var failure: WireError?
     private let stream: FrameStream
@@ -16,12 +17,13 @@ final class ClientConnection {
     private var isTerminated: Bool = false
 
     init(
-        _ stream: FrameStream, login: Login, entry: OpenSessions.Entry,
+        _ stream: FrameStream, login: Login, entry: OpenSessions.Entry, backend: SessionBackend,
         credentials: ClientCredentials?
     ) {
         self.stream = stream
         self.login = login
         self.entry = entry
+        self.backend = backend
         self.credentials = credentials
         messageByteCountMax = stream.socket.guest.configuration.messageByteCountMax
     }
@@ -49,7 +51,7 @@ final class ClientConnection {
             let frame = try await stream.next(byteCountMax: messageByteCountMax)
             switch stream.socket.phase {
             case .closed: throw FrameStream.closed
-            case .stopping where isBetweenRequests: throw FrameStream.stopping
+            case .stopping where isBetweenRequests: throw stream.socket.stopReason
             case .open, .stopping: break
             }
             let message = try MessageDecoder.decode(frame)

@@ -1,5 +1,6 @@
 internal import Logging
 internal import MarbleFlight
+internal import MarblePostgresValues
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -17,6 +18,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     private struct State {
         var phase: Phase = .open
         var input: ByteBuffer?
+        var lastWrite: NIODeadline = .now()
         /// Set while the session has answered all its input.
         var lookups: PreparedLookups?
         /// Whether the queue has a request, which further input must not overtake.
@@ -58,6 +60,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     private let queue: LookupQueue
     private let logger: Logger
     private let state: NIOLockedValueBox<State> = NIOLockedValueBox(State())
+    private let ownStopReason: NIOLockedValueBox<WireError?> = NIOLockedValueBox(nil)
     private var context: ChannelHandlerContext?
     /// Nil with TLS.
     private var plain: PlainSocket?
@@ -78,6 +81,16 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
 
     var phase: Phase { state.withLockedValue { $0.phase } }
     var blockedSince: NIODeadline? { state.withLockedValue { $0.blockedSince } }
+    /// It is accurate to `pauseTime`.
+    var lastWrite: NIODeadline { state.withLockedValue { $0.lastWrite } }
+    /// What the client is told in the phase `stopping`.
+    var stopReason: WireError { ownStopReason.withLockedValue { $0 } ?? FrameStream.stopping }
+
+    /// Has the session end when it next waits for its client. Any thread may call it.
+    func stop(because reason: WireError) {
+        ownStopReason.withLockedValue { $0 = reason }
+        update { if $0.phase == .open { $0.phase = .stopping } }
+    }
 
     /// Keeps the queue's request, if there is one, from running again in the session.
     func cancelLookup() { state.withLockedValue { $0.isLookupCancelled = true } }
@@ -218,7 +231,10 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
         guard !exchange(&isPauseScheduled, with: true) else { return }
         eventLoop.scheduleTask(in: Self.pauseTime) { [self] in
             isPauseScheduled = false
-            update { $0.isPauseDue = true }
+            update { state in
+                state.isPauseDue = true
+                state.lastWrite = .now()
+            }
         }
     }
 

@@ -88,7 +88,7 @@ final class FrameStream {
         decoder.compact()
         try await socket.drain()
         guard let bytes = try await socket.receive() else {
-            throw socket.phase == .stopping ? Self.stopping : Self.closed
+            throw socket.phase == .stopping ? socket.stopReason : Self.closed
         }
         decoder.append(bytes)
     }

@@ -42,13 +42,11 @@ final class OpenSessions: Sendable {
 
     var sockets: [ClientSocket] { entries.withLockedValue { $0.values.map(\.socket) } }
 
-    func add(_ socket: ClientSocket, secretByteCount: Int) -> Entry {
+    func add(_ socket: ClientSocket, pid: Int32, secretByteCount: Int) -> Entry {
         let secret = (0..<secretByteCount).map { _ in UInt8.random(in: .min ... .max) }
         let entry = entries.withLockedValue { entries in
-            var id: Int32
-            repeat { id = .random(in: 1 ... .max) } while entries[id] != nil
-            let entry = Entry(key: CancelKey(processID: id, secret: secret), socket: socket)
-            entries[id] = entry
+            let entry = Entry(key: CancelKey(processID: pid, secret: secret), socket: socket)
+            entries[pid] = entry
             openCount.set(entries.count)
             return entry
         }

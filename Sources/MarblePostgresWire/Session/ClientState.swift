@@ -7,7 +7,7 @@ final class ClientState {
     let connection: ClientConnection
     let services: WireServices
     let caller: WireCaller
-    let interruptions: Interruptions = Interruptions()
+    let interruptions: Interruptions
     var settings: SessionSettings {
         didSet { caller.show(CatalogPrelude(settings: settings, activity: services.activity)) }
     }
@@ -20,6 +20,7 @@ final class ClientState {
     init(_ connection: ClientConnection, _ services: WireServices) async throws {
         self.connection = connection
         self.services = services
+        interruptions = connection.backend.interruptions
         settings = try SessionSettings(connection.login, connectionsMax: services.connectionsMax())
         caller = WireCaller(
             address: connection.login.address, sessions: services.sql.resources.nameSessions)

@@ -14,11 +14,25 @@ final class Interruptions: @unchecked Sendable {
 
     static let cancellation: WireError = WireError(
         .queryCanceled, "canceling statement due to user request")
+    static let termination: WireError = WireError(
+        .adminShutdown, "terminating connection due to administrator command")
 
     private let lock: NIOLock = NIOLock()
     private var target: Target?
     private var isCancelled: Bool = false
     private var isTimedOut: Bool = false
+    private var isTerminated: Bool = false
+
+    /// Whether the current work has been told to end.
+    var isPending: Bool { lock.withLock { interruption != nil } }
+
+    /// Interrupts the current and all later work, with an error that ends the connection.
+    func terminate() {
+        lock.withLock {
+            isTerminated = true
+            interrupt()
+        }
+    }
 
     /// Interrupts the current work, or else the next.
     func cancel() {
@@ -95,6 +109,7 @@ final class Interruptions: @unchecked Sendable {
     // MARK: With the lock held
 
     private var interruption: WireError? {
+        if isTerminated { return Self.termination }
         guard isTimedOut else { return isCancelled ? Self.cancellation : nil }
         return WireError(.queryCanceled, "canceling statement due to statement timeout")
     }

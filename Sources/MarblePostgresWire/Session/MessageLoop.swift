@@ -24,8 +24,9 @@ final class MessageLoop: @unchecked Sendable {
         do {
             let client = try await ClientState(connection, services)
             defer { client.caller.endSession() }
-            services.activity.add(client.caller)
-            defer { services.activity.remove(client.caller) }
+            connection.backend.attach(client.caller)
+            services.activity.add(connection.backend)
+            defer { services.activity.remove(connection.backend) }
             try await client.settings.start(in: client.session)
             if let notice = connection.login.notice { client.notify(notice, as: .notice) }
             await MessageLoop(client).run()
@@ -107,11 +108,13 @@ final class MessageLoop: @unchecked Sendable {
         case .query(let sql): try await query(sql)
         case .parse(let name, let sql, let types):
             if name.isEmpty { client.statements.remove(name) }
-            try await asStatement { try await binder.prepare(sql, as: name, declaredTypes: types) }
+            try await asStatement(sql) {
+                try await binder.prepare(sql, as: name, declaredTypes: types)
+            }
             connection.output.writeMessage("1")
         case .bind(let bind):
             let statement = try client.statements.find(bind.statement)
-            let portal = try await asStatement {
+            let portal = try await asStatement(statement.text) {
                 try await binder.bind(statement, to: bind.parameters, formats: bind.resultFormats)
             }
             try client.add(portal, as: bind.portal)
@@ -132,7 +135,7 @@ final class MessageLoop: @unchecked Sendable {
             }
             connection.output.writeMessage("3")
         case .flush:
-            isIdle = true
+            becomeIdle()
             try await connection.flush()
         case .sync:
             if block.state.status == .idle, block.state.isStarted {
@@ -182,21 +185,33 @@ final class MessageLoop: @unchecked Sendable {
                 client.services.logIfSlow(portal.statement.text, client.caller, .now - start)
             }
         }
-        return try await asStatement {
+        return try await asStatement(
+            portal.statement.text, as: isSubscription(portal) ? .subscription : .statement
+        ) {
             try await PortalRun(client: client, block: block, portal: portal, isLast: isLast)
                 .perform(rowCountMax: rowCountMax)
         }
     }
 
+    private func isSubscription(_ portal: Portal) -> Bool {
+        guard case .session(.fetch(let cursor, _, _)) = portal.statement.kind else {
+            return portal.waitsForChanges
+        }
+        return client.portals[cursor]?.waitsForChanges == true
+    }
+
     /// Runs `body` with the client's current permissions, settings and timeout.
-    private func asStatement<Result>(_ body: () async throws -> Result) async throws -> Result {
+    private func asStatement<Result>(
+        _ sql: String, as kind: Activity.Kind = .statement, _ body: () async throws -> Result
+    ) async throws -> Result {
+        try connection.backend.begin(sql, as: kind)
         try await client.authenticate()
         return try await client.interruptions.limit(to: client.settings.statementTimeout, body)
     }
 
     private func describe(_ statement: WireStatement) async throws {
         if statement.schema != nil { try block.state.checkNotFailed() }
-        try await asStatement { try await binder.revalidate(statement) }
+        try await asStatement(statement.text) { try await binder.revalidate(statement) }
         guard let count = UInt16(exactly: statement.parameterTypes.count) else {
             throw WireError(
                 .programLimitExceeded, "a statement is limited to \(UInt16.max) parameters")
@@ -219,7 +234,19 @@ final class MessageLoop: @unchecked Sendable {
         connection.output.writeMessage("Z") {
             $0.writeInteger(UInt8(ascii: block.state.status.rawValue))
         }
+        becomeIdle()
+    }
+
+    private func becomeIdle() {
         isIdle = true
+        let state: Activity.State =
+            switch block.state.status {
+            case .idle: block.state.isStarted ? .inTransaction : .idle
+            case .inBlock: .inTransaction
+            case .failed: .aborted
+            }
+        let unnamedCount = client.portals[""]?.isRunning == true ? 1 : 0
+        connection.backend.pause(in: state, cursorCount: client.portals.named.count + unnamedCount)
     }
 
     private func end(with error: WireError) {

@@ -30,7 +30,9 @@ enum SQLAllowList {
         "show_tables_expanded", "table_info", "user_agent", "version",
     ]
     /// Scalar functions compute values, except these: one binds a statement of any kind, the other writes to the shared log.
-    private static let refusedFunctions: Set = ["json_serialize_plan", "write_log"]
+    /// The node has replaced the calls that stop work, unless they are misplaced.
+    private static let refusedFunctions: Set<String> = Set(
+        ["json_serialize_plan", "write_log"] + BackendSignal.allCases.map(\.function))
     /// What replaces the windowing table functions of Flink and RisingWave.
     private static let windowRemedies: [String: String] = [
         "tumble": "group by time_bucket(INTERVAL '1 minute', column)",
@@ -87,7 +89,13 @@ enum SQLAllowList {
     }
 
     private static func refusal(of function: String) -> FlightError {
-        FlightError(
+        if BackendSignal(function: function) != nil {
+            return .unsupported(
+                "this use of \(function)()",
+                "make it a whole column of a query's outermost SELECT, without DISTINCT or UNION: SELECT \(function)(pid) FROM marble.activity WHERE …"
+            )
+        }
+        return FlightError(
             .permissionDenied,
             "the function \(function)() doesn't exist, or isn't available because statements can't access the node's files, extensions or settings. Load files with marble import"
         )

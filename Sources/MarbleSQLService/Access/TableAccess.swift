@@ -43,6 +43,11 @@ package struct TableAccess: Sendable {
     /// The name of a caller with grants; nil for any other caller.
     package var restrictedName: String? { isUnrestricted ? nil : identity?.name }
 
+    /// The caller's name; nil if it administers the whole cluster.
+    package var nameUnlessAdministrator: String? {
+        identity.flatMap { isUnrestricted && $0.role >= .admin ? nil : $0.name }
+    }
+
     /// Equal for callers that see the same tables, so that they can share what is derived from the catalog.
     var visibility: [[ExactText]]? { identity?.grants?.map { $0.path.map(\.exact) } }
 

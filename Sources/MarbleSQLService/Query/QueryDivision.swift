@@ -15,7 +15,8 @@ package struct QueryDivision: Sendable {
         let (sql, ticket, database) = (session.sql, prepared.ticket, session.host.database)
         // A transaction's changes and a session's names are only on this node.
         guard prepared.isQuery, ticket.transaction == nil, ticket.parameters?.rowCount ?? 1 == 1,
-            database.isDistributed, sql.session == nil
+            database.isDistributed, sql.session == nil, prepared.parsed.backendCalls == nil,
+            !prepared.parsed.readsOnlyActivity
         else { return nil }
         try await sql.host.linearize()
         let statement = try sql.parser(in: nil).current(prepared.parsed, ticket, in: nil)

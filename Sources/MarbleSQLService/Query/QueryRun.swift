@@ -13,6 +13,7 @@ struct QueryRun: Sendable {
         _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         guard let transaction = ticket.transaction else {
+            if statement.readsOnlyActivity { return try await read(statement, in: nil, take) }
             if let views = ViewWait(sql) {
                 try await views.wait(for: statement, ticket)
             } else {
@@ -60,11 +61,25 @@ struct QueryRun: Sendable {
             for batch in batches { try await take(.rows(batch)) }
             return
         }
-        var request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
-        if sql.hasExactResults { request.isStored = true }
-        try await sql.bound(to: statement.names).process.read(request, from: StatementSource(scope))
-        {
-            try await take(ArrowStreamPart(ResultNotices.adding(warnings, toSchemaIn: $0)))
+        func query(_ text: String, _ take: SignalRun.Sink) async throws {
+            var request = try SQLRequest(sql: text, parameters: ticket.parameters)
+            if sql.hasExactResults { request.isStored = true }
+            try await sql.bound(to: statement.names).process.read(
+                request, from: StatementSource(scope), take)
         }
+        // A filter may hide the row of a node that hasn't answered, so there is a warning too.
+        let listsActivity = statement.names.tables.contains(SystemTableName.activity)
+        var listingStart: ContinuousClock.Instant? = listsActivity ? .now : nil
+        func send(_ data: FlightData, _ further: [String]) async throws {
+            let omissions = listingStart.take().map {
+                sql.host.systemTables.activity.warnings(since: $0)
+            }
+            let notices = warnings + (omissions ?? []) + further
+            try await take(ArrowStreamPart(ResultNotices.adding(notices, toSchemaIn: data)))
+        }
+        guard let calls = statement.backendCalls else {
+            return try await query(statement.text) { try await send($0, []) }
+        }
+        try await SignalRun(calls: calls, host: sql.host, query: query).read(take: send)
     }
 }

@@ -3,6 +3,8 @@ package import MarbleSQLProcess
 
 /// Provides the read-only tables of the schema `marble`, and applies a caller's permissions to them.
 package protocol SystemTableSource: Sendable {
+    var activity: any ActivitySource { get }
+
     /// The tables that a caller may read.
     func definitions(for access: TableAccess) -> [SQLCatalog.Table]
 

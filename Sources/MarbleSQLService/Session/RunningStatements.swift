@@ -14,6 +14,7 @@ package final class RunningStatements: Sendable {
 
     private struct State {
         var statements: [UInt64: RunningStatement] = [:]
+        var lingering: [UInt64: LingeringWork] = [:]
         /// It begins with the time, so that an ID from before a restart names no other statement.
         var lastID = UInt64(max(Date().timeIntervalSince1970, 0)) * 1_000_000
         var timeout: Duration?
@@ -35,15 +36,40 @@ package final class RunningStatements: Sendable {
 
     package var count: Int { state.withLockedValue { $0.statements.count } }
 
-    /// The oldest first.
+    /// The oldest first, including the cancelled ones that DuckDB is still running.
     package var all: [RunningStatement] {
-        state.withLockedValue { Array($0.statements.values) }.sorted { $0.id < $1.id }
+        let (running, lingering) = listing
+        return (running + lingering.compactMap(\.statement)).sorted { $0.id < $1.id }
+    }
+
+    /// No statement occurs twice.
+    var listing: (running: [RunningStatement], lingering: [LingeringWork]) {
+        state.withLockedValue { state in
+            var seen = Set(state.statements.keys)
+            let lingering = state.lingering.values.filter { seen.insert($0.id).inserted }
+            return (Array(state.statements.values), lingering)
+        }
+    }
+
+    /// Keeps the current task's cancelled work listed until the result is called.
+    ///
+    /// - Parameter view: the materialized view, if the work is its refresh.
+    package func linger(view: String?) -> @Sendable () -> Void {
+        let statement = Self.current
+        statement?.noteCancellation()
+        let key = state.withLockedValue { state in
+            state.lastID += 1
+            state.lingering[state.lastID] = LingeringWork(
+                id: statement?.id ?? state.lastID, statement: statement, view: view)
+            return state.lastID
+        }
+        return { _ = self.state.withLockedValue { $0.lingering.removeValue(forKey: key) } }
     }
 
     /// Returns false if no statement with the ID is running.
     package func cancel(_ id: UInt64) -> Bool {
-        let statement = state.withLockedValue { $0.statements[id] }
-        statement?.interrupt(Self.cancelled("with cancel_statement"))
+        let statement = all.first { $0.id == id }
+        statement?.cancel(with: "cancel_statement")
         return statement != nil
     }
 
@@ -63,21 +89,26 @@ package final class RunningStatements: Sendable {
     package func countSuccess(after time: Duration) { ended(.ok, time) }
 
     /// Runs a client's statement.
+    ///
+    /// - Parameter isDescription: whether it is only described. It is then neither counted nor subject to the timeout.
     func track<Result>(
-        _ sql: String, of caller: any SQLCaller, _ body: () async throws -> Result
+        _ sql: String, of caller: any SQLCaller, in transaction: String? = nil,
+        isDescription: Bool = false, _ body: () async throws -> Result
     ) async throws -> Result {
         // A statement is listed once, however many layers it passes.
         guard Self.current == nil else { return try await body() }
         let statement = state.withLockedValue { state in
             state.lastID += 1
-            let statement = RunningStatement(id: state.lastID, sql, caller, timeout: state.timeout)
+            let statement = RunningStatement(
+                id: state.lastID, sql, caller, in: transaction,
+                timeout: isDescription ? nil : state.timeout)
             state.statements[statement.id] = statement
             return statement
         }
         var outcome = Outcome.ok
         defer {
             state.withLockedValue { $0.statements[statement.id] = nil }
-            ended(outcome, .now - statement.start)
+            if !isDescription { ended(outcome, .now - statement.start) }
         }
         do {
             return try await Self.$current.withValue(statement) { try await body() }
@@ -132,8 +163,13 @@ package final class RunningStatements: Sendable {
 package final class RunningStatement: @unchecked Sendable {
     // Sendable: `lock` guards the mutable state. The task is valid between `attach` and `detach`, and any thread may cancel it.
 
+    package static let excerptByteCount: Int = 16 << 10
+
     package let id: UInt64
-    let sql: String
+    /// The beginning of its text, for lists.
+    package let excerpt: String
+    /// The name of the transaction that it was sent in.
+    let transaction: String?
     package let caller: any SQLCaller
     let timeout: Duration?
     package let started = Date()
@@ -142,17 +178,34 @@ package final class RunningStatement: @unchecked Sendable {
     private let lock = NIOLock()
     private var task: UnsafeCurrentTask?
     private var error: FlightError?
+    private var isTaskCancelled: Bool = false
 
-    init(id: UInt64, _ sql: String, _ caller: any SQLCaller, timeout: Duration?) {
+    init(
+        id: UInt64, _ sql: String, _ caller: any SQLCaller, in transaction: String?,
+        timeout: Duration?
+    ) {
         self.id = id
-        self.sql = sql
+        excerpt = Activity.excerpt(of: sql, byteCountMax: Self.excerptByteCount)
+        self.transaction = transaction
         self.caller = caller
         self.timeout = timeout
     }
 
-    /// The beginning of its text, for lists.
-    package var excerpt: String { String(decoding: sql.utf8.prefix(16 << 10), as: UTF8.self) }
-    package var isCancelled: Bool { lock.withLock { error != nil } }
+    package var isCancelled: Bool { lock.withLock { error != nil || isTaskCancelled } }
+
+    var activity: Activity {
+        var activity = Activity(
+            .statement, isCancelled ? .cancelling : .active, for: .now - start, user: caller.user,
+            address: caller.address)
+        activity.sql = Activity.excerpt(of: excerpt)
+        return activity
+    }
+
+    /// - Parameter means: the action or function that an operator has used.
+    func cancel(with means: String) { interrupt(RunningStatements.cancelled("with \(means)")) }
+
+    /// Notes a cancellation that may have reached its task in another way, such as by a disconnect.
+    fileprivate func noteCancellation() { lock.withLock { isTaskCancelled = true } }
 
     package func cancel() { interrupt(RunningStatements.cancelled("by its client")) }
 

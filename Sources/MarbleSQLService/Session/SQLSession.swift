@@ -147,7 +147,8 @@ package struct SQLSession: Sendable {
         -> Result
     {
         try await sql.guardingRetries(of: ticket.transaction) {
-            try await sql.resources.running.track(ticket.sql, of: caller, body)
+            try await sql.resources.running.track(
+                ticket.sql, of: caller, in: ticket.transaction, body)
         }
     }
 

@@ -21,10 +21,18 @@ final class ParsedStatement: Sendable {
     let refusal: SQLError?
     let pointQuery: SQLPointQuery?
     let countedTable: (table: String, column: String)?
+    /// If set, `text` only describes the query.
+    let backendCalls: BackendCalls?
+    /// Whether it needs no read barrier, and so also runs on a node that lags or has no leader.
+    let readsOnlyActivity: Bool
 
     init(_ sql: SQLResolvedText, change: StatementTree, names: StatementNames, catalogVersion: Int?)
     {
-        (text, isQualified) = (sql.text, sql.isQualified)
+        let calls = change == .query ? BackendCalls(sql) : nil
+        text = calls?.describedText ?? sql.text
+        isQualified = sql.isQualified
+        backendCalls = sql.isDescription ? nil : calls
+        readsOnlyActivity = change == .query && sql.readsOnlyActivity(with: calls)
         self.names = names
         self.catalogVersion = catalogVersion
         self.change = change
@@ -43,6 +51,8 @@ final class ParsedStatement: Sendable {
         (self.text, names, catalogVersion) = (text, statement.names, statement.catalogVersion)
         isQualified = statement.isQualified
         readsRows = explanation.isAnalyzed
+        backendCalls = nil
+        readsOnlyActivity = false
         (refusal, pointQuery, countedTable) = (nil, nil, nil)
         (change, explained) = (.query, (explanation, statement.change))
     }

@@ -37,7 +37,7 @@ struct StatementDescriber: Sendable {
         if !hasResult || isCurrent, let known = known(database.catalog.version) {
             return known
         }
-        try await host.linearize()
+        if !statement.readsOnlyActivity { try await host.linearize() }
         if let transaction, transaction.hasOlderCatalog {
             let scope = try await StatementScope(host, in: transaction)
             do { return try await describe(statement, ticket, in: scope) } catch {
@@ -61,8 +61,13 @@ struct StatementDescriber: Sendable {
     {
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             statement, ticket, in: scope)
-        return try await StatementDescriber(sql: sql.bound(to: statement.names)).describe(
-            statement, parameters: ticket.parameters, in: scope)
+        func run() async throws -> StatementDescription {
+            try await StatementDescriber(sql: sql.bound(to: statement.names)).describe(
+                statement, parameters: ticket.parameters, in: scope)
+        }
+        guard let caller = host.caller else { return try await run() }
+        return try await sql.resources.running.track(
+            ticket.sql, of: caller, in: ticket.transaction, isDescription: true, run)
     }
 
     private func describe(

@@ -3,6 +3,8 @@ package enum SystemTableName {
     package static let schema: String = "marble"
     /// A table in `main` may be called `marble.x`, but no table's name has a control character.
     private static let prefix: String = "\(schema).\u{1F}"
+    package static let activity: String = stored("activity")
+    static let statements: String = stored("statements")
 
     static func stored(_ name: String) -> String { prefix + name.lowercased() }
 

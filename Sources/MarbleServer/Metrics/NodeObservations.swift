@@ -27,6 +27,7 @@ struct NodeObservations: Sendable {
     let stalledReads: StalledReads
     let scrubber: Scrubber
     let views: ViewService
+    let activity: ClusterActivity
     let peers: PeerSurvey = PeerSurvey()
 
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.

@@ -24,6 +24,7 @@ final class NodeServices: Sendable {
     let backups: BackupMonitor
     let stalledReads = StalledReads()
     let admin: AdminService
+    let activity: NodeActivity
     let uploads: UploadService
     let pins: FlightPins
     let flightSQL: FlightSQLResources
@@ -77,11 +78,13 @@ final class NodeServices: Sendable {
             logging: logging, callLog: callLog, account: account)
         readiness = NodeReadiness(router)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
+        activity = NodeActivity(backends: sql.backends, views: engine.views, router: router)
         let observations = NodeObservations(
             database: database, router: router, readiness: readiness, metrics: metrics,
             backups: backups,
             tableReads: engine.scans, statements: statements, sql: sql, settings: settings,
-            stalledReads: stalledReads, scrubber: engine.scrubber, views: engine.views)
+            stalledReads: stalledReads, scrubber: engine.scrubber, views: engine.views,
+            activity: ClusterActivity(activity, callLog: callLog))
         resources = NodeResources(readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,

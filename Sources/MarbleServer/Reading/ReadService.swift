@@ -67,9 +67,17 @@ final class ReadService: Sendable {
                 writer: writer, table: table, place: place, database: engine.node.database,
                 access: access(context).tables)
         }
+        let backends = observations.sql.backends
+        func list(_ kind: Activity.Kind, of table: String) -> UInt64 {
+            backends.add(
+                StreamBackend(
+                    kind: kind, table: table, user: context.identity?.name, stream: writer.stream))
+        }
         switch request {
         case .system(let request): try await write(request, to: writer, context)
         case .scan(let request):
+            let listing = list(.scan, of: request.table)
+            defer { backends.remove(listing) }
             try await engine.scans.write(request, to: sink(for: request.table, warningIn: .schema))
             pins.reportRead(request, context)
         case .sql(let request):
@@ -77,6 +85,8 @@ final class ReadService: Sendable {
         case .flightSQL(let command):
             try await FlightSQLService(TicketService(flightSQL, context)).read(command, to: writer)
         case .changes(let request):
+            let listing = list(.subscription, of: request.table)
+            defer { backends.remove(listing) }
             try await engine.history.subscribe(
                 request, to: sink(for: request.table, warningIn: .summaries),
                 expires: context.identity != nil

@@ -80,6 +80,12 @@ struct DatabaseFlightService: FlightService {
                 if request == .upkeep || request == .holdChanges { return }
                 return try await writer.gather(FlightResult(body: answer))
             }
+            if action.type == NodeActivity.Request.action {
+                try context.require(.peer, for: "the action \(action.type)")
+                let rows = try services.activity.answer(
+                    action.body.decoded(NodeActivity.Request.self))
+                return try await writer.gather(FlightResult(body: ByteBuffer(json: rows)))
+            }
             if let result = try await services.uploads.perform(action, context) {
                 return try await writer.gather(result)
             }

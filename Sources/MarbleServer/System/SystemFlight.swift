@@ -6,6 +6,7 @@ internal import NIOCore
 
 /// The flights that show the cluster itself: `PATH ["system", name]`, `{"system": name}`, and `marble.name` in SQL.
 enum SystemFlight: String, CaseIterable {
+    case activity
     case compactions
     case log
     case materializedViews = "materialized_views"
@@ -42,13 +43,31 @@ enum SystemFlight: String, CaseIterable {
         // `SystemFlightRows` filters their rows.
         case .compactions, .materializedViews, .metrics, .sources, .sstables, .statements, .tables:
             true
-        case .sinks, .transactions: true
+        case .activity, .sinks, .transactions: true
         case .log: access.isUnrestricted
         }
     }
 
     var schema: ArrowSchema {
         switch self {
+        case .activity:
+            ArrowSchema([
+                ArrowField("pid", .int32),
+                ArrowField("node", .uint64, nullable: false),
+                ArrowField("kind", .utf8, nullable: false),
+                ArrowField("state", .utf8, nullable: false),
+                ArrowField("user", .utf8),
+                ArrowField("client", .utf8),
+                ArrowField("client_port", .int64),
+                ArrowField("application", .utf8),
+                ArrowField("started", .timestamp(.millisecond, timezone: "UTC")),
+                ArrowField("seconds", .float64),
+                ArrowField("transaction_seconds", .float64),
+                ArrowField("cursors", .int64),
+                ArrowField("relation", .utf8),
+                ArrowField("sql", .utf8),
+                ArrowField("error", .utf8),
+            ])
         case .compactions:
             ArrowSchema([
                 ArrowField("table", .utf8, nullable: false),

@@ -46,6 +46,7 @@ struct SystemFlightRows {
             try await body(positions.map { rows.select($0) } ?? rows)
         }
         switch request.flight {
+        case .activity: try await emit(activity())
         case .materializedViews: try await emit(materializedViews())
         case .members: try await emit(members())
         case .metrics: try await emit(await metrics())
@@ -105,6 +106,22 @@ struct SystemFlightRows {
             }
         }
         return try rows.makeBatch()
+    }
+
+    private func activity() async throws -> ArrowRecordBatch {
+        func text(_ value: String?) -> ArrowValue? { value.map(ArrowValue.text) }
+        func integer(_ value: (some SignedInteger)?) -> ArrowValue? {
+            value.map { .int(Int64($0)) }
+        }
+        return try batch(of: await sources.activity.rows(for: access)) {
+            [
+                integer($0.pid), .uint($0.node), text($0.kind.rawValue), text($0.state.rawValue),
+                text($0.user), text($0.client), integer($0.port), text($0.application),
+                integer($0.startedMilliseconds), $0.seconds.map(ArrowValue.double),
+                $0.transactionSeconds.map(ArrowValue.double), integer($0.cursorCount),
+                text($0.relation), text($0.sql), text($0.error),
+            ]
+        }
     }
 
     private func statements() throws -> ArrowRecordBatch {

@@ -13,6 +13,8 @@ internal import NIOCore
 struct SystemTables: SystemTableSource {
     let observations: NodeObservations
 
+    var activity: any ActivitySource { observations.activity }
+
     func definitions(for access: TableAccess) -> [SQLCatalog.Table] {
         SystemFlight.allCases.filter { $0.isReadable(with: access) }.map(Self.definition)
     }

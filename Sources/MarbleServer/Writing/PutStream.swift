@@ -35,6 +35,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private var hasInputEnded: Bool = false
     /// Nil for a caller without grants.
     private var batchAccess: BatchAccess?
+    /// Its registration in `Backends`.
+    private var listing: UInt64?
     /// Reused for every PutResult, which the stream copies.
     private var resultText = ByteBuffer()
 
@@ -68,6 +70,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func flightStream(_ stream: FlightStream, closed error: FlightError?) {
+        if let listing = listing.take() { services.activity.backends.remove(listing) }
         switch exchange(&state, with: .ended) {
         case .writing(let write): write.close()
         case .sql(let put): put.closed()
@@ -109,6 +112,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         try request.readHeaders(stream.metadata)
         let preamble: [FlightData] = Array(held[...position])
         held.removeFirst(preamble.count)
+        // The node that the client has called lists a forwarded stream.
+        if stream.metadata.first(Forwarding.header) == nil { list(writing: table) }
         guard call.identity?.grants == nil else { return authorize(request, preamble: preamble) }
         connect(.writing(services.engine.streams.open(request, for: self)))
     }
@@ -142,10 +147,20 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
             throw WitnessProxy(router: services.router).needsTables("SQL", nodes: [])
         }
         let context = FlightCallContext(call)
+        let command = try FlightSQLCommand(decoding: command)
+        if case .statementIngest(let request) = command {
+            list(writing: (request.qualifiers + [request.table]).joined(separator: "."))
+        }
         let put = SQLPut(
-            try FlightSQLCommand(decoding: command), stream: stream, context: context,
+            command, stream: stream, context: context,
             flightSQL: FlightSQLService(TicketService(services.flightSQL, context)))
         connect(.sql(put))
+    }
+
+    private func list(writing table: String) {
+        assert(listing == nil, "A stream is opened once.")
+        listing = services.activity.backends.add(
+            StreamBackend(kind: .write, table: table, user: call.identity?.name, stream: stream))
     }
 
     private func connect(_ next: State) {

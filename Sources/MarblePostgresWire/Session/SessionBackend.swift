@@ -1,0 +1,108 @@
+internal import Foundation
+internal import MarblePostgresValues
+internal import MarbleSQLService
+internal import MarbleSQLSyntax
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// What other sessions can see of a session, and their means to stop it.
+final class SessionBackend: Backend {
+    private struct Status {
+        var caller: WireCaller?
+        var kind: Activity.Kind = .session
+        var state: Activity.State = .idle
+        /// The current statement, or else the last one.
+        var sql: String?
+        var started: Date = Date()
+        var since: NIODeadline = .now()
+        var transactionStart: NIODeadline?
+        var cursorCount: Int = 0
+        var isTerminated: Bool = false
+    }
+
+    /// A client that doesn't read its last messages is disconnected after this time.
+    private static let closingTime: Duration = .seconds(3)
+
+    let interruptions: Interruptions = Interruptions()
+    private let socket: ClientSocket
+    private let user: String
+    private let status: NIOLockedValueBox<Status> = NIOLockedValueBox(Status())
+
+    init(_ socket: ClientSocket, user: String) {
+        self.socket = socket
+        self.user = user
+    }
+
+    // MARK: For the session
+
+    func attach(_ caller: WireCaller) { status.withLockedValue { $0.caller = caller } }
+
+    /// Notes a step of a statement. Throws if the session has been terminated.
+    func begin(_ sql: String, as kind: Activity.Kind) throws(WireError) {
+        let excerpt = Activity.excerpt(of: sql, byteCountMax: RunningStatement.excerptByteCount)
+        let isTerminated = status.withLockedValue { status in
+            status.kind = kind
+            status.state = .active
+            status.sql = excerpt
+            status.started = Date()
+            status.since = .now()
+            return status.isTerminated
+        }
+        if isTerminated { throw Interruptions.termination }
+    }
+
+    /// Notes that the session waits for its client.
+    func pause(in state: Activity.State, cursorCount: Int) {
+        status.withLockedValue { status in
+            status.transactionStart = state == .idle ? nil : status.transactionStart ?? status.since
+            status.kind = .session
+            status.state = state
+            status.sql = status.sql.map { Activity.excerpt(of: $0) }
+            status.since = .now()
+            status.cursorCount = cursorCount
+        }
+    }
+
+    // MARK: For other sessions
+
+    /// Nil until the session has started.
+    var settings: SessionSettings? {
+        (status.withLockedValue { $0.caller }?.prelude as? CatalogPrelude)?.settings
+    }
+
+    /// The state as PostgreSQL would report it, and the statement that is running.
+    var progress: (state: Activity.State, statement: (sql: String?, started: Date)?) {
+        let status = status.withLockedValue { $0 }
+        return (status.state, status.state == .active ? (status.sql, status.started) : nil)
+    }
+
+    var activity: Activity {
+        let status = status.withLockedValue { $0 }
+        let isActive = status.state == .active
+        // Repeated lookups bypass the session, so only the socket knows when it was last used.
+        let since = isActive ? status.since : max(status.since, socket.lastWrite)
+        var activity = Activity(
+            status.kind, isActive && interruptions.isPending ? .cancelling : status.state,
+            for: Duration(.now() - since), user: user, address: socket.address)
+        activity.application = (try? settings?.value(of: "application_name")).map {
+            Activity.excerpt(of: $0)
+        }
+        activity.sql = status.sql.map { Activity.excerpt(of: $0) }
+        activity.transactionSeconds = status.transactionStart.map {
+            Duration(.now() - $0) / .seconds(1)
+        }
+        activity.cursorCount = status.cursorCount
+        return activity
+    }
+
+    func receive(_ signal: BackendSignal) {
+        guard signal == .terminate else {
+            socket.cancelLookup()
+            return interruptions.cancel()
+        }
+        guard !status.withLockedValue({ exchange(&$0.isTerminated, with: true) }) else { return }
+        interruptions.terminate()
+        socket.stop(because: Interruptions.termination)
+        _ = socket.close(in: Self.closingTime)
+    }
+}
