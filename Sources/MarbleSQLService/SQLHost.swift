@@ -75,6 +75,9 @@ package protocol SQLHost: Sendable {
     /// The views that `refresh` would evaluate now, including upstream views and the other members of their groups.
     func views(refreshedWith view: MaterializedView) -> [MaterializedView]
 
+    /// The sizes of some tables with all their shards, by stored name. It checks no grants, and omits unknown sizes.
+    func storedSizes(of tables: [String]) async -> [String: StoredSize]
+
     /// Writes the batches of an Arrow stream one by one, creating the table if necessary, and returns how many rows they had.
     ///
     /// - Parameter produce: sends the stream's messages, beginning with its schema.

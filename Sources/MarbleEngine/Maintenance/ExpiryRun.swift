@@ -253,7 +253,7 @@ struct ExpiryRun: Sendable {
     private func hasFailed(_ archived: ArchivedView) -> Bool {
         let catalog = node.database.catalog
         return catalog.views.withUpstream([archived.view]).contains {
-            catalog.progress(of: $0)?.report?.error != nil
+            $0.isPaused == true || catalog.progress(of: $0)?.report?.error != nil
         }
     }
 

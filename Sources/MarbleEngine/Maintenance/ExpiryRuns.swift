@@ -85,7 +85,7 @@ final class ExpiryRuns: Sendable {
             defer { refreshes.noteExpiryWait(of: table, for: views) }
             if !views.isEmpty, refreshes.expiryWait(of: table) == nil {
                 logger.warning(
-                    "expiry waits for materialized views whose sinks would miss rows; repair or speed up the views, free disk space if it is full, or remove their sinks",
+                    "expiry waits for materialized views whose sinks would miss rows; repair, resume or speed up the views, free disk space if it is full, or remove their sinks",
                     metadata: [
                         "table": "\(table)", "views": "\(views.sorted().joined(separator: ", "))",
                     ])

@@ -14,6 +14,8 @@ struct CutBuilder: Sendable {
     var avoided: Set<RaftNodeID> = []
     /// Whether a consistent cut of many tables may omit their sizes, which `CutShards` then fetches on demand.
     var defersSizes: Bool = false
+    /// Whether a consistent cut also has the sizes of files.
+    var includesStoredSizes: Bool = false
 
     private static let attemptCountMax = 4
     /// Describing so many tables costs less than a further round trip.
@@ -39,7 +41,9 @@ struct CutBuilder: Sendable {
             lease.keep(only: opened.answers.keys)
             let watch = try await reads.watch(names)
             let index = opened.answers.values.reduce(watch.first.index) { max($0, $1.index) }
-            let reference = CutReference(cut: lease.id, index: index, described: described)
+            let reference = CutReference(
+                cut: lease.id, index: index, described: described,
+                includesStoredSizes: includesStoredSizes ? true : nil)
             async let fixing = fix(reference, on: opened.answers.keys, attempt: attempt)
             try await reads.barrier.reach(committed: index, in: database)
             let state = try await watch.state(at: index)
@@ -48,7 +52,9 @@ struct CutBuilder: Sendable {
             avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
             guard let state else { continue }
             precondition(state.index == index, "this node's part is at the cut's index")
-            let cut: ShardCut = opened.cut(of: state, described: described, holders: fixed)
+            let cut: ShardCut = opened.cut(
+                of: state, described: described, holders: fixed,
+                includesStoredSizes: includesStoredSizes)
             // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
             let lost = try shards(missingFrom: state, cut)
             let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
@@ -107,12 +113,11 @@ struct CutBuilder: Sendable {
 
         func cut(
             of state: DatabaseState, described: [String]? = nil,
-            holders: [RaftNodeID: CutContents]? = nil
+            holders: [RaftNodeID: CutContents]? = nil, includesStoredSizes: Bool = false
         ) -> ShardCut {
             ShardCut(
                 state, described: described, holders: holders ?? answers, standbys: standbys,
-                lease: lease,
-                refusal: refusal)
+                lease: lease, refusal: refusal, includesStoredSizes: includesStoredSizes)
         }
     }
 

@@ -33,7 +33,7 @@ struct CutContents: Sendable, Equatable {
 
 extension CutContents {
     /// - Parameter described: the tables to list besides those with an unusual coverage; nil for all.
-    init(_ state: DatabaseState, described: [String]?) {
+    init(_ state: DatabaseState, described: [String]?, includesStoredSizes: Bool = false) {
         func rank(_ entry: (key: ShardCoverage, value: Int)) -> (Int, Int, UInt64) {
             (entry.value, entry.key.shardCount, entry.key.held.rawValue)
         }
@@ -41,7 +41,7 @@ extension CutContents {
         let commonest: ShardCoverage? = coverages.max(by: { rank($0) < rank($1) })?.key
         guard let described, let usual = commonest else {
             // A failed table stays undescribed, so that counting its rows takes a scan, which reports the failure.
-            let holdings: [String: ShardHolding] = state.holdings
+            let holdings = state.holdings(of: nil, includesStoredSizes: includesStoredSizes)
             let isComplete: Bool = holdings.count == coverages.values.reduce(0, +)
             self.init(index: state.index, tables: holdings, others: isComplete ? nil : commonest)
             return
@@ -57,6 +57,7 @@ extension CutContents {
             writer.object {
                 $0.member("byteCount", size.byteCount)
                 $0.member("rowCount", size.rowCount)
+                if let stored = size.storedByteCount { $0.member("storedByteCount", stored) }
             }
         }
         return JSONWriter.object { writer in

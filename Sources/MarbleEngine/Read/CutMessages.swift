@@ -30,6 +30,8 @@ struct CutReference: Codable, Sendable {
     var index: RaftIndex?
     /// As in `CutOpening`. A node that has omitted sizes returns them for a further `fixCut` with the same index.
     var described: [String]?
+    /// True if a description of all tables should include the sizes of their files. Nodes up to 0.5 ignore it.
+    var includesStoredSizes: Bool?
 }
 
 /// The ticket of a `do_get` by which a gateway reads shards from a holder. It is a list of items, as in `ShardMessages`.

@@ -66,6 +66,27 @@ package struct ReadView: Sendable {
         }
     }
 
+    /// The sizes of some tables with all their shards, by name. A table that is gone or partly unavailable has none.
+    package func storedSizes(of names: [String]) async -> [String: StoredSize] {
+        var sizes: [String: StoredSize] = [:]
+        for name in names { sizes[name] = StoredSize(of: name, in: database) }
+        let partitioned = names.filter { sizes[$0]?.isPartitioned == true }
+        guard database.isDistributed, !partitioned.isEmpty else { return sizes }
+        var builder = CutBuilder(reads: self, names: partitioned, includesStoredSizes: true)
+        let cut = try? await builder.consistent()
+        for name in partitioned {
+            guard let cut, case let count = cut.shardCount(of: name), count > 0,
+                case let total = cut.size(of: .all(count), in: name, isStored: true),
+                total.uncounted.isEmpty
+            else {
+                sizes[name] = nil
+                continue
+            }
+            sizes[name]?.setTotals(rowCount: total.rowCount, byteCount: total.byteCount)
+        }
+        return sizes
+    }
+
     /// Calls `body` with the batches of a request, wherever its shards are. For a pinned snapshot, waits until this node has it.
     package func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void)
         async throws

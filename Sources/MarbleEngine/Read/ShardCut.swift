@@ -22,13 +22,13 @@ struct ShardCut: Sendable {
     init(
         _ state: DatabaseState, described: [String]?, holders: [RaftNodeID: CutContents],
         standbys: Set<RaftNodeID>,
-        lease: CutLease, refusal: EngineError?
+        lease: CutLease, refusal: EngineError?, includesStoredSizes: Bool = false
     ) {
         self.state = state
         self.lease = lease
         self.refusal = refusal
         local = state.byOwnNames
-        own = CutContents(local, described: described)
+        own = CutContents(local, described: described, includesStoredSizes: includesStoredSizes)
         let sorted = holders.map { (node: $0, contents: $1) }.sorted { $0.node < $1.node }
         self.holders =
             sorted.filter { !standbys.contains($0.node) }
@@ -125,7 +125,7 @@ struct ShardCut: Sendable {
     }
 
     /// The total size of some shards, and those among them that are unavailable or haven't been described.
-    func size(of wanted: ShardSet, in table: String) -> (
+    func size(of wanted: ShardSet, in table: String, isStored: Bool = false) -> (
         rowCount: Int, byteCount: Int, uncounted: ShardSet
     ) {
         var (rowCount, byteCount, uncounted): (Int, Int, ShardSet) = (0, 0, wanted)
@@ -133,7 +133,8 @@ struct ShardCut: Sendable {
             guard let sizes = part.sizes else { continue }
             for shard in sizes.indices where part.shards[shard] && wanted[shard] {
                 rowCount += sizes[shard]?.rowCount ?? 0
-                byteCount += sizes[shard]?.byteCount ?? 0
+                let stored = isStored ? sizes[shard]?.storedByteCount : nil
+                byteCount += stored ?? sizes[shard]?.byteCount ?? 0
             }
             uncounted.subtract(part.shards)
         }

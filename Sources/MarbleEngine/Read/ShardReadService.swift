@@ -24,7 +24,10 @@ final class ShardReadService: Sendable {
             return try CutContents(await open(opening), described: opening.described).answer
         case .fixCut:
             let reference: CutReference = try body.cutMessage()
-            return try CutContents(await fix(reference), described: reference.described).answer
+            return try CutContents(
+                await fix(reference), described: reference.described,
+                includesStoredSizes: reference.includesStoredSizes == true
+            ).answer
         case .renewCut: cuts.renew((try body.cutMessage() as CutReference).cut)
         default: cuts.close((try body.cutMessage() as CutReference).cut)
         }

@@ -28,7 +28,7 @@ struct ClockWatch: Sendable {
             pause = if case .done = outcome { .zero } else { cost * 5 }
         // A commit during the probe may have made the change.
         case .outdated: if confirmedAt <= start { outdatedSince = outdatedSince ?? now }
-        case .lost, .failed, .blocked: break
+        case .lost, .deferred, .failed, .blocked: break
         }
     }
 }

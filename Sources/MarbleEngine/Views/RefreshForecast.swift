@@ -2,7 +2,7 @@ package import MarbleDB
 
 /// Predicts the work of `ViewService.refresh`, for callers that can do without it.
 package enum RefreshForecast {
-    /// The views that a refresh would evaluate now, if all are available: those of its chain, and of their groups.
+    /// The views that a refresh would evaluate now, if all but the paused ones are available: those of its chain, and of their groups.
     package static func views(refreshedWith view: MaterializedView, in database: Database)
         -> [MaterializedView]
     {
@@ -26,6 +26,7 @@ package enum RefreshForecast {
         guard database.membersHave(.viewGroups) else { return chain }
         return outdated(
             ViewGroups(views, isEnabled: true).round(
-                for: chain, isAvailable: { _ in true }, hasAllWrites: { catalog.hasAllWrites($0) }))
+                for: chain, isAvailable: { $0.isPaused != true },
+                hasAllWrites: { catalog.hasAllWrites($0) }))
     }
 }

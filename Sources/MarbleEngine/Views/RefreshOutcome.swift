@@ -11,6 +11,8 @@ enum RefreshOutcome: Sendable {
     case outdated
     /// A concurrent change has made the refresh useless. It can be repeated at once.
     case lost
+    /// The refresh has found no slot, or has left its slot to a quicker one. It can be repeated at once.
+    case deferred(RoundPlan.Deferral)
     case failed(EngineError)
     /// The view needs an upstream view, which has failed with this error.
     case blocked(EngineError)
@@ -20,7 +22,7 @@ enum RefreshOutcome: Sendable {
     /// It omits the message of an upstream view, which can quote rows that the client may not read.
     func error(isUpstream: Bool) -> EngineError? {
         switch self {
-        case .done, .unchanged, .outdated, .lost: return nil
+        case .done, .unchanged, .outdated, .lost, .deferred: return nil
         case .failed(let error) where !isUpstream: return error
         case .failed(let error), .blocked(let error):
             guard !error.passesByItself else { return error }

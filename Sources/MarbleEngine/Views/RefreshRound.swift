@@ -13,7 +13,8 @@ struct RefreshRound {
 
     private enum Phase {
         case waiting
-        case running(Task<Void, Never>, since: Instant)
+        /// The task may still wait for its slot.
+        case running(Task<Void, Never>, slot: Int, since: Instant)
         case evaluated(Commit, ViewProgress.Position)
         case ended(RefreshOutcome)
     }
@@ -49,6 +50,7 @@ struct RefreshRound {
     private let evaluator: any ViewEvaluator
     private let transactions: TransactionCommitter
     private let clock: ViewClock
+    private let slots: RefreshSlots
     private let reporter: RefreshReporter
     private let budget: SharedCommitBudget
     private let release: @Sendable ([Exit]) -> Void
@@ -62,6 +64,8 @@ struct RefreshRound {
     private var running: [Int] = []
     private var evaluated: [Int] = []
     private var exits: [Exit] = []
+    /// The slot of the latest evaluation. A commit that follows keeps it, because the rows are still in memory.
+    private var finishedSlot: Int?
     /// The value of `now()`; nil unless a member follows the clock.
     private var time: CommitTime?
     /// Those of `members` that aren't idle, until they leave.
@@ -71,6 +75,12 @@ struct RefreshRound {
     static let patience: Duration = .seconds(1)
     private static let ticksPerReport: Int = 4
     private static let runningCountMax: Int = 4
+    /// A view that waits longer for a slot continues in a new round, so that it doesn't retain an old snapshot.
+    private static let slotWaitMax: Duration = .seconds(10)
+    private static let cancellation: EngineError = EngineError(
+        .failedPrecondition,
+        "the refresh was cancelled; to prevent further attempts, run ALTER MATERIALIZED VIEW … PAUSE"
+    )
     /// From so many examined rows on, a change of stages alone commits, because each further check would repeat the work.
     private static let discardedRowCountMax: UInt64 = 100_000
 
@@ -79,11 +89,12 @@ struct RefreshRound {
     /// - Parameter release: gets each view of the plan exactly once.
     init(
         _ plan: RoundPlan, on node: NodeContext, evaluator: any ViewEvaluator,
-        transactions: TransactionCommitter, clock: ViewClock,
+        transactions: TransactionCommitter, clock: ViewClock, slots: RefreshSlots,
         release: @escaping @Sendable ([Exit]) -> Void
     ) {
         (self.plan, self.node, self.evaluator) = (plan, node, evaluator)
         (self.transactions, self.clock, self.release) = (transactions, clock, release)
+        self.slots = slots
         reporter = RefreshReporter(node: node, router: transactions.router)
         budget = SharedCommitBudget(viewCount: plan.members.count)
     }
@@ -118,6 +129,7 @@ struct RefreshRound {
                 dismissStalled()
                 if !running.isEmpty { release(exchange(&exits, with: [])) }
             }
+            if let slot = finishedSlot.take() { slots.release(slot) }
             guard !running.isEmpty, let event = await iterator.next() else { break }
             handle(event)
         }
@@ -127,11 +139,15 @@ struct RefreshRound {
 
     /// Takes the snapshot, or returns the outcome of all views.
     private mutating func begin() async throws -> RefreshOutcome? {
+        if let (view, time) = plan.cause {
+            try await node.barrier.linearize()
+            guard catalog.progress(of: view)?.position.microseconds == time else { return .lost }
+        }
         if plan.claims { await reporter.claim(plan.members.map(\.view)) }
         var reading: CommitTime?
         if plan.definitionChanges.isEmpty, plan.members.contains(where: \.followsClock) {
             reading = try await clock.read()
-        } else if plan.claims || !plan.isRequested {
+        } else if plan.claims || !plan.isRequested && plan.cause == nil {
             try await node.barrier.linearize()
         }
         var numbers: [String: Int] = [:]
@@ -190,7 +206,7 @@ struct RefreshRound {
                 && members[number].sources.allSatisfy { members[$0].isIdle }
             try refresher.prepare(from: snapshot, passes: &passes)
         }
-        waiting = members.indices.map { (members[$0].plan.usualDuration, $0) }.sorted(by: <).map(
+        waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
             \.1)
         reported.withLockedValue { $0 = members.map { $0.isIdle ? nil : $0.refresher } }
         return nil
@@ -237,8 +253,8 @@ struct RefreshRound {
 
     private func runsOnlySlowViews(comparedTo duration: Duration) -> Bool {
         running.allSatisfy { number in
-            guard case .running(_, let since) = members[number].phase else { return false }
-            return max(node.runtime.now - since, members[number].plan.usualDuration)
+            guard case .running(_, let slot, _) = members[number].phase else { return false }
+            return max(slots.runningTime(of: slot) ?? .zero, members[number].plan.expectedDuration)
                 > Self.patience + duration * 2
         }
     }
@@ -267,9 +283,14 @@ struct RefreshRound {
         members[number].isIdle = !hasChanges
         reported.withLockedValue { $0[number] = hasChanges ? refresher : nil }
         let time = members[number].plan.followsClock ? time : nil
+        let (slot, admission) = slots.request(for: refresher, members[number].plan)
         let task = node.runtime.spawn {
-            [evaluator, plan, reporter, budget, outputs, signal = events.continuation] in
+            [node, evaluator, plan, reporter, budget, outputs, signal = events.continuation] in
             do {
+                if let admission {
+                    for await _ in admission {}
+                    try Task.checkCancellation()
+                }
                 try await evaluator.blocking {
                     let result = try await refresher.evaluate(
                         by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
@@ -278,11 +299,17 @@ struct RefreshRound {
                 }
             } catch  where plan.isProbe {
                 signal.yield(.ended(number, .outdated))
+            } catch  where refresher.isCancelled {
+                // A cancelled task can't commit the report.
+                node.runtime.spawn {
+                    let outcome = await reporter.outcome(of: refresher, after: Self.cancellation)
+                    signal.yield(.ended(number, outcome))
+                }
             } catch {
                 signal.yield(.ended(number, await reporter.outcome(of: refresher, after: error)))
             }
         }
-        move(number, to: .running(task, since: node.runtime.now))
+        move(number, to: .running(task, slot: slot, since: node.runtime.now))
     }
 
     private mutating func handle(_ event: Event) {
@@ -296,15 +323,17 @@ struct RefreshRound {
                 }
                 end(number, .lost)
             }
+            for number in running { stopIfDue(number) }
         case .evaluated(let number, let result):
-            guard case .running(_, let since) = members[number].phase else { return }
-            (members[number].duration, members[number].output) = (
-                node.runtime.now - since, result.output
-            )
+            guard case .running(_, let slot, _) = members[number].phase else { return }
+            members[number].duration = slots.runningTime(of: slot)
+            members[number].output = result.output
+            slots.noteCommitting(slot)
+            finishedSlot = slot
             move(number, to: .evaluated(result.commit, result.position))
         case .ended(let number, let outcome):
-            guard case .running(_, let since) = members[number].phase else { return }
-            members[number].duration = node.runtime.now - since
+            guard case .running(_, let slot, _) = members[number].phase else { return }
+            members[number].duration = slots.runningTime(of: slot)
             end(number, outcome)
             if plan.isProbe { return }
             // One passing fault doesn't divide a group.
@@ -315,6 +344,22 @@ struct RefreshRound {
             }
             for other in members.indices { end(other, .lost) }
         }
+    }
+
+    /// Stops an evaluation that was cancelled, that has to give up its slot, or that has waited too long for one.
+    private mutating func stopIfDue(_ number: Int) {
+        let member = members[number]
+        guard case .running(let task, let slot, let since) = member.phase else { return }
+        guard !member.refresher.isCancelled else { return task.cancel() }
+        var deferral = member.plan.deferral ?? RoundPlan.Deferral(since: since, duration: .zero)
+        if let time = slots.runningTime(of: slot) {
+            guard slots.offer(slot) else { return }
+            deferral.since = node.runtime.now
+            deferral.duration = max(deferral.duration, time)
+        } else if node.runtime.now - since < Self.slotWaitMax {
+            return
+        }
+        end(number, .deferred(deferral))
     }
 
     private mutating func move(_ number: Int, to phase: Phase) {
@@ -332,7 +377,10 @@ struct RefreshRound {
     private mutating func end(_ number: Int, _ outcome: RefreshOutcome) {
         let member = members[number]
         if case .ended = member.phase { return }
-        if case .running(let task, _) = member.phase { task.cancel() }
+        if case .running(let task, let slot, _) = member.phase {
+            task.cancel()
+            slots.release(slot)
+        }
         move(number, to: .ended(outcome))
         member.refresher.releaseInputs()
         reported.withLockedValue { $0[number] = nil }
@@ -342,7 +390,7 @@ struct RefreshRound {
         // Its readers find the same rows in the snapshot.
         case .unchanged: members[number].output = nil
         case .outdated: endReaders(of: number, .outdated)
-        case .lost: endReaders(of: number, .lost)
+        case .lost, .deferred: endReaders(of: number, .lost)
         case .failed(let error), .blocked(let error):
             members[number].failure = error
             members[number].staleIndex = member.refresher.progress.position.baseIndex
@@ -447,6 +495,7 @@ struct RefreshRound {
         position.upstreamIndex = member.staleIndex.map {
             $0 == 0 ? 0 : max($0, member.refresher.progress.position.baseIndex)
         }
+        position.elapsedMicroseconds = member.duration.map { Int64($0 / .microseconds(1)) }
         if plan.takesOver || position.node == 0 { position.node = owner }
         commit.positions = [member.refresher.progress.advancing(to: position)]
         return commit

@@ -2,6 +2,14 @@ internal import MarbleDB
 
 /// What the `ViewScheduler` has decided about a `RefreshRound`.
 struct RoundPlan: Sendable {
+    /// What a view keeps of the attempts that have lacked a slot.
+    struct Deferral: Sendable {
+        /// Its place among the views that wait.
+        var since: Instant
+        /// The evaluation takes at least so long.
+        var duration: Duration
+    }
+
     struct Member: Sendable {
         var view: MaterializedView
         /// When this node last knew that the view had all changes of its sources.
@@ -11,7 +19,10 @@ struct RoundPlan: Sendable {
         var hasFailed: Bool
         /// See `ViewGroups.followsClock`.
         var followsClock: Bool
+        var deferral: Deferral?
         var recomputation: BucketRecomputation?
+
+        var expectedDuration: Duration { max(usualDuration, deferral?.duration ?? .zero) }
 
         /// Whether it can be refreshed from a source that lacks writes.
         var acceptsStaleSource: Bool { view.sources.count == 1 && !followsClock }
@@ -32,6 +43,8 @@ struct RoundPlan: Sendable {
     var claims: Bool
     /// They start the journals for the only member, or publish it, instead of refreshing it.
     var definitionChanges: [ObjectChange]
+    /// A view with a long interval that is due, unless this node has yet to apply a refresh after the one at this time.
+    var cause: (view: MaterializedView, refreshMicroseconds: Int64)?
     /// Converts the members' `currentAt` to wall times.
     var reading: ClockReading?
 }

@@ -41,9 +41,6 @@ struct ViewGroups: Sendable {
     /// Views that can be in one round have the same slot, so that one node refreshes them.
     func slot(of view: MaterializedView) -> UInt16 { slots[view.id] ?? view.slot }
 
-    /// The same for all members of a group.
-    func groupID(of view: MaterializedView) -> String { groups[view.id]?.first?.id ?? view.id }
-
     /// Whether a view or an upstream one reads the clock. Its rounds include all such upstream views, so that they have one time.
     func followsClock(_ view: MaterializedView) -> Bool { clockFollowers.contains(view.id) }
 

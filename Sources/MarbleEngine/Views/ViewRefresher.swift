@@ -27,7 +27,7 @@ final class ViewRefresher: Sendable {
     private let node: NodeContext
     /// When this node last knew that the view had all changes of its sources.
     private let currentAt: CommitTime?
-    private let started: CommitTime
+    let started: CommitTime
     private let rollup: RollupTracker?
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
@@ -40,6 +40,7 @@ final class ViewRefresher: Sendable {
     private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
         NIOLockedValueBox((nil, 0))
     private let diagnosed: NIOLockedValueBox<EngineError?> = NIOLockedValueBox(nil)
+    private let cancellation: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
     /// Follows the evaluator's version in a position with `sourceIndexes`. After a downgrade, release 0.4.0 then rebuilds the
     /// view, instead of applying the changes of its sources twice.
@@ -82,6 +83,17 @@ final class ViewRefresher: Sendable {
             || catalog.views[id: view.id]?.isPublished != view.isPublished
             || catalog.views[id: view.id]?.revision != view.revision
     }
+
+    /// Whether the view is computed from all rows, as far as is known.
+    var isBuild: Bool {
+        running.withLockedValue { $0.refresh.map { $0.changes == nil } }
+            ?? (!view.isIncremental || progress.position.index == 0)
+    }
+
+    /// Whether an operator has asked for the refresh to stop. Its round notices that at the next tick.
+    var isCancelled: Bool { cancellation.withLockedValue { $0 } }
+
+    func cancel() { cancellation.withLockedValue { $0 = true } }
 
     var examinedRowCount: Int {
         running.withLockedValue { $0.refresh?.examinedRowCount ?? $0.rowCount }

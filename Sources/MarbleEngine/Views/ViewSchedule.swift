@@ -10,6 +10,11 @@ struct ViewSchedule: Sendable {
     /// When this node last knew that the view was current.
     private(set) var currentAt: Instant?
     private var startedAt: Instant?
+    /// When the interval of this node's last round began.
+    private var intervalStart: Instant?
+    /// When the last committed refresh began, on any node. Unlike `intervalStart`, it is known after a restart.
+    private var refreshedAt: Instant?
+    private(set) var deferral: RoundPlan.Deferral?
     /// The entry of the position from which the last round started.
     private var startEntry: RaftIndex?
     private var retryAt: Instant?
@@ -29,12 +34,27 @@ struct ViewSchedule: Sendable {
     private static let takeoverDelay: Duration = RefreshReporter.interval * 3
     private static let claimDuration: Duration = RefreshRound.patience * 2
     private static let retryDelayMax: Duration = .seconds(5)
+    /// The first node in the order starts so much earlier than another owner, which then sees its commit or its report.
+    static let takeoverLead: Duration = RefreshReporter.interval * 2
+    /// A refresh takes its time a little after the start of its round.
+    private static let startTolerance: Duration = .milliseconds(500)
 
-    /// - Parameter previous: the time of the last look at the log.
+    /// - Parameters:
+    ///   - previous: the time of the last look at the log.
+    ///   - wallTime: the time of `now` on the wall clock.
     mutating func observe(
         _ progress: ViewProgress?, isBehind: Bool, readsClock: Bool = false, at now: Instant,
-        previous: Instant?
+        previous: Instant?, wallTime: CommitTime? = nil
     ) {
+        if let wallTime, let time = progress?.position.microseconds, time > 0,
+            time != self.progress?.position.microseconds
+        {
+            let start = now - .microseconds(max(wallTime.microseconds - time, 0))
+            refreshedAt = start
+            // A round that was planned during the replay of the log must not postpone the next refresh.
+            if let own = intervalStart, own - start > Self.takeoverLead { intervalStart = start }
+            deferral = nil
+        }
         if self.progress != nil, waitingSince == nil { currentAt = previous }
         if readsClock, clock == nil { clock = ClockWatch(at: now) }
         if progress?.positionEntry != self.progress?.positionEntry {
@@ -59,13 +79,16 @@ struct ViewSchedule: Sendable {
 
     mutating func forgetLastCurrent() { currentAt = nil }
 
+    /// A refresh that a pause has stopped is due again when the view is resumed.
+    mutating func notePause() { intervalStart = nil }
+
     /// - Parameter rank: the node's place in the view's order.
     func isDue(_ view: MaterializedView, on node: RaftNodeID, rank: Int, at now: Instant) -> Bool {
         guard let progress, now >= retryAt ?? now else { return false }
         guard let waitingSince else {
             guard let clock else { return false }
             if owner == node || rank == 0 {
-                return lossCount > 0 || now >= intervalEnd(of: view) ?? now
+                return lossCount > 0 || hasIntervalEnded(of: view, on: node, at: now)
             }
             // The owner's pause may be longer than this node has measured.
             let delay = view.interval + clock.pause * 2 + Self.takeoverDelay * rank
@@ -79,12 +102,26 @@ struct ViewSchedule: Sendable {
         }
         if claimant(at: now) == node { return true }
         let isStale = progress.position.staleMicroseconds != nil
-        guard isStale || lossCount > 0 || now >= intervalEnd(of: view) ?? now else { return false }
+        guard isStale || lossCount > 0 || hasIntervalEnded(of: view, on: node, at: now) else {
+            return false
+        }
         if owner == node || rank == 0 && progress.report == nil { return true }
         // Other nodes would fail in the same way, unless the owner is gone.
         let delay: Duration =
             progress.report?.error == nil ? Self.takeoverDelay : Self.retryDelayMax * 3
         return waited >= (isStale ? .zero : view.interval) + delay * max(rank, 1)
+    }
+
+    private func hasIntervalEnded(of view: MaterializedView, on node: RaftNodeID, at now: Instant)
+        -> Bool
+    {
+        guard now >= intervalEnd(of: view) ?? now else { return false }
+        // A refresh that was interrupted or has failed is still due, and so is a requested build.
+        guard let refreshedAt, progress?.report == nil, progress?.position.index != 0 else {
+            return true
+        }
+        let lead = owner == node ? Self.startTolerance : Self.takeoverLead
+        return now - refreshedAt >= view.interval - lead
     }
 
     /// Whether this node should find out if the owner has missed a change that time has caused.
@@ -116,7 +153,7 @@ struct ViewSchedule: Sendable {
 
     func intervalEnd(of view: MaterializedView) -> Instant? {
         let pause = waitingSince == nil ? clock?.pause : nil
-        return startedAt.map { $0 + max(view.interval, pause ?? .zero) }
+        return intervalStart.map { $0 + max(view.interval, pause ?? .zero) }
     }
 
     /// A claim expires, because its node may have failed.
@@ -139,6 +176,7 @@ struct ViewSchedule: Sendable {
         clock?.noteStart(at: now)
         guard !isProbe else { return startEntry = nil }
         (startedAt, startEntry, hasChangedDefinition) = (now, progress?.positionEntry, false)
+        intervalStart = now
     }
 
     mutating func noteDefinitionChange() { hasChangedDefinition = true }
@@ -153,12 +191,16 @@ struct ViewSchedule: Sendable {
         let cost = usualDuration
         clock?.noteEnd(outcome, cost: cost, at: now)
         switch outcome {
-        case .done, .outdated: lossCount = 0
-        case .unchanged: (retryAt, failureCount, lossCount) = (nil, 0, 0)
+        case .done, .outdated: (lossCount, deferral) = (0, nil)
+        case .unchanged: (retryAt, failureCount, lossCount, deferral) = (nil, 0, 0, nil)
+        case .deferred(let next):
+            deferral = next
+            if isUnmoved { lossCount = 1 }
         case .lost:
             hasChangedDefinition = false
             if isUnmoved { lossCount += 1 }
         case .failed(let error):
+            if !error.passesByItself { deferral = nil }
             lossCount = error.passesByItself && isUnmoved ? 1 : 0
             noteFailure(at: now, isTransient: error.passesByItself)
         case .blocked:

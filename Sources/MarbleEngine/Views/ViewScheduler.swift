@@ -4,7 +4,8 @@ internal import MarbleRaft
 /// Decides which rounds of refreshes one node starts. A view is in at most one of them at a time.
 struct ViewScheduler: Sendable {
     private struct Round {
-        let groupID: String
+        /// Whether its first view has already lacked a slot.
+        let isDeferred: Bool
         var memberCount: Int
         /// From then on, other views no longer wait for its remaining members.
         var slowAt: Instant
@@ -31,7 +32,7 @@ struct ViewScheduler: Sendable {
     private(set) var interval: Duration = Self.intervalMax
 
     private static let intervalMax: Duration = .milliseconds(250)
-    /// Refreshes leave room for clients' statements.
+    /// Quick refreshes leave room for clients' statements.
     private static let roundCountMax: Int = 4
 
     init(node: RaftNodeID, catalog: SharedCatalog) {
@@ -61,7 +62,9 @@ struct ViewScheduler: Sendable {
     /// Looks at the log, which costs nothing while no entry is applied.
     ///
     /// - Returns: the sources of the views that are current; nil if nothing has changed.
-    mutating func observe(through applied: RaftIndex, isGrouped: Bool, at now: Instant) -> Set<
+    mutating func observe(
+        through applied: RaftIndex, isGrouped: Bool, at now: Instant, wallTime: CommitTime? = nil
+    ) -> Set<
         String
     >? {
         let previous = exchange(&lookedAt, with: now)
@@ -91,8 +94,10 @@ struct ViewScheduler: Sendable {
                 || progress.flatMap { catalog.backlogTime(of: view, at: $0.position) } != nil
             schedule.observe(
                 progress, isBehind: isBehind, readsClock: view.readsClock && view.isPublished,
-                at: now, previous: previous)
-            if let since = schedule.waitingSince ?? schedule.clock?.confirmedAt {
+                at: now, previous: previous, wallTime: wallTime)
+            if view.isPaused == true {
+                schedule.notePause()
+            } else if let since = schedule.waitingSince ?? schedule.clock?.confirmedAt {
                 waiting.append((view.isPublished ? 1 : 0, since, position))
             }
             if !isBehind {
@@ -114,7 +119,7 @@ struct ViewScheduler: Sendable {
         guard !behind.isEmpty, case let nodes = dataNodes(), let own = nodes.firstIndex(of: node)
         else { return ([], nil) }
         var (plans, next): ([RoundPlan], Instant?) = ([], nil)
-        for position in behind where hasRoom(for: views[position]) {
+        for position in behind where hasRoom(at: now) {
             let view = views[position]
             guard roundIDs[view.id] == nil, !reserved.contains(view.id),
                 let schedule = schedules[view.id]
@@ -134,16 +139,17 @@ struct ViewScheduler: Sendable {
             guard var plan = start([view.id], isRequested: false, at: now) else { continue }
             plan.takesOver =
                 rank == 0 || schedule.owner != node && schedule.claimant(at: now) != node
+            if view.interval > ViewSchedule.takeoverLead, let progress = schedule.progress {
+                plan.cause = (view, progress.position.microseconds)
+            }
             plans.append(plan)
         }
         return (plans, next)
     }
 
-    /// The slow views of one group can fill all rounds, so each group counts only once for a group that has none.
-    private func hasRoom(for view: MaterializedView) -> Bool {
-        guard rounds.count >= Self.roundCountMax else { return true }
-        let running = Set(rounds.values.lazy.map(\.groupID))
-        return running.count < Self.roundCountMax && !running.contains(groups.groupID(of: view))
+    /// Slow rounds don't count, because they would starve the others. The `SlotQueue` limits their work.
+    private func hasRoom(at now: Instant) -> Bool {
+        rounds.values.count { !$0.isDeferred && now < $0.slowAt } < Self.roundCountMax
     }
 
     /// Starts a round that includes some views; nil if it has to wait.
@@ -151,7 +157,7 @@ struct ViewScheduler: Sendable {
         -> RoundPlan?
     {
         let wanted = ids.compactMap { groups.views[id: $0] }
-        guard let first = wanted.first else { return nil }
+        guard let first = wanted.first, first.isPaused != true else { return nil }
         // The round of an outdated view plans it again, once its sources have their final columns.
         let replans = first.isOutdated == true && first.isPublished
         if replans,
@@ -167,7 +173,9 @@ struct ViewScheduler: Sendable {
         guard members.contains(where: { $0.id == first.id }) else {
             // Two slow upstream views might otherwise never be free at the same time.
             let upstream = groups.views.withUpstream([first]).dropLast().map(\.id)
-            if roundIDs[first.id] == nil, upstream.contains(where: { roundIDs[$0] != nil }) {
+            if roundIDs[first.id] == nil, groups.views.firstPaused(behind: first) == nil,
+                upstream.contains(where: { roundIDs[$0] != nil })
+            {
                 reserved.formUnion(
                     upstream.filter {
                         schedules[$0]?.usualDuration ?? .zero > RefreshRound.patience
@@ -188,7 +196,7 @@ struct ViewScheduler: Sendable {
         let isContested = ids.contains { schedules[$0]?.lossCount ?? 0 > (isForeign ? 0 : 2) }
         lastRoundID += 1
         rounds[lastRoundID] = Round(
-            groupID: groups.groupID(of: first), memberCount: members.count,
+            isDeferred: schedules[first.id]?.deferral != nil, memberCount: members.count,
             slowAt: now + RefreshRound.patience)
         for view in members {
             roundIDs[view.id] = lastRoundID
@@ -205,7 +213,7 @@ struct ViewScheduler: Sendable {
                     view: $0, currentAt: lastCurrent($0.id),
                     usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
                     hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0,
-                    followsClock: groups.followsClock($0))
+                    followsClock: groups.followsClock($0), deferral: schedules[$0.id]?.deferral)
             }, isGrouped: groups.isEnabled, isRequested: isRequested,
             isProbe: isProbe, claims: members.count > 1 && isContested && !isProbe,
             definitionChanges: changes)
@@ -239,7 +247,7 @@ struct ViewScheduler: Sendable {
         // Their owner refreshes these at the interval of the view that reads the clock, however long their own is.
         let pulled = Set(groups.views.withUpstream(wanted.filter(\.readsClock)).map(\.id))
         func isAvailable(_ view: MaterializedView) -> Bool {
-            if view.isOutdated == true { return false }
+            if view.isOutdated == true || view.isPaused == true { return false }
             if let round = roundIDs[view.id].flatMap({ rounds[$0] }), now >= round.slowAt {
                 return false
             }
@@ -270,7 +278,7 @@ struct ViewScheduler: Sendable {
             pair.count == 2, pair.allSatisfy(groups.followsClock),
             pair[1].succession != nil || groups.views.readers(of: view.name).isEmpty,
             groups.views.withUpstream([pair[1]]).allSatisfy({
-                catalog.progress(of: $0)?.report?.error == nil
+                $0.isPaused != true && catalog.progress(of: $0)?.report?.error == nil
             }),
             let old = catalog.progress(of: pair[0]), let new = catalog.progress(of: pair[1]),
             new.position.index > 0

@@ -42,16 +42,24 @@ package final class ViewService: Sendable {
     private let node: NodeContext
     private let transactions: TransactionCommitter
     private let clock: ViewClock
+    private let slots: RefreshSlots
     private let state: Mutex<State>
     /// Signals that a view may have become due before the next periodic look.
     private let alarm: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
         AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+
+    /// It names no view, because the caller may not know of an upstream one.
+    private static let pausedError: EngineError = EngineError(
+        .failedPrecondition,
+        "the materialized view or an upstream one is paused; run ALTER MATERIALIZED VIEW … RESUME first"
+    )
 
     private var catalog: SharedCatalog { node.database.catalog }
 
     init(_ node: NodeContext, transactions: TransactionCommitter) {
         (self.node, self.transactions) = (node, transactions)
         clock = ViewClock(node)
+        slots = RefreshSlots(node)
         state = Mutex(
             State(scheduler: ViewScheduler(node: node.id, catalog: node.database.catalog)))
     }
@@ -96,6 +104,16 @@ package final class ViewService: Sendable {
         for request in requests { request.waiter.yield(nil) }
     }
 
+    /// Those of this node, the oldest first. It never waits.
+    package var runningRefreshes: [RunningRefresh] { slots.all }
+
+    /// Makes a refresh fail, unless it is already committing. Returns false if it has ended.
+    package func cancelRefresh(_ id: Int) -> Bool {
+        guard let refresher = slots.refresher(id) else { return false }
+        refresher.cancel()
+        return true
+    }
+
     /// Returns once a view is published, and includes all writes to its base tables that were acknowledged before the call.
     ///
     /// A published view that reads the clock also reaches the time of the call.
@@ -115,6 +133,7 @@ package final class ViewService: Sendable {
             }
             guard let current = views[id: id] ?? derived else { throw view.droppedError }
             id = current.id
+            if view.isPublished, isHeldByPause(current) { throw Self.pausedError }
             if let outdated = views.firstOutdated(behind: current) {
                 if let failure = try await advance(outdated: outdated) {
                     try await pause(
@@ -153,12 +172,24 @@ package final class ViewService: Sendable {
         return try await round(of: [successor.id], for: successor)
     }
 
+    /// Whether a pause prevents what a client waits for. A new view can be built from the rows that its only source has.
+    private func isHeldByPause(_ known: MaterializedView) -> Bool {
+        let views = catalog.views
+        guard views.firstPaused(behind: known) != nil, let view = views[id: known.id] else {
+            return false
+        }
+        return view.isPublished || view.isPaused == true || view.sources.count > 1
+            || views.withUpstream([view]).contains(where: \.readsClock)
+    }
+
     /// Whether a request has to be made again, because no round can start for it.
     private func isObsolete(_ request: Request) -> Bool {
         let views = catalog.views
         guard let view = views[id: request.target] else { return true }
         guard request.round == nil else { return false }
-        guard request.ids.allSatisfy({ views[id: $0] != nil }) else { return true }
+        guard !isHeldByPause(view), request.ids.allSatisfy({ views[id: $0] != nil }) else {
+            return true
+        }
         return views.firstOutdated(behind: view).map {
             request.ids != [$0.id] || views.successor(of: $0) != nil
         } ?? false
@@ -238,6 +269,7 @@ package final class ViewService: Sendable {
         of ids: [String], for view: MaterializedView, _ recomputation: BucketRecomputation? = nil
     ) async throws -> EngineError? {
         try Task.checkCancellation()
+        if isHeldByPause(view) { throw Self.pausedError }
         let (results, waiter) = AsyncStream.makeStream(of: EngineError?.self)
         try state.withLock { state in
             guard state.evaluator != nil else {
@@ -315,7 +347,9 @@ package final class ViewService: Sendable {
         let effects: (overdueTime: Duration, isConflicting: Bool) = catalog.retentionEffects(
             of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero)
         // Expiry refreshes a healthy view for its sinks, without waiting for its interval.
-        let isHealthy = status.state != .failed && !status.hasFailedUpstream
+        let isHealthy =
+            ![.failed, .paused].contains(status.state) && !status.hasFailedUpstream
+            && !status.hasPausedUpstream
         let backlog =
             (status.lag ?? .zero) - (isHealthy ? view.interval + status.upstreamInterval : .zero)
         let waitStart = state.withLock { state in
@@ -341,7 +375,8 @@ package final class ViewService: Sendable {
             node.database.membersHave(.viewGroups)
             || catalog.views.all.contains(where: \.readsClock)
         if let sources = state.scheduler.observe(
-            through: node.database.lastApplied, isGrouped: isGrouped, at: now)
+            through: node.database.lastApplied, isGrouped: isGrouped, at: now,
+            wallTime: reading.time)
         {
             node.database.setAlarm(for: sources, signal: alarm.continuation)
         }
@@ -376,7 +411,7 @@ package final class ViewService: Sendable {
             state.tasks[plan.id] = node.runtime.spawn { [plan] in
                 var round = RefreshRound(
                     plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
-                    clock: self.clock
+                    clock: self.clock, slots: self.slots
                 ) { exits in
                     self.state.withLock { self.release(exits, from: plan.id, &$0) }
                 }

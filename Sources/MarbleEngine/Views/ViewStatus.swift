@@ -2,7 +2,9 @@ package import MarbleDB
 
 /// The state of a materialized view, as one node knows it.
 package struct ViewStatus: Sendable {
-    package enum State: String, Sendable { case building, current, behind, failed }
+    package enum State: String, Sendable, CaseIterable {
+        case building, current, behind, failed, paused
+    }
 
     package let view: MaterializedView
     package let progress: ViewProgress
@@ -14,12 +16,15 @@ package struct ViewStatus: Sendable {
     package let upstreamInterval: Duration
     /// Whether a view that it reads, at any depth, has failed.
     package let hasFailedUpstream: Bool
+    /// Whether a view that it reads, at any depth, is paused.
+    package let hasPausedUpstream: Bool
     /// How much longer than retention guarantees a rollup or an archived view keeps the rows of its base tables.
     package internal(set) var expiryOverdueTime: Duration = .zero
     /// Whether a base table's retention isn't one that a rollup permits.
     package internal(set) var conflictsWithRetention: Bool = false
     /// The part of `lag` that the view's readers inherit.
     private let downstreamLag: Duration?
+    private let isDamaged: Bool
 
     /// - Parameters:
     ///   - ownLag: the age of the oldest change that its sources have and it lacks.
@@ -35,12 +40,15 @@ package struct ViewStatus: Sendable {
         (self.view, self.progress, self.lag) = (view, progress, lag)
         let error: String? = damage ?? progress.report?.error
         self.error = error
-        downstreamLag = lacksWrites || error != nil ? lag : inherited.max()
+        downstreamLag = lacksWrites || error != nil || view.isPaused == true ? lag : inherited.max()
         upstreamInterval = sources.map { $0.upstreamInterval + $0.view.interval }.max() ?? .zero
         hasFailedUpstream = sources.contains { $0.state == .failed || $0.hasFailedUpstream }
+        hasPausedUpstream = sources.contains { $0.view.isPaused == true || $0.hasPausedUpstream }
+        isDamaged = damage != nil
     }
 
     package var state: State {
+        if view.isPaused == true, !isDamaged { return .paused }
         if error != nil { return .failed }
         guard view.isPublished else { return .building }
         // A volatile full refresh always lags by the time since it ran, which counts only if the next one is late.

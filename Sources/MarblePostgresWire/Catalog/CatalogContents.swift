@@ -63,6 +63,29 @@ struct CatalogContents {
         rows[fact, default: []].append(values.map { $0?.description })
     }
 
+    /// Adds the sizes of tables and indexes, for which other nodes may be asked. Those of a materialized view include its stages.
+    mutating func addSizes(on host: any SQLHost) async {
+        let views = host.database.catalog.views
+        let parts = catalog.tables.map { table in
+            let stored =
+                table.name.isTemporary
+                ? access.storedName(ofTemporary: table.name.name)
+                : QualifiedName(schema: table.name.schema, name: table.name.name).stored
+            return views.owner(of: stored)?.ownTables ?? [stored]
+        }
+        let known = await host.storedSizes(of: Array(parts.joined()))
+        for (table, names) in zip(catalog.tables, parts) {
+            let sizes = names.compactMap { known[$0] }
+            let own = sizes.count == names.count ? sizes.first : nil
+            let staged = sizes.dropFirst().reduce(0) { $0 + $1.byteCount }
+            add(.sizes, id(table.name), own?.rowByteCount, staged, own?.indexByteCount)
+            for index in table.unique + table.indexes {
+                let byteCount = own.map { $0.indexByteCounts[index.columns] ?? 0 }
+                add(.sizes, id(table.name, "index", index.name), byteCount, 0, 0)
+            }
+        }
+    }
+
     // MARK: Names
 
     private func schema(_ name: Name) -> String {

@@ -1,7 +1,7 @@
 /// A table that the node fills for a statement. PostgreSQL's relations and functions are queries of these.
 enum CatalogFact: String {
     case session, settings, builtins, schemas, classes, attributes, indexes, constraints, sequences
-    case types, statements, cursors, activity
+    case types, statements, cursors, activity, sizes
 
     /// The names and types. A column without a type has text.
     private var columns: String {
@@ -12,6 +12,7 @@ enum CatalogFact: String {
         case .cursors: "name statement is_holdable:BOOL"
         case .activity:
             "datname pid:INT usename application_name client_addr client_port:INT query_start:DOUBLE state query"
+        case .sizes: "oid:UINT32 own:INT8 staged:INT8 indexed:INT8"
         case .builtins: "oid:UINT32 name"
         case .schemas: "oid:UINT32 name creates:BOOL"
         case .classes:

@@ -11,8 +11,11 @@ enum CatalogFunctions {
     }
 
     static let scalars: [String: String] = table(
-        [session, objects, constants, general, casts("class"), casts("type"), casts("namespace")]
-            .reduce([:]) { $0.merging($1) { $1 } })
+        [
+            session, objects, sizes, constants, general, casts("class"), casts("type"),
+            casts("namespace"),
+        ]
+        .reduce([:]) { $0.merging($1) { $1 } })
 
     private static let session: [String: String] = [
         "current_user session_user current_role user": "() AS getvariable('@own').usr",
@@ -66,6 +69,22 @@ enum CatalogFunctions {
             "(t, m) AS CASE WHEN t IN (20, 21, 23) THEN 0 WHEN t = 1700 AND m >= 4 THEN (m - 4) & 65535 END",
     ]
 
+    private static let sizes: [String: String] = [
+        "pg_relation_size": """
+        (o) AS @size(o, 1), (o, f) AS @size(o, 1) * CASE WHEN f::TEXT = 'main' THEN 1
+        WHEN f::TEXT IN ('fsm', 'vm', 'init') THEN 0 ELSE error('invalid fork name "' || f::TEXT || '"') END
+        """,
+        "pg_table_size": "(o) AS @size(o, 2)",
+        "pg_indexes_size": "(o) AS @size(o, 3)",
+        "pg_total_relation_size": "(o) AS @size(o, 2) + @size(o, 3)",
+        "pg_database_size": "(d) AS @using(getvariable('@total_size'), d)",
+        // Like PostgreSQL, it takes the first unit in which the rounded number is below 10240.
+        "pg_size_pretty": """
+        (n) AS [round(n::DOUBLE / pow(1024, @e))::INT8 || ' ' || ['bytes', 'kB', 'MB', 'GB', 'TB', 'PB'][@e + 1]
+        FOR @e IN range(6) IF @e = 5 OR abs(n::DOUBLE) / pow(1024, @e) < 10239.5][1]
+        """,
+    ]
+
     private static let constants: [String: String] = [
         "obj_description col_description shobj_description pg_get_triggerdef pg_get_ruledef pg_get_partkeydef":
             "(o) AS @using(NULL::TEXT, o), (o, x) AS @using(@using(NULL::TEXT, o), x)",
@@ -73,7 +92,7 @@ enum CatalogFunctions {
             "(o) AS NULL::TEXT",
         "pg_get_functiondef pg_get_statisticsobjdef_columns pg_tablespace_location":
             "(o) AS NULL::TEXT",
-        "pg_table_size pg_relation_size pg_total_relation_size pg_indexes_size pg_database_size pg_tablespace_size pg_stat_get_numscans":
+        "pg_tablespace_size pg_stat_get_numscans":
             "(o) AS @using(NULL::INT8, o)",
         "_pg_char_max_length": "(t, m) AS NULL::INT",
         "pg_relation_is_publishable pg_statistics_obj_is_visible": "(o) AS false",
@@ -135,6 +154,7 @@ enum CatalogFunctions {
     static let helpers: [String: String] = [
         // DuckDB can't bind a statement's parameter that a macro ignores.
         "using": "(v, x) AS if(x::TEXT IS NULL, NULL, v)",
+        "size": "(o, n) AS getvariable('@class_sizes')[@regclass(o)][n]",
         "hashed": "(x) AS (md5_number_lower(x::TEXT) >> 33)::UINT32",
         "key": "(s) AS lower(array_to_string(@parse_ident(s), '.'))",
         "spellings": """
@@ -199,6 +219,15 @@ enum CatalogFunctions {
             "SELECT oid, coalesce(spelled, @qualified(nspname, name, visible)) FROM @types"),
         "namespace_oids": map("SELECT lower(name), oid FROM @schemas"),
         "namespace_names": map("SELECT oid, @quote_ident(name) FROM @schemas"),
+        "class_sizes": map(
+            """
+            SELECT c.oid, if(s.oid IS NULL, [0, 0, 0], [own, own + staged, indexed])
+            FROM @classes c LEFT JOIN @sizes s ON s.oid = c.oid
+            """),
+        "total_size": """
+        SELECT if(count(own) = count(*), coalesce(sum(own + staged + indexed), 0), NULL)::INT8
+        FROM @sizes JOIN @classes USING (oid) WHERE kind <> 'i'
+        """,
         "creatable": map("SELECT oid, creates FROM @schemas"),
         "privileges": map("SELECT oid, privileges FROM @classes"),
         "queries": map("SELECT oid, query || ';' FROM @classes"),

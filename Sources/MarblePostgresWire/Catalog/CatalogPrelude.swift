@@ -44,6 +44,7 @@ struct CatalogPrelude: SQLPrelude {
                 contents = try await CatalogContents(
                     catalog(counts), main: SchemaNames(host).main, access: host.access)
             }
+            if fact == .sizes { await contents?.addSizes(on: host) }
             return contents?.rows[fact] ?? []
         }
         var statements: [String] = []

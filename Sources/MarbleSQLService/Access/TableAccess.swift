@@ -59,6 +59,11 @@ package struct TableAccess: Sendable {
             ? database.tables : database.tables.filter { allows(.reader, table: $0.name) }
     }
 
+    /// The stored name of one of the caller's temporary tables.
+    package func storedName(ofTemporary name: String) -> String {
+        QualifiedName(temporary: name, of: session?.id ?? NameSession.placeholderID).stored
+    }
+
     /// The tables of a state that the caller may read.
     func readableTables(of state: DatabaseState) -> [DatabaseState.TableOutline] {
         state.outlines.filter { allows(.reader, table: $0.name) }

@@ -48,6 +48,8 @@ struct ObjectChangeRun: Sendable {
                 name, ifExists: ifExists, isCascading: isCascading)
         case .alterMaterializedView(let name, let action, let ifExists):
             try await MaterializedViewRun(self).alter(name, by: action, ifExists: ifExists)
+        case .pauseMaterializedView(let name, let isPaused, let ifExists):
+            try await ViewPause(objects: self).set(name, isPaused: isPaused, ifExists: ifExists)
         case .refreshMaterializedView(let name): try await MaterializedViewRun(self).refresh(name)
         case .refreshBuckets(let name, let range):
             try await MaterializedViewRun(self).refresh(name, in: range)

@@ -61,6 +61,11 @@ struct ViewWait: Sendable {
                     // The view was dropped or replaced meanwhile.
                     return try await refresh(table, to: index)
                 }
+                try ViewPause.check(
+                    own, on: sql.host,
+                    failure:
+                        "materialized view \"\(view.name)\" lacks writes, and can't be read until you RESET wait_for_views"
+                )
                 let cause = catalog.views.withUpstream([own]).reduce(error.message) {
                     sql.host.access.shown(error: $0, of: $1)
                 }
@@ -92,10 +97,10 @@ struct ViewWait: Sendable {
         return awaited
     }
 
-    /// Whether a view's refresh needs no failed view, and evaluates only incremental ones.
+    /// Whether a view's refresh needs no failed or paused view, and evaluates only incremental ones.
     private func isCheap(_ view: MaterializedView) -> Bool {
         catalog.views.withUpstream([view]).allSatisfy {
-            catalog.progress(of: $0)?.report?.error == nil
+            $0.isPaused != true && catalog.progress(of: $0)?.report?.error == nil
         } && sql.host.views(refreshedWith: view).allSatisfy(\.isIncremental)
     }
 

@@ -67,7 +67,7 @@ extension StatementTree {
             .reader
         case .object(.refreshMaterializedView): .reader
         case .object(.dropMaterializedView), .object(.refreshBuckets),
-            .object(.alterMaterializedView):
+            .object(.alterMaterializedView), .object(.pauseMaterializedView):
             .admin
         case .object(.sequence(let change)): change.onlyCreates ? .writer : .admin
         case .object(.createSchema(_, let ifExists)),

@@ -1,13 +1,13 @@
 package import MarbleDB
 internal import MarbleFlight
 
-/// Words the warnings for a caller that reads failed materialized views. They omit the views' errors, which can quote source rows.
+/// Words the warnings for a caller that reads failed or paused materialized views. They omit the views' errors, which can quote source rows.
 package struct FailedViewWarnings: Sendable {
     private let catalog: SharedCatalog
     private let access: TableAccess
     private let failed: FailedViews
 
-    /// Nil if no view has failed.
+    /// Nil if no view has failed or is paused.
     ///
     /// - Parameter earlier: the views that had failed when the caller's snapshot was taken.
     package init?(_ database: Database, for access: TableAccess, earlier: FailedViews? = nil) {
@@ -32,13 +32,19 @@ package struct FailedViewWarnings: Sendable {
 
     private func message(about failure: ViewFailure) -> String {
         let subject = "materialized view \"\(failure.view)\""
-        let symptom = "can't be refreshed, so its rows are outdated"
+        let symptom =
+            failure.isPaused
+            ? "is paused, so its rows may be outdated"
+            : "can't be refreshed, so its rows are outdated"
         guard access.allows(.reader, table: failure.failedView) else {
             return
-                "\(subject) depends on a view that \(symptom); ask an administrator to repair that view"
+                "\(subject) depends on a view that \(symptom); ask an administrator to \(failure.isPaused ? "resume" : "repair") that view"
         }
         let cause =
             failure.view == failure.failedView ? "" : " depends on \"\(failure.failedView)\", which"
-        return "\(subject)\(cause) \(symptom); see the error in marble.materialized_views"
+        let remedy =
+            failure.isPaused
+            ? "run ALTER MATERIALIZED VIEW … RESUME" : "see the error in marble.materialized_views"
+        return "\(subject)\(cause) \(symptom); \(remedy)"
     }
 }

@@ -117,6 +117,7 @@ struct MaterializedViewRun: Sendable {
     ///
     /// - Parameter failure: precedes the cause in the message of an error.
     private func refreshChains(of last: [MaterializedView], failure: String) async throws -> Bool {
+        for view in last { try ViewPause.check(view, on: sql.host, failure: failure) }
         let views: [MaterializedView] = catalog.views.withUpstream(last)
         // An index may have been dropped, or the node that created the view may have failed before adding it.
         try? await tables.reconcileIndexes(of: views.flatMap(\.sources))
@@ -132,6 +133,7 @@ struct MaterializedViewRun: Sendable {
                 where !Self.passingCodes.contains(error.code)
             {
                 guard catalog.views[id: own.id] != nil else { return false }
+                try ViewPause.check(own, on: sql.host, failure: failure)
                 error.message =
                     "\(failure): \(sql.host.access.shown(error: error.message, of: own))"
                 throw error
@@ -179,6 +181,8 @@ struct MaterializedViewRun: Sendable {
         try replanner.options.apply(given)
         let new = replanner.options
         guard (new.isIncremental, new.freezeAfter) == (old.isIncremental, old.freezeAfter) else {
+            try ViewPause.check(
+                view, on: sql.host, failure: "materialized view \"\(view.name)\" can't be rebuilt")
             do { return try await build(replanner.compile(), .replace) } catch var error
                 as FlightError where !Self.passingCodes.contains(error.code)
             {
@@ -250,6 +254,12 @@ struct MaterializedViewRun: Sendable {
             try ViewCompiler(sql: sql).checkRetention(for: compiled)
             try await sql.host.refresh(view)
         } catch {
+            if let own = catalog.views[id: view.id], own.isPaused == true, !own.isPublished {
+                throw FlightError(
+                    .failedPrecondition,
+                    "materialized view \"\(view.name)\" was paused during its build; run ALTER MATERIALIZED VIEW … RESUME to build it in the background, or replace or drop it"
+                )
+            }
             let isGone: Bool = await Task { [view] in await abandon(view) }.value
             guard catalog.views[id: view.id]?.isPublished != true else {
                 if catalog.progress(of: view)?.position.staleMicroseconds != nil {
@@ -271,6 +281,10 @@ struct MaterializedViewRun: Sendable {
                 reason: .outcomeUnknown, cause: named)
         }
         if let old { try? await tables.reconcileIndexes(of: old.sources) }
+        if old?.isPaused == true {
+            sql.notices?.add(
+                "materialized view \"\(view.name)\" was replaced, and is no longer paused")
+        }
         await readers.waitForRebuilds()
         await notify(of: compiled)
     }

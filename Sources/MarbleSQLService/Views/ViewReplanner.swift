@@ -77,6 +77,7 @@ struct ViewReplanner {
         var next = MaterializedView(
             id: RandomID.make(), name: view.name, stagingTable: StagingTable.name(RandomID.make()))
         (next.isReplacing, next.slot, next.query) = (true, view.slot, view.query)
+        next.isPaused = view.isPaused
         if !query.isExact {
             query.queries = query.queries.map { own in
                 let name = own.name == StoredQuery.name ? view.name : own.name

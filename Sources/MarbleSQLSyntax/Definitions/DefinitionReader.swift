@@ -175,13 +175,17 @@ struct DefinitionReader {
             try input.expectEnd(of: "ALTER MATERIALIZED VIEW … RENAME TO")
             return .alterMaterializedView(name, .rename(to: other), ifExists: ifExists)
         }
+        if case let isPaused = input.skip("PAUSE"), isPaused || input.skip("RESUME") {
+            try input.expectEnd(of: "ALTER MATERIALIZED VIEW … \(isPaused ? "PAUSE" : "RESUME")")
+            return .pauseMaterializedView(name, isPaused: isPaused, ifExists: ifExists)
+        }
         let rest = input.rest
         guard let action = try TableClauses(input: input).action(SQLMaterializedView.optionNames),
             case .options = action
         else {
             throw .unsupported(
                 "ALTER MATERIALIZED VIEW … \(rest)",
-                "its actions are SET (…), RESET (…) and RENAME TO; use CREATE OR REPLACE MATERIALIZED VIEW for other changes"
+                "its actions are SET (…), RESET (…), RENAME TO, PAUSE and RESUME; use CREATE OR REPLACE MATERIALIZED VIEW for other changes"
             )
         }
         return .alterMaterializedView(name, action, ifExists: ifExists)

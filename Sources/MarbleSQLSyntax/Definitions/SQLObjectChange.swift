@@ -12,6 +12,8 @@ package enum SQLObjectChange: Sendable, Equatable {
     case dropMaterializedView(String, ifExists: Bool, isCascading: Bool)
     /// Its action is a rename or a change of options.
     case alterMaterializedView(String, SQLAlteration.Action, ifExists: Bool)
+    /// `PAUSE`, or `RESUME`.
+    case pauseMaterializedView(String, isPaused: Bool, ifExists: Bool)
     case refreshMaterializedView(String)
     case refreshBuckets(String, SQLBucketRange)
     case sequence(SQLSequenceChange)
@@ -25,7 +27,7 @@ package enum SQLObjectChange: Sendable, Equatable {
     package var view: String? {
         switch self {
         case .createView(let view, _): view.name
-        case .alterMaterializedView(let name, _, _): name
+        case .alterMaterializedView(let name, _, _), .pauseMaterializedView(let name, _, _): name
         case .createMaterializedView(let created, _): created.view.name
         case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
         case .dropView(let name, _, _), .renameView(let name, _, _), .refreshBuckets(let name, _):

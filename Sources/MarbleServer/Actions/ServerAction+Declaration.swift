@@ -85,7 +85,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the materialized views with their state and dependencies.",
                 result:
-                    #"`{"views": [{"view", "state", "lag_seconds", "refresh", "sources": [table], "source_columns": [{"table", "columns"}], "inlined_views": [view], "freezes"}]}`; `freezes` is true with `freeze_after`, a failed view also has `"error"`, a view that reads a failed one `"upstream_failed": true`, and a view whose lag exceeds twice the intervals of its chain by a second `"late": true`, or by a minute also `"overdue": true`"#
+                    #"`{"views": [{"view", "state", "lag_seconds", "refresh", "sources": [table], "source_columns": [{"table", "columns"}], "inlined_views": [view], "freezes"}]}`; `freezes` is true with `freeze_after`, a failed view also has `"error"`, a view that reads a failed one `"upstream_failed": true`, a view that reads a paused one `"upstream_paused": true`, and a view whose lag exceeds twice the intervals of its chain by a second `"late": true`, or by a minute also `"overdue": true`"#
             )
         case .sources:
             Declaration(

@@ -28,6 +28,7 @@ struct ViewListAction: Sendable {
                 writer.member("inlined_views", strings: view.views)
                 writer.member("freezes", view.freeze != nil)
                 if status.hasFailedUpstream { writer.member("upstream_failed", true) }
+                if status.hasPausedUpstream { writer.member("upstream_paused", true) }
                 if status.isLate { writer.member("late", true) }
                 if status.isOverdue { writer.member("overdue", true) }
                 if let error: String = status.error {

@@ -76,6 +76,9 @@ struct CallLog: Sendable {
             guard kind == .materializedView else { return $0.member("\(kind)", name) }
             if let view = object.materializedView(in: catalog.views) {
                 $0.member("materialized_view", view.name)
+                if view.isPaused != catalog.views[id: view.id]?.isPaused {
+                    $0.member("paused", view.isPaused == true)
+                }
             }
             $0.member("id", name)
         }

@@ -205,12 +205,12 @@ extension MetricCatalog {
         counter("postgres_logins", meaning: "Successful logins of PostgreSQL's clients."),
         gauge(
             "views", by: "state", meaning: "Number of materialized views.",
-            details: "The states are `building`, `current`, `behind` and `failed`"),
+            details: "The states are `building`, `current`, `behind`, `failed` and `paused`"),
         gauge(
             "view_position", by: "view",
             meaning: "The log index at which a materialized view equals its query.",
             details:
-                "Every data node reports the `view_` metrics for at most 100 views: first the failing ones, then those far behind, then by name"
+                "Every data node reports the `view_` metrics for at most 100 views: first the failing and paused ones, then those far behind, then by name"
         ),
         gauge(
             "view_lag_seconds", by: "view",
@@ -228,6 +228,11 @@ extension MetricCatalog {
         gauge(
             "view_upstream_failed", by: "view",
             meaning: "1 if a materialized view reads a failed one at any depth, otherwise 0."),
+        gauge(
+            "view_paused", by: "view", meaning: "1 if a materialized view is paused, otherwise 0."),
+        gauge(
+            "view_upstream_paused", by: "view",
+            meaning: "1 if a materialized view reads a paused one at any depth, otherwise 0."),
         gauge(
             "view_expiry_overdue_seconds", by: "view",
             meaning:
@@ -304,7 +309,7 @@ extension MetricCatalog {
             "sink_problems", by: "sink", "kind",
             meaning: "1 if a sink has a problem of this kind, otherwise 0.",
             details:
-                "The kinds are `lost`, `interrupted`, `behind`, `near_limit`, `failed_view` and `netted_expiry`"
+                "The kinds are `lost`, `interrupted`, `behind`, `near_limit`, `failed_view`, `paused_view` and `netted_expiry`"
         ),
         gauge(
             "sink_lag_seconds", by: "sink",

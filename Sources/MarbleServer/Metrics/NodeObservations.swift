@@ -86,8 +86,8 @@ struct NodeObservations: Sendable {
                 name: $0.hold.name, table: isReadable($0.hold.table) ? $0.hold.table : nil,
                 held: $0,
                 command: unheld.removeValue(forKey: $0.hold.name.exact), now: now,
-                hasFailedView: database.catalog.viewFailure(
-                    behind: $0.hold.table, among: failedViews) != nil)
+                stoppedView: database.catalog.viewFailure(
+                    behind: $0.hold.table, among: failedViews))
         }
         reports += unheld.values.map {
             SinkReport(name: $0.name, table: nil, held: nil, command: $0, now: now)

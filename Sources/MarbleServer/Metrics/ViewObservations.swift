@@ -18,7 +18,7 @@ package enum ViewObservations {
         var names: Set<String> = []
         let views: [ViewStatus] = statuses.filter { names.insert($0.view.name).inserted }
         var observations: [MetricObservation] = []
-        for state: ViewStatus.State in [.building, .current, .behind, .failed] {
+        for state in ViewStatus.State.allCases {
             observations.add(
                 "views", views.count { $0.state == state }, by: ("state", state.rawValue))
         }
@@ -37,6 +37,8 @@ package enum ViewObservations {
             ("view_upstream_interval_seconds", status.upstreamIntervalSeconds),
             ("view_failed", status.state == .failed ? 1 : 0),
             ("view_upstream_failed", status.hasFailedUpstream ? 1 : 0),
+            ("view_paused", status.state == .paused ? 1 : 0),
+            ("view_upstream_paused", status.hasPausedUpstream ? 1 : 0),
             ("view_expiry_overdue_seconds", status.expiryOverdueSeconds),
             ("view_retention_conflict", status.conflictsWithRetention ? 1 : 0),
             ("view_late_rows", status.lateRows == nil ? 0 : 1),
@@ -72,8 +74,9 @@ extension ViewStatus {
     }
 
     fileprivate var urgency: Int {
-        if state == .failed { return 2 }
+        if state == .failed { return 3 }
+        if state == .paused { return 2 }
         if hasFailedUpstream || conflictsWithRetention || expiryOverdueSeconds > 0 { return 1 }
-        return isOverdue || lateRows != nil ? 1 : 0
+        return isOverdue || hasPausedUpstream || lateRows != nil ? 1 : 0
     }
 }

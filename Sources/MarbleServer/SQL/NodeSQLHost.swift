@@ -154,6 +154,10 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
+    func storedSizes(of tables: [String]) async -> [String: StoredSize] {
+        await engine.reads.storedSizes(of: tables)
+    }
+
     func views(refreshedWith view: MaterializedView) -> [MaterializedView] {
         RefreshForecast.views(refreshedWith: view, in: database)
     }

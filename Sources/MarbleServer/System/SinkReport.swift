@@ -9,6 +9,7 @@ struct SinkReport: Sendable {
             case lost, interrupted, behind
             case nearLimit = "near_limit"
             case failedView = "failed_view"
+            case pausedView = "paused_view"
             case nettedExpiry = "netted_expiry"
         }
 
@@ -26,8 +27,8 @@ struct SinkReport: Sendable {
     /// Nil if the command has stored no valid status.
     let command: SourceReport?
     let now: CommitTime
-    /// Whether its table is a materialized view that has failed, or that depends on a failed one.
-    var hasFailedView: Bool = false
+    /// Nil unless its table is a materialized view that has failed or is paused, or that depends on such a view.
+    var stoppedView: ViewFailure?
 
     /// The hold, unless the sink can't continue from it.
     private var intact: HoldStatus? { held?.hasLostChanges == false ? held : nil }
@@ -92,7 +93,14 @@ struct SinkReport: Sendable {
     }
 
     private var viewFailure: Problem? {
-        guard hasFailedView else { return nil }
+        guard let stoppedView else { return nil }
+        if stoppedView.isPaused {
+            return Problem(
+                kind: .pausedView, isCritical: false,
+                message:
+                    "may have outdated rows, because its materialized view or an upstream one is paused",
+                remedy: "run ALTER MATERIALIZED VIEW … RESUME; the sink then catches up")
+        }
         return Problem(
             kind: .failedView, isCritical: true,
             message:

@@ -178,6 +178,9 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("plan_version", .uint64),
                 ArrowField("late_from", .timestamp(.microsecond, timezone: "UTC")),
                 ArrowField("late_to", .timestamp(.microsecond, timezone: "UTC")),
+                ArrowField("refreshed_at", .timestamp(.microsecond, timezone: "UTC")),
+                ArrowField("refresh_seconds", .float64),
+                ArrowField("stored_bytes", .uint64),
             ])
         case .members:
             ArrowSchema([

@@ -196,7 +196,10 @@ struct SystemFlightRows {
     private func materializedViews() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
         var keys = ViewKeys(sources.database.catalog)
-        return try batch(of: sources.viewStatuses(for: access)) { status in
+        let statuses = sources.viewStatuses(for: access)
+        let sizes = await ReadView(sources.router.node).storedSizes(
+            of: schema.index(of: "stored_bytes") == nil ? [] : statuses.flatMap(\.view.ownTables))
+        return try batch(of: statuses) { status in
             let view: MaterializedView = status.view
             let position: ViewProgress.Position = status.progress.position
             let report: ViewProgress.Report? = status.progress.report
@@ -210,6 +213,11 @@ struct SystemFlightRows {
                 late.map { ArrowValue.int($0.start) }, late.map { ArrowValue.int($0.end) }
             )
             let key = summary.key.map { ArrowValue.text($0.joined(separator: ",")) }
+            let refreshed = position.microseconds > 0 ? ArrowValue.int(position.microseconds) : nil
+            let elapsed = position.elapsedMicroseconds.map { ArrowValue.seconds(.microseconds($0)) }
+            let parts = view.ownTables.compactMap { sizes[$0]?.byteCount }
+            let stored =
+                parts.count == view.ownTables.count ? ArrowValue.count(parts.reduce(0, +)) : nil
             return [
                 .text(view.name), .text(status.state.rawValue), .uint(position.baseIndex),
                 .double(status.lagSeconds), .text(view.isIncremental ? "incremental" : "full"),
@@ -220,7 +228,7 @@ struct SystemFlightRows {
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
                 .text(StoredQuery.shown(of: view, in: sources.database.catalog)), key,
                 position.clockMicroseconds.map(ArrowValue.int),
-                version, start, end,
+                version, start, end, refreshed, elapsed, stored,
             ]
         }
     }

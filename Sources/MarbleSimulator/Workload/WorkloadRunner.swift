@@ -25,7 +25,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
         if plan.features.contains(.smallEntries) {
             // A refresh also needs room for the headers of four writes.
             configuration.entryByteCountMax =
-                plan.features.contains(.materializedViews) ? 2560 : 2048
+                plan.features.contains(.materializedViews) ? 2688 : 2048
         }
         configuration.preparedUniqueRowCountMin = 0
         configuration.sharedPositionCountMax = 1

@@ -1,6 +1,6 @@
 import MarbleServer
 
-/// Reports the materialized views that fail, are far behind, ignore late rows, or interfere with retention.
+/// Reports the materialized views that fail, are paused or far behind, ignore late rows, or interfere with retention.
 struct ViewExamination {
     /// Of the data node that has applied the most entries.
     let metrics: NodeMetrics
@@ -18,13 +18,19 @@ struct ViewExamination {
         let conflicts: [String: Double] = values("view_retention_conflict")
         let overdue: [String: Double] = values("view_expiry_overdue_seconds")
         let late = values("view_late_rows")
+        let pauses = values("view_paused")
+        let upstreamPauses = values("view_upstream_paused")
         var found: [Finding] = []
         for (name, failed) in values("view_failed").sorted(by: <) {
             let interval: Double = intervals[name, default: 0] + upstreamIntervals[name, default: 0]
             if failed > 0 {
                 found.append(Self.failure(of: name))
+            } else if pauses[name, default: 0] > 0 {
+                found.append(Self.pause(of: name, isUpstream: false))
             } else if upstreamFailures[name, default: 0] > 0 {
                 found.append(Self.upstreamFailure(of: name))
+            } else if upstreamPauses[name, default: 0] > 0 {
+                found.append(Self.pause(of: name, isUpstream: true))
             } else if let lag = Self.lag(of: name, seconds: lags[name] ?? 0, interval: interval) {
                 found.append(lag)
             }
@@ -56,6 +62,14 @@ struct ViewExamination {
             subject,
             "materialized view \"\(name)\" reads a view that can't be refreshed, so its rows are outdated",
             "repair the failed view; this one then catches up")
+    }
+
+    private static func pause(of name: String, isUpstream: Bool) -> Finding {
+        .warning(
+            subject,
+            "materialized view \"\(name)\" \(isUpstream ? "reads a view that " : "")is paused, so its rows may be outdated",
+            "run ALTER MATERIALIZED VIEW … RESUME for the paused view; until then, its sources retain their changes"
+        )
     }
 
     private static func lateRows(of name: String) -> Finding {

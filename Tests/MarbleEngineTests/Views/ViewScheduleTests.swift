@@ -71,6 +71,20 @@ import Testing
         #expect(dueTimes == [18_000, 18_000, 33_000])
     }
 
+    @Test(arguments: [1, 2] as [UInt64])
+    mutating func `a restarted node continues the interval of the last refresh`(owner: UInt64)
+        throws
+    {
+        view.intervalMilliseconds = 30_000
+        let progress = try #require(ViewProgress(of: view, in: positions))
+        let position = ViewProgress.Position(index: 1, microseconds: 1_000_000, node: owner)
+        positions.apply([progress.advancing(to: position)], at: 2)
+        schedule.observe(
+            ViewProgress(of: view, in: positions), isBehind: true, at: start, previous: nil,
+            wallTime: CommitTime(microseconds: 11_000_000))
+        #expect(dueTimes[0] == (owner == 1 ? 19_500 : 18_000))
+    }
+
     @Test mutating func `a new view is left to its creator at first`() {
         view.isPublished = false
         observe(at: 0)
@@ -212,7 +226,7 @@ import Testing
             scheduler.release(dismissed.map { ($0, .lost, nil) }, from: plan.id, at: start)
         }
         let due = scheduler.startDue(among: [1], at: start)
-        #expect(due.plans.flatMap(\.members).map(\.view.id) == ["b1"])
+        #expect(due.plans.flatMap(\.members).map(\.view.id) == ["a5", "b1"])
     }
 
     @Test mutating func `failures back off until a refresh commits`() throws {

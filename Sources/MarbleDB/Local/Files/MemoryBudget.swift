@@ -20,6 +20,9 @@ package struct MemoryBudget: Sendable, Equatable {
     /// What the complete scratch tables of all refreshes may keep in memory together.
     var retainedScratchByteCountMax: Int { (16 << 20) + surplus / 8 }
 
+    /// How many views a node evaluates at once. Their drafts and scratch tables then take at most three eighths of the budget.
+    package var refreshCountMax: Int { min(max(byteCount / (256 << 20), 4), 16) }
+
     /// How many sealed rows a large refresh may keep in memory, instead of waiting for their flush.
     var refreshSealedByteCountMax: Int { surplus / 4 }
 

@@ -6,6 +6,8 @@ package struct ShardHolding: Sendable, Equatable, Codable {
     package struct Size: Sendable, Equatable, Codable {
         package var rowCount: Int
         package var byteCount: Int
+        /// Its share of `StoredSize.rowByteCount`; nil unless it was requested, and before release 0.6.0.
+        package var storedByteCount: Int?
     }
 
     /// The table's write ID, which is the same on all nodes.
@@ -24,6 +26,7 @@ package struct ShardHolding: Sendable, Equatable, Codable {
         return (1...ShardPool.countMax).contains(shardCount)
             && sizes.compactMap(\.self).allSatisfy {
                 range.contains($0.rowCount) && range.contains($0.byteCount)
+                    && range.contains($0.storedByteCount ?? 0)
             }
     }
 
@@ -39,14 +42,23 @@ extension DatabaseState {
     package var holdings: [String: ShardHolding] { holdings(of: nil) }
 
     /// The same for the tables with exactly these names; nil for all.
-    package func holdings(of names: [String]?) -> [String: ShardHolding] {
+    package func holdings(of names: [String]?, includesStoredSizes: Bool = false) -> [String:
+        ShardHolding]
+    {
         var holdings: [String: ShardHolding] = [:]
         for (table, capture) in names?.compactMap({ tables[$0] }) ?? tables.values {
             guard let shards = capture.shards, table.failure == nil else { continue }
+            // Shards share files, so their rows divide the total.
+            let stored = includesStoredSizes ? capture.storedByteCount : nil
             holdings[table.name] = ShardHolding(
                 tableID: table.writeID,
                 sizes: zip(shards.captures, shards.held).map { rows, isHeld in
-                    isHeld ? .init(rowCount: rows.rowCount, byteCount: rows.byteCount) : nil
+                    guard isHeld else { return nil }
+                    var size = ShardHolding.Size(rowCount: rows.rowCount, byteCount: rows.byteCount)
+                    size.storedByteCount = stored.map {
+                        StoredSize.scale($0, by: rows.rowCount, over: capture.rowCount)
+                    }
+                    return size
                 })
         }
         return holdings

@@ -82,6 +82,9 @@ extension RaftFeatures {
     /// Expiry that conflicts only with deletes of its own rows, and that waits for the views of appending sinks, or stops those.
     package static let checkedExpiry: RaftFeatures = RaftFeatures(rawValue: 1 << 33)
 
+    /// Definitions of materialized views that are paused.
+    package static let pausedViews: RaftFeatures = RaftFeatures(rawValue: 1 << 34)
+
     /// Snapshots that record which table each write of a session went to, and how far archived tables have expired.
     package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
 
@@ -95,7 +98,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
-        .rollupCensus,
+        .rollupCensus, .pausedViews,
     ]
 }
 

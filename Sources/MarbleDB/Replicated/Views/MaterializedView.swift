@@ -24,6 +24,7 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         case replacedViews = "replacedViews"
         case succession = "succession"
         case writableRelations = "writableRelations"
+        case isPaused = "isPaused"
     }
 
     package typealias Source = ViewSource
@@ -117,6 +118,8 @@ package struct MaterializedView: Codable, Sendable, Equatable {
     package var succession: Succession?
     /// The tables and views, at any depth, that its creator could write. Nil for a creator without grants, and for a rollup.
     package var writableRelations: [String]?
+    /// True while no node may refresh, build or plan the view, and otherwise nil.
+    package var isPaused: Bool?
 
     package init(id: String, name: String, stagingTable: String) {
         (self.id, self.name, self.stagingTable) = (id, name, stagingTable)
@@ -146,6 +149,13 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         return next.continuation
     }
 
+    /// Pauses or resumes the view. Unlike other amendments, this also applies during a creation or a replacement.
+    package func setting(isPaused: Bool) -> ObjectChange {
+        var next = self
+        next.isPaused = isPaused ? true : nil
+        return next.amendment
+    }
+
     package var removal: ObjectChange { .drop(.materializedView, name: id, isCascading: true) }
 
     /// Removes the view unless it has been published.
@@ -162,6 +172,7 @@ package struct MaterializedViews: Sendable {
     /// IDs, by the names of tables.
     private var owners: [String: String] = [:]
     private var readers: [String: Set<String>] = [:]
+    private(set) var pausedIDs: Set<String> = []
 
     package var isEmpty: Bool { byID.isEmpty }
 
@@ -212,6 +223,12 @@ package struct MaterializedViews: Sendable {
         withUpstream([byID[view.id] ?? view]).first { $0.isOutdated == true && $0.isPublished }
     }
 
+    /// The view that has to be resumed before a view can become current.
+    package func firstPaused(behind view: MaterializedView) -> MaterializedView? {
+        guard !pausedIDs.isEmpty else { return nil }
+        return withUpstream([byID[view.id] ?? view]).first { $0.isPaused == true }
+    }
+
     /// The replacement of a published view that is being built.
     package func successor(of view: MaterializedView) -> MaterializedView? {
         named(view.name).first { !$0.isPublished }
@@ -249,12 +266,14 @@ package struct MaterializedViews: Sendable {
     mutating func add(_ view: MaterializedView) {
         remove(id: view.id)
         byID[view.id] = view
+        if view.isPaused == true { pausedIDs.insert(view.id) }
         for table in view.ownTables { owners[table] = view.id }
         for source in view.sources { readers[source.table, default: []].insert(view.id) }
     }
 
     mutating func remove(id: String) {
         guard let view = byID.removeValue(forKey: id) else { return }
+        pausedIDs.remove(id)
         for table in view.ownTables where owners[table] == id { owners[table] = nil }
         for source in view.sources {
             readers[source.table]?.remove(id)

@@ -40,6 +40,12 @@ struct ViewFollower {
                 store(view, staleAt: time, in: &catalog)
             }
         case .changeObject(.define(let object, _), _, _):
+            if let view = catalog.views[id: object.name], let old = before.views[id: view.id],
+                view.isPaused != old.isPaused
+            {
+                store(view, in: &catalog)
+                break
+            }
             guard let view = catalog.views[id: object.name], view.isPublished,
                 let old = before.views.owner(of: view.name), old != view
             else { break }
@@ -186,10 +192,13 @@ struct ViewFollower {
         }
         change(&position)
         position.refreshCount &+= 1
-        // Release 0.5.0 omits the census here, and must store the same text during a downgrade.
-        position.rollup?.census = nil
+        // Release 0.5.0 omits these members here, and must store the same text. It never applies a pause.
+        let isPause = view.isPaused != known.isPaused
+        if !isPause { position.elapsedMicroseconds = nil }
+        if !isPause || progress.hasUnstoredCensus { position.rollup?.census = nil }
         let stored = progress.advancing(to: position)
         catalog.positions.apply([stored], at: index)
+        guard position.rollup?.census == nil else { return }
         catalog.positions.keep(census: progress.position.rollup?.census, with: stored.name)
     }
 }

@@ -23,6 +23,7 @@ package struct ViewProgress: Sendable {
             case upstreamIndex = "upstreamIndex"
             case clockMicroseconds = "clockMicroseconds"
             case staleMicroseconds = "staleMicroseconds"
+            case elapsedMicroseconds = "elapsed"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -53,6 +54,8 @@ package struct ViewProgress: Sendable {
         package var clockMicroseconds: Int64?
         /// If a change of definitions requires a build: a time before the oldest write that the view's rows lack.
         package var staleMicroseconds: Int64?
+        /// How long this refresh was evaluated; nil if that is unknown.
+        package var elapsedMicroseconds: Int64?
 
         /// The view equals its query at this time, which never decreases.
         package var clock: CommitTime? { clockMicroseconds.map(CommitTime.init(microseconds:)) }
@@ -155,6 +158,9 @@ package struct ViewProgress: Sendable {
         name.utf8.starts(with: prefix.utf8)
     }
 
+    /// Whether the census in `position` is one that other replicas may lack.
+    var hasUnstoredCensus: Bool { stored.position.unstoredCensus != nil }
+
     /// The entry that set the position.
     package var positionEntry: RaftIndex { stored.position.index }
 
@@ -177,6 +183,7 @@ package struct ViewProgress: Sendable {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
             (next.originMicroseconds, next.earlierOrigins, next.rollup) = (nil, nil, nil)
             (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
+            next.elapsedMicroseconds = nil
         }
         return PositionChange(
             name: stored.position.name, expected: stored.position.value, value: next.jsonText)

@@ -104,6 +104,13 @@ struct ViewTransition: Sendable {
         throws(DatabaseError)
     {
         guard let known = catalog.views[id: view.id] else { throw view.droppedError }
+        if view.isPaused != known.isPaused {
+            var expected = known
+            expected.isPaused = view.isPaused
+            expected.revision = (known.revision ?? 0) + 1
+            guard isFollowed, view == expected else { throw view.alteredError }
+            return
+        }
         if isFollowed, known.isPublished, view.revision == (known.revision ?? 0) + 1,
             view.ownTables == known.ownTables,
             view.sources.map(\.table) == known.sources.map(\.table)

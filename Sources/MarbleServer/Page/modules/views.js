@@ -4,19 +4,21 @@ import { $, make, say, show } from "./dom.js";
 import { age, capitalized, duration } from "./format.js";
 import { watch } from "./live.js";
 
-const stateClasses = { healthy: "good", building: "warning", failed: "critical" };
+const stateClasses = { healthy: "good", building: "warning", paused: "warning", failed: "critical" };
 
 /** The rows by view, so that a button keeps the focus while its view's lag changes. */
 let rows = new Map();
 
-function cells({ view, state, lag_seconds, refresh, sources, error, upstream_failed, late, overdue }, isOld) {
+function cells(status, isOld) {
+    const { view, state, lag_seconds, refresh, sources, error, upstream_failed, upstream_paused, late, overdue } = status;
+    const isBlocked = upstream_failed || upstream_paused;
     const isBuilding = state === "building";
     const button = make("button", { type: "button", title: `Plot ${view} live`, click: () => watch(view) }, view);
     const was = isOld ? "was " : "";
     // Under steady writes, a view is nearly always `behind` by a part of its interval.
-    const health = ["current", "behind"].includes(state) && !late && !upstream_failed ? "healthy" : state;
-    const stateClass = isOld ? "unknown" : stateClasses[health] ?? (overdue || upstream_failed ? "warning" : "");
-    const cause = error ?? (upstream_failed ? "A view that it reads has failed." : "");
+    const health = ["current", "behind"].includes(state) && !late && !isBlocked ? "healthy" : state;
+    const stateClass = isOld ? "unknown" : stateClasses[health] ?? (overdue || isBlocked ? "warning" : "");
+    const cause = error ?? (isBlocked ? `A view that it reads ${upstream_failed ? "has failed" : "is paused"}.` : "");
     return [
         make("th", { scope: "row" }, isBuilding ? view : button),
         make("td", { class: `state ${stateClass}` }, was + health, cause ? make("small", {}, cause) : ""),

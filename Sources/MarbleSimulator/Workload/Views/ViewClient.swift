@@ -4,10 +4,15 @@ internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 
-/// Creates, refreshes, reads and drops materialized views of the workload's tables, and of each other.
+/// Creates, refreshes, pauses, reads and drops materialized views of the workload's tables, and of each other.
 struct ViewClient {
     /// In the IDs of views and the names of their tables, and so in all their commands.
     static let marker: String = "-0000-7000-"
+    /// The last is that of a paused view.
+    private static let refreshReasons: [ErrorReason] = [
+        .objectNotFound, .objectInUse, ModelEvaluator.failure.reason,
+        ErrorReason(.failedPrecondition),
+    ]
 
     let context: WorkloadContext
     let node: SimulatedCluster.Node
@@ -25,6 +30,9 @@ struct ViewClient {
             context.history.count("clock steps")
         }
         switch kind {
+        case .read where view.isPaused == true || view.slot % 4 == 1:
+            await set(view, isPaused: view.isPaused != true)
+            await read(view)
         case .create, .read: await read(view)
         case .drop
         where view.isPublished && !draws.features.contains(.smallEntries) && draws.oneIn(3):
@@ -60,6 +68,9 @@ struct ViewClient {
                 statuses?.contains(where: { $0.view.relations.contains(status.view.name) }) == true
             else { continue }
             await send(status.view.abandonment, reasons: [.objectNotFound, .objectExists])
+        }
+        for status in statuses ?? [] where status.view.isPaused == true {
+            await set(status.view, isPaused: false)
         }
         guard let statuses, statuses.allSatisfy({ $0.state == .current }) else { return false }
         for status in statuses where await !read(status.view, currentSince: start) { return false }
@@ -122,6 +133,12 @@ struct ViewClient {
         if await send(view.creation, reasons: reasons) { await refresh(view) }
     }
 
+    private func set(_ view: MaterializedView, isPaused: Bool) async {
+        if await send(view.setting(isPaused: isPaused), reasons: [.objectNotFound, .tableAltered]) {
+            context.history.count(isPaused ? "paused views" : "resumed views")
+        }
+    }
+
     @discardableResult
     private func send(_ change: ObjectChange, reasons: [ErrorReason]) async -> Bool {
         let done: Void? = await context.read("\(change)", on: node, reasons: { _ in reasons }) {
@@ -138,7 +155,7 @@ struct ViewClient {
         let start: WorkloadHistory.Start = context.start(on: node)
         let done: Void? = await context.read(
             "a refresh of view \(view.id)", on: node,
-            reasons: { _ in [.objectNotFound, .objectInUse, ModelEvaluator.failure.reason] }
+            reasons: { _ in Self.refreshReasons }
         ) { try await $0.views.refresh(view) }
         // The creation of a view doesn't refresh its only source.
         let isCurrent =
@@ -150,7 +167,7 @@ struct ViewClient {
     private func recompute(_ view: MaterializedView) async {
         let done: Void? = await context.read(
             "a recomputation of view \(view.id)", on: node,
-            reasons: { _ in [.objectNotFound, .objectInUse, ModelEvaluator.failure.reason] }
+            reasons: { _ in Self.refreshReasons }
         ) {
             try await $0.views.refresh(view)
             try await $0.views.perform(BucketRecomputation(times: 0..<1, isForced: false), of: view)

@@ -11,6 +11,11 @@ struct ViewPositions {
     /// Returns the violation, if there is one.
     mutating func check(_ catalog: SharedCatalog, count: (String) -> Void) -> String? {
         for view in catalog.views.all {
+            if view.isPaused == true, let entry = catalog.progress(of: view)?.positionEntry,
+                entry > view.revision ?? 0, catalog.progress(of: view)?.position.index != 0
+            {
+                return "entry \(entry) refreshes view \(view.id), which is paused"
+            }
             let known: ViewProgress? = latest[view.id]
             guard catalog.lastProgressEntry(of: view) ?? 0 > known?.lastEntry ?? 0,
                 let progress = catalog.progress(of: view)
