@@ -80,8 +80,8 @@ enum CatalogFunctions {
         "pg_database_size": "(d) AS @using(getvariable('@total_size'), d)",
         // Like PostgreSQL, it takes the first unit in which the rounded number is below 10240.
         "pg_size_pretty": """
-        (n) AS [round(n::DOUBLE / pow(1024, @e))::INT8 || ' ' || ['bytes', 'kB', 'MB', 'GB', 'TB', 'PB'][@e + 1]
-        FOR @e IN range(6) IF @e = 5 OR abs(n::DOUBLE) / pow(1024, @e) < 10239.5][1]
+        (n) AS [[round(@b / pow(1024, @e))::INT8 || ' ' || ['bytes', 'kB', 'MB', 'GB', 'TB', 'PB'][@e + 1]
+        FOR @e IN range(6) IF @e = 5 OR abs(@b) / pow(1024, @e) < 10239.5][1] FOR @b IN [n::DOUBLE]][1]
         """,
     ]
 
