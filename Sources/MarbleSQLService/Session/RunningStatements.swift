@@ -34,12 +34,16 @@ package final class RunningStatements: Sendable {
     /// Sets the timeout of the statements that begin from now on.
     package func setTimeout(_ timeout: Duration?) { state.withLockedValue { $0.timeout = timeout } }
 
-    package var count: Int { state.withLockedValue { $0.statements.count } }
+    package var count: Int {
+        state.withLockedValue { $0.statements.values.count { !$0.isDescription } }
+    }
 
-    /// The oldest first, including the cancelled ones that DuckDB is still running.
+    /// The oldest first, including the cancelled ones that DuckDB is still running, but not those that are being described.
     package var all: [RunningStatement] {
         let (running, lingering) = listing
-        return (running + lingering.compactMap(\.statement)).sorted { $0.id < $1.id }
+        return (running.filter { !$0.isDescription } + lingering.compactMap(\.statement)).sorted {
+            $0.id < $1.id
+        }
     }
 
     /// No statement occurs twice.
@@ -100,7 +104,7 @@ package final class RunningStatements: Sendable {
         let statement = state.withLockedValue { state in
             state.lastID += 1
             let statement = RunningStatement(
-                id: state.lastID, sql, caller, in: transaction,
+                id: state.lastID, sql, caller, in: transaction, isDescription: isDescription,
                 timeout: isDescription ? nil : state.timeout)
             state.statements[statement.id] = statement
             return statement
@@ -170,6 +174,7 @@ package final class RunningStatement: @unchecked Sendable {
     package let excerpt: String
     /// The name of the transaction that it was sent in.
     let transaction: String?
+    let isDescription: Bool
     package let caller: any SQLCaller
     let timeout: Duration?
     package let started = Date()
@@ -182,11 +187,13 @@ package final class RunningStatement: @unchecked Sendable {
 
     init(
         id: UInt64, _ sql: String, _ caller: any SQLCaller, in transaction: String?,
+        isDescription: Bool,
         timeout: Duration?
     ) {
         self.id = id
         excerpt = Activity.excerpt(of: sql, byteCountMax: Self.excerptByteCount)
         self.transaction = transaction
+        self.isDescription = isDescription
         self.caller = caller
         self.timeout = timeout
     }

@@ -26,7 +26,11 @@ struct NodeActivity: Sendable {
     let router: LeaderRouter
 
     private var all: [(pid: Int32, backend: any Backend)] {
-        backends.all { [] }
+        backends.all {
+            views.runningRefreshes.map {
+                (.refresh($0.id), RefreshBackend(refresh: $0, views: views))
+            }
+        }
     }
 
     func pid(of statement: RunningStatement) -> Int32 {
@@ -55,4 +59,19 @@ struct NodeActivity: Sendable {
 
 extension Activity {
     fileprivate var connection: String { "\(client ?? ""):\(port ?? 0)" }
+}
+
+private struct RefreshBackend: Backend {
+    let refresh: RunningRefresh
+    let views: ViewService
+
+    var activity: Activity {
+        let seconds = Date().timeIntervalSince1970 - Double(refresh.startedAt.microseconds) / 1e6
+        var activity = Activity(
+            .refresh, refresh.isWaiting ? .waiting : .active, for: .seconds(seconds))
+        activity.relation = refresh.view.name
+        return activity
+    }
+
+    func receive(_ signal: BackendSignal) { _ = views.cancelRefresh(refresh.id) }
 }
