@@ -835,3 +835,12 @@ def test_a_node_that_is_taken_back_too_early_stops_and_loses_nothing(make_cluste
     wait_until(node.start().is_serving, 60, "the node serves")
     assert ids(node) == list(range(20))
     assert [each["value"] for each in act(node, "positions")["positions"]] == ["1"]
+
+
+@since_0_4
+def test_the_list_of_work_reports_the_nodes_of_an_earlier_release(make_cluster, earlier):
+    node = old_cluster(make_cluster, earlier).nodes[0]
+    node.terminate()
+    node.program = None
+    node.start()
+    assert sql(node, "select node, state from marble.activity") == [(1, "active"), (2, "upgrade required"), (3, "upgrade required")]
