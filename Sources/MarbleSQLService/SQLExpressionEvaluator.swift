@@ -1,17 +1,11 @@
 package import MarbleArrow
 package import MarbleDB
 internal import MarbleEnvironment
-package import MarbleFlight
+internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 internal import NIOCore
-
-/// The process that runs a node's SQL.
-package protocol SQLProcessCalling: Sendable {
-    /// Runs `body` with a client of the process.
-    func call<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
-}
 
 /// Has DuckDB evaluate `CHECK` and `DEFAULT` expressions. Its statements pass the allow list like a client's, and see no table but
 /// the rows that they are given. They belong to no caller, so they see no named type either.
@@ -159,8 +153,9 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
                 request.transaction = token
                 request.timeZone = timeZone
                 let ticket = FlightTicket(try ByteBuffer(message: request))
+                let work = SQLWork(request, of: RunningStatements.own?.caller)
                 return try await RunningStatements.interruptibly {
-                    try await process.call { try await Self.rows(of: ticket, from: $0) }
+                    try await process.call(for: work) { try await Self.rows(of: ticket, from: $0) }
                 }
             }
         } catch var error as FlightError {
@@ -170,7 +165,7 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
     }
 
     /// The result of a statement as one batch.
-    static func rows(of ticket: FlightTicket, from client: FlightClient) async throws
+    static func rows(of ticket: FlightTicket, from client: SQLChannel) async throws
         -> ArrowRecordBatch
     {
         var rows = CollectedRows(byteCountMax: resultByteCountMax)

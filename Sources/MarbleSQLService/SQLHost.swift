@@ -2,6 +2,7 @@ package import MarbleArrow
 package import MarbleDB
 package import MarbleFlight
 internal import MarbleReplication
+package import MarbleSQLProcess
 
 /// What the SQL service needs from its node. The node finds the leader; the service never sees where a write is applied.
 package protocol SQLHost: Sendable {
@@ -13,6 +14,8 @@ package protocol SQLHost: Sendable {
     var caller: (any SQLCaller)? { get set }
     /// What the caller that is being served may do.
     var access: TableAccess { get set }
+    /// Whether its statements evaluate materialized views, and so run in the SQL process for refreshes.
+    var isForRefreshes: Bool { get set }
     /// Evaluates the checks and defaults of writes.
     var expressions: any ExpressionEvaluator { get }
     var sequences: any SequenceSource { get }
@@ -44,8 +47,9 @@ package protocol SQLHost: Sendable {
     /// Writes a warning to the node's log.
     func logWarning(_ message: String)
 
-    /// Runs `body` with a client of the SQL process.
-    func callProcess<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
+    /// Runs `body`, which sends the request to a SQL process. An incremental refresh has no such request.
+    func callProcess<Result>(for request: SQLRequest?, _ body: (SQLChannel) async throws -> Result)
+        async throws -> Result
 
     /// Has the leader validate and apply a commit, and returns how many rows it changed.
     ///

@@ -132,7 +132,7 @@ struct SQLProcessClient: Sendable {
 
     private func call<Result>(
         _ request: SQLRequest, from source: StatementSource,
-        _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
+        _ body: (SQLChannel, _ request: ByteBuffer) async throws -> Result
     ) async throws -> Result {
         var source = source
         if case .definitions = source, let standIns { source = .refresh(standIns) }
@@ -150,7 +150,7 @@ struct SQLProcessClient: Sendable {
                 for: request, from: source, of: sql)
             let bytes = try ByteBuffer(message: request)
             return try await sql.showingOwnNames {
-                try await sql.host.callProcess { try await body($0, bytes) }
+                try await sql.host.callProcess(for: request) { try await body($0, bytes) }
             }
         }
     }

@@ -5,8 +5,8 @@ import Testing
 /// When the SQL process ends itself, by what the kernel reports.
 @Suite struct MemoryGuardTests {
     private func verdict(
-        limit: String = "\(1024 << 20)", usedMiB: Int, cacheMiB: Int = 0, ownMiB: Int = 300,
-        availableMiB: Int = 16_000
+        limit: String = "\(1024 << 20)", usedMiB: Int, cacheMiB: Int = 0, ownMiB: Int = 400,
+        availableMiB: Int = 16_000, role: SQLProcessRole = .queries
     ) -> MemoryGuard.Verdict {
         let files = [
             "/proc/self/status": "VmRSS:\t 1 kB\nRssAnon:\t  \(ownMiB << 10) kB\n",
@@ -15,14 +15,25 @@ import Testing
             "/pod/memory.stat": "active_file_x 0\nactive_file 0\ninactive_file \(cacheMiB << 20)\n",
             "/pod/node/memory.max": "max\n",
         ]
-        return MemoryGuard(limitPaths: ["/pod/memory.max", "/pod/node/memory.max"]) { files[$0] }
-            .check()
+        return MemoryGuard(
+            SQLMemoryPlan(role, setting: 256 << 20),
+            limitPaths: ["/pod/memory.max", "/pod/node/memory.max"]
+        ) { files[$0] }
+        .check()
     }
 
     @Test func `it exits before a control group above it reaches its limit`() {
         #expect(verdict(usedMiB: 950) == .exit)
-        #expect(verdict(usedMiB: 900) != .exit)
+        #expect(verdict(usedMiB: 880) != .exit)
         #expect(verdict(limit: "max", usedMiB: 950) != .exit)
+    }
+
+    @Test func `a process within its share outlasts the others`() {
+        #expect(verdict(usedMiB: 880, ownMiB: 200, role: .oversized) == .exit)
+        #expect(verdict(usedMiB: 920, ownMiB: 300, role: .refreshes) == .exit)
+        #expect(verdict(usedMiB: 920, ownMiB: 200) != .exit)
+        #expect(verdict(usedMiB: 960, ownMiB: 200) == .exit)
+        #expect(verdict(usedMiB: 960, ownMiB: 200, role: .refreshes) != .exit)
     }
 
     @Test func `the page cache counts as free`() {
@@ -39,7 +50,7 @@ import Testing
 
     @Test func `it checks more often as memory gets scarce`() {
         guard case .checkAgain(let early) = verdict(usedMiB: 400),
-            case .checkAgain(let late) = verdict(usedMiB: 900)
+            case .checkAgain(let late) = verdict(usedMiB: 880)
         else { return #expect(Bool(false)) }
         #expect(late < early)
     }

@@ -1,4 +1,5 @@
 internal import Foundation
+internal import NIOConcurrencyHelpers
 
 /// Ends the SQL process before the kernel runs out of memory, in its control group or on the machine.
 ///
@@ -9,6 +10,8 @@ package struct MemoryGuard: Sendable {
     private let read: @Sendable (String) -> String?
     /// The control groups that the process is in, and those above them.
     private let groups: [ControlGroup]
+    private let memory: SQLMemoryPlan
+    private let isRetired: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
     private struct ControlGroup {
         var directory: String
@@ -24,8 +27,10 @@ package struct MemoryGuard: Sendable {
     private static let ownByteCountMin = 64 << 20
 
     /// - Parameter limitPaths: the files that may hold a control group's memory limit.
-    package init(limitPaths: [String], read: @escaping @Sendable (String) -> String?) {
-        self.read = read
+    package init(
+        _ memory: SQLMemoryPlan, limitPaths: [String], read: @escaping @Sendable (String) -> String?
+    ) {
+        (self.memory, self.read) = (memory, read)
         groups = limitPaths.compactMap { path in
             let url = URL(fileURLWithPath: path)
             let directory = url.deletingLastPathComponent().path
@@ -50,16 +55,27 @@ package struct MemoryGuard: Sendable {
     }
 
     func check() -> Verdict {
-        guard let spare = spareByteCount else { return .checkAgain(afterSeconds: 1) }
-        let ownKibibytes = Self.number("RssAnon:", in: read("/proc/self/status")) ?? 0
-        if spare < 0, ownKibibytes << 10 >= Self.ownByteCountMin { return .exit }
+        let own = (Self.number("RssAnon:", in: read("/proc/self/status")) ?? 0) << 10
+        guard let spare = spareByteCount(aboveQuarters: reserveQuarters(holding: own)) else {
+            return .checkAgain(afterSeconds: 1)
+        }
+        if spare < 0, own >= Self.ownByteCountMin { return .exit }
         return .checkAgain(afterSeconds: min(max(Double(spare) / Self.bytesPerSecondMax, 0.004), 1))
     }
 
-    /// The memory that is left above the reserve, under the tightest limit; nil where the system doesn't report it.
-    private var spareByteCount: Int? {
+    package func setRetired(_ value: Bool) { isRetired.withLockedValue { $0 = value } }
+
+    /// The process exits below so many quarters of the reserve. A node's processes differ in this, so that they exit one by one.
+    private func reserveQuarters(holding byteCount: Int) -> Int {
+        if memory.role == .oversized || isRetired.withLockedValue({ $0 }) { return 7 }
+        if byteCount > memory.shareByteCount { return 5 }
+        return memory.role == .queries ? 3 : 2
+    }
+
+    /// The memory that is left above a part of the reserve, under the tightest limit; nil where the system doesn't report it.
+    private func spareByteCount(aboveQuarters quarters: Int) -> Int? {
         func spare(_ available: Int, of limit: Int) -> Int {
-            available - min(max(limit / 10, 64 << 20), 512 << 20)
+            available - min(max(limit / 10, 64 << 20), 512 << 20) / 4 * quarters
         }
         var spares: [Int] = []
         let machine = read("/proc/meminfo")

@@ -33,7 +33,7 @@ package struct SQLLimits: Sendable {
     }
 }
 
-/// A DuckDB without data of its own: its statements read MarbleDB's tables. There is one in a process.
+/// A DuckDB without data of its own: its statements read MarbleDB's tables.
 ///
 /// Statements reach no files of the machine, load no extensions, and change no settings.
 package final class SQLDatabase: @unchecked Sendable {
@@ -111,7 +111,7 @@ package final class SQLDatabase: @unchecked Sendable {
         try StateFunctions.register(on: connection)
         try connection.run("SET enable_external_access = false")
         // A library without this setting still runs statements in UTC, and refuses other zones.
-        try? connection.run("SET allowed_configs = ['TimeZone']")
+        try? connection.run("SET allowed_configs = ['TimeZone', 'streaming_buffer_size']")
         try connection.run("SET lock_configuration = true")
     }
 

@@ -305,6 +305,15 @@ final class SQLStatement {
         return keepsPlan
     }
 
+    /// Discards an unfinished result, and waits for DuckDB's own threads, which may still be computing it.
+    ///
+    /// Closing the connection would wait too, but on a thread that other calls need.
+    func abandon() {
+        connection.interrupt()
+        duckdb.destroy_result(&result)
+        try? connection.run("SELECT 1")
+    }
+
     /// The next rows of the result; nil at its end.
     func next() throws(FlightError) -> ArrowRecordBatch? {
         guard let resultColumns else { return nil }

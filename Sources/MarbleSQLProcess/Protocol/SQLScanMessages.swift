@@ -39,6 +39,8 @@ package struct SQLHolderQuery: Codable, Sendable {
     /// The node sets these for the holders.
     package var timeZone: String?
     package var isExact: Bool = false
+    /// Whether it is a part of a refresh. Earlier releases omit it.
+    package var isRefresh: Bool?
 }
 
 /// Rows of a table of a state: the ticket of the node's `do_get`.

@@ -4,8 +4,7 @@ internal import MarbleViews
 
 /// Runs the incremental refreshes of the node's materialized views.
 struct RefreshService: Sendable {
-    let database: SQLDatabase
-    let parallelDatabase: SQLDatabase
+    let databases: SQLDatabases
     let node: NodeTables
     let threads: StatementThreads
     let memory: RefreshMemory
@@ -47,7 +46,7 @@ struct RefreshService: Sendable {
     {
         let names = Set(request.sources + request.stageTables + [request.table])
         let tables = state.tables.filter { names.contains($0.name) }
-        let database = request.isLarge ? parallelDatabase : database
+        let database = try databases.database(request.isLarge ? .parallel : .serial)
         if let kept = memory.takeConnection(of: request.viewID), kept.fits(tables, in: database) {
             return kept
         }

@@ -202,7 +202,7 @@ final class RefreshWorkspace: Workspace {
                 }
             } catch let error as FlightError where error.reason == .outOfMemory && !hasRows {
                 // The node first repeats the refresh with the memory of large statements.
-                guard view.database === service.parallelDatabase, let lean = lean() else {
+                guard view.database !== service.databases.serial, let lean = lean() else {
                     throw error
                 }
                 try await read(lean, take)
@@ -270,6 +270,19 @@ final class RefreshWorkspace: Workspace {
             try await reopen()
         }
         let tables = query.scans.compactMap { $0.slot.table as? NodeTable }
+        do { try await read(query, scanning: tables, take) } catch {
+            if Task.isCancelled, view.database !== service.databases.serial {
+                for table in tables { table.cancel() }
+                await service.threads.cleanUp { query.statement.abandon() }
+            }
+            throw error
+        }
+    }
+
+    private func read(
+        _ query: ViewConnection.Query, scanning tables: [NodeTable],
+        _ take: ([ArrowRecordBatch]) async throws -> Void
+    ) async throws {
         for part in 0... {
             let (batches, isAtEnd) = try await service.threads.run { [view] in
                 do {

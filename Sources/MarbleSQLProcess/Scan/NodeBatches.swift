@@ -19,9 +19,12 @@ final class NodeBatches: SQLBatchSource {
         var task: Task<Void, Never>?
         /// How many of the batches aren't stretches of files.
         var memoryCount: Int = 0
+        /// How many more bytes those may have.
+        var spareByteCount: Int
 
         var hasEnough: Bool {
-            memoryCount >= aheadCountMax || batches.count >= aheadStretchCountMax
+            memoryCount >= aheadCountMax || spareByteCount <= 0
+                || batches.count >= aheadStretchCountMax
         }
     }
 
@@ -29,7 +32,7 @@ final class NodeBatches: SQLBatchSource {
     /// Stretches of files take no memory.
     private static let aheadStretchCountMax: Int = 1024
 
-    private let state = NIOLockedValueBox(State())
+    private let state: NIOLockedValueBox<State>
     /// Counts the batches that are there, and one for the end.
     private let available = DispatchSemaphore(value: 0)
 
@@ -40,6 +43,7 @@ final class NodeBatches: SQLBatchSource {
     init(_ client: FlightClient, node: NodeTables? = nil, _ ticket: @escaping Ticket) {
         self.client = client
         self.node = node
+        state = NIOLockedValueBox(State(spareByteCount: node?.aheadByteCountMax ?? .max))
         let task = Task { [self] in
             do throws(FlightError) {
                 try await read(ticket())
@@ -74,7 +78,10 @@ final class NodeBatches: SQLBatchSource {
             let isEnough = state.withLockedValue { state in
                 if state.schema == nil { state.schema = decoder.schema }
                 state.batches.append(contentsOf: batches)
-                if case .rows? = batches.first { state.memoryCount += 1 }
+                if case .rows(let rows)? = batches.first {
+                    state.memoryCount += 1
+                    state.spareByteCount -= rows.byteCount
+                }
                 return state.hasEnough
             }
             for _ in batches { available.signal() }
@@ -126,7 +133,10 @@ final class NodeBatches: SQLBatchSource {
         available.wait()
         let (batch, failure, pause) = state.withLockedValue { state in
             let batch = state.batches.popFirst()
-            if case .rows? = batch { state.memoryCount -= 1 }
+            if case .rows(let rows)? = batch {
+                state.memoryCount -= 1
+                state.spareByteCount += rows.byteCount
+            }
             let pause = state.hasEnough ? nil : state.pause.take()
             return (batch, batch == nil ? state.failure : nil, pause)
         }

@@ -5,6 +5,8 @@ internal import NIOCore
 /// The node whose tables the statements read.
 struct NodeTables: Sendable {
     let client: FlightClient
+    /// A scan stops reading ahead once it holds so many bytes.
+    let aheadByteCountMax: Int
     let files: MappedFiles = MappedFiles()
 
     /// Has the node keep the tables as they are now.

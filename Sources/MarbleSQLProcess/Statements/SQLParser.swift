@@ -6,16 +6,11 @@ internal import MarbleSQLSyntax
 typealias CheckedTexts = (statement: SQLText, result: SQLText?)
 
 /// Parses what clients send and checks it against the allow list, before DuckDB binds any of it.
-final class SQLParser: Sendable {
-    private let database: SQLDatabase
-    private let threads: StatementThreads
+struct SQLParser: Sendable {
+    let database: SQLDatabase
+    let threads: StatementThreads
     /// The checked trees of recent queries: programs repeat them with other parameters.
-    private let cache: BoundedCache<ExactText, [SQLSyntaxTree]> = .forTrees()
-
-    init(database: SQLDatabase, threads: StatementThreads) {
-        self.database = database
-        self.threads = threads
-    }
+    let cache: BoundedCache<ExactText, [SQLSyntaxTree]>
 
     /// The texts to run for a request, which are tokenized only here, and the tables that it reads.
     ///

@@ -20,8 +20,6 @@ final class SQLQuery: @unchecked Sendable {
     private let existing: [(SQLExistingRows, NodeTable)]
     /// Whether a table has an `ENUM`, whose values results have as the table's strings.
     private let readsEnums: Bool
-    /// Whether another node wrote the query.
-    let isHolderQuery: Bool
     /// Whether the connection has begun its read-only transaction.
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
@@ -49,7 +47,6 @@ final class SQLQuery: @unchecked Sendable {
         self.change = change
         existing = inputs.existing
         readsEnums = inputs.hasEnums
-        isHolderQuery = request.holderQuery != nil
         let workspace = try StatementWorkspace(for: request, reading: inputs, in: database)
         self.workspace = workspace
         let isStored = request.isStored == true
@@ -207,10 +204,14 @@ final class SQLQuery: @unchecked Sendable {
     }
 
     /// Some of the next rows, so that threads don't change for each batch.
-    func nextBatches() throws(FlightError) -> (batches: [ArrowRecordBatch], isAtEnd: Bool) {
+    func nextBatches(byteCountMax: Int) throws(FlightError) -> (
+        batches: [ArrowRecordBatch], isAtEnd: Bool
+    ) {
         var batches: [ArrowRecordBatch] = []
-        while batches.count < Self.batchCountAtOnce {
+        var byteCount = 0
+        while batches.count < Self.batchCountAtOnce, byteCount < byteCountMax {
             guard let batch = try next() else { return (batches, true) }
+            byteCount += batch.byteCount
             batches.append(batch)
         }
         return (batches, false)
@@ -226,6 +227,17 @@ final class SQLQuery: @unchecked Sendable {
         do throws(FlightError) { return try body() } catch {
             throw (workspace.callbackFailure ?? error).namingMemorySettings
         }
+    }
+
+    /// Limits the rows that DuckDB computes ahead of their reader, if the library allows that.
+    func limitBuffer(toByteCount byteCount: Int) {
+        try? connection.run("SET SESSION streaming_buffer_size = '\(byteCount)B'")
+    }
+
+    /// See `SQLStatement.abandon()`.
+    func abandon() {
+        cancel()
+        statement.abandon()
     }
 
     /// Ends what runs. From any thread. DuckDB forgets an interrupt when it begins a statement, so repeat the call until the

@@ -10,12 +10,17 @@ struct SQLSyntax: Sendable {
     private(set) var catalogUse: CatalogUse = .listing
     /// By the tables' names: what all rows meet that the statement can need.
     private(set) var conditions: [String: [ScanComparison]] = [:]
+    /// Whether it can run for long without reading a table.
+    private(set) var isUnbounded: Bool = false
+    /// Whether it calls `generate_series`, which catalog queries do with short ranges.
+    private(set) var generatesSeries: Bool = false
 
     /// That of a `PRAGMA`.
     static let pragma = SQLSyntax()
 
     /// These take the names of tables as values.
     private static let indirectFunctions: Set = ["query_table", "histogram", "histogram_values"]
+    private static let generators: Set<String> = ["range", "repeat", "repeat_row"]
 
     private init() {}
 
@@ -31,6 +36,15 @@ struct SQLSyntax: Sendable {
         let names = all.flatMap(\.tables)
         tables = Set(names.map(\.exact)).map(\.text)
         readsAnyTable = all.contains(where: Self.mayReadAnyTable)
+        isUnbounded = all.contains {
+            $0.nodeTypes.contains("RECURSIVE_CTE_NODE") || $0.functions.contains("pg_sleep")
+                || $0.functions.contains("sleep_ms") || $0.functions.contains("range")
+                || $0.tableFunctions.contains(where: Self.generators.contains)
+        }
+        generatesSeries = all.contains {
+            $0.tableFunctions.contains("generate_series")
+                || $0.functions.contains("generate_series")
+        }
         guard !readsAnyTable else { return }
         catalogUse = CatalogUse(trees + others, views: Array(views.joined()))
         // All uses of a table share one view, so a condition reaches its scan only if there is a single use. Names that merely

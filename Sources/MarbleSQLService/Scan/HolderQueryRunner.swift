@@ -33,7 +33,8 @@ package struct HolderQueryRunner: Sendable {
             (request.timeZone, request.holderQuery) = (query.timeZone, query)
             request.holderSelection = selection
             let ticket: FlightTicket = FlightTicket(try ByteBuffer(message: request))
-            try await process.call { client in
+            let work = SQLWork(request, of: nil, isRefresh: query.isRefresh == true)
+            try await process.call(for: work) { client in
                 for try await data in try await client.doGet(ticket) { try await send(data) }
             }
         }

@@ -82,6 +82,7 @@ struct RemoteScan {
     {
         var query: SQLHolderQuery = query
         (query.timeZone, query.isExact) = (scan.sql?.host.timeZone, !request.isConditionLoose)
+        query.isRefresh = scan.sql?.host.isForRefreshes
         guard let results = try await remote.query(ByteBuffer(json: query), on: request) else {
             return nil
         }

@@ -145,7 +145,7 @@ struct ColumnTypeRun: Sendable {
             request.timeZone = sql.session?.timeZone
             sql.namedTypes.resolve(&request)
             let ticket = FlightTicket(try ByteBuffer(message: request))
-            return try await host.callProcess {
+            return try await host.callProcess(for: request) {
                 try await SQLExpressionEvaluator.rows(of: ticket, from: $0)
             }
         }.decodingDictionaries()

@@ -30,7 +30,7 @@ final class RefreshExchange {
 
     func run(isLarge: Bool) async throws {
         let opening = try await opening(isLarge: isLarge)
-        try await sql.host.callProcess { client in
+        try await sql.host.callProcess(for: nil) { client in
             let call = client.doExchange()
             defer { call.cancel() }
             var steps = call.responses.makeAsyncIterator()

@@ -22,12 +22,13 @@ package final class SQLViewEvaluator: ViewEvaluator {
     /// So many rows gain from several threads.
     private static let largeRowCountMin: Int = 500_000
     private static let largeCount: Int = 16
-    /// Running out of memory also affects clients' statements, so it must stay rare.
+    /// Running out of memory also affects other refreshes, so it must stay rare.
     private static let exhaustedCount: Int = 10_000
 
     package init(host: any SQLHost, resources: SQLResources) {
         var host: any SQLHost = host
         host.access = TableAccess(nil, host.database)
+        host.isForRefreshes = true
         sql = SQLService(host: host, resources: resources)
     }
 
@@ -45,8 +46,10 @@ package final class SQLViewEvaluator: ViewEvaluator {
 
     package func evaluate(_ refresh: ViewRefresh) async throws {
         do {
-            try await refresh.changes == nil ? build(refresh) : advance(refresh)
-            try await FrozenBuckets(of: refresh, sql: sql)?.maintain()
+            try await SQLWork.$view.withValue(refresh.view.name) {
+                try await refresh.changes == nil ? build(refresh) : advance(refresh)
+                try await FrozenBuckets(of: refresh, sql: sql)?.maintain()
+            }
         } catch var error as FlightError {
             error.message =
                 try ViewProgram(refresh.view).plan?.namingColumns(in: error.message)
@@ -66,9 +69,10 @@ package final class SQLViewEvaluator: ViewEvaluator {
             return failure
         }
         let diagnosis = RefreshDiagnosis(refresh: refresh, sql: sql, duration: duration)
-        guard let message = try? await diagnosis.explaining(failure, readChanges: readChanges),
-            !Task.isCancelled
-        else { return error }
+        let message = try? await SQLWork.$view.withValue(refresh.view.name) {
+            try await diagnosis.explaining(failure, readChanges: readChanges)
+        }
+        guard let message, !Task.isCancelled else { return error }
         let expiry = start + start.duration(to: .now) * Self.diagnosisLifetimeFactor
         diagnoses.insert((message, expiry), for: refresh.view.programID)
         failure.message = message

@@ -11,7 +11,7 @@ final class LiveSettings: Sendable {
     private let runningConfiguration: NIOLockedValueBox<NodeConfiguration>
     private let database: Database
     private let router: LeaderRouter
-    private let sqlProcess: SQLProcess
+    private let sqlProcesses: SQLProcesses
     private let statements: RunningStatements
     private let logging: NodeLogging
     private let callLog: CallLog
@@ -21,7 +21,7 @@ final class LiveSettings: Sendable {
 
     init(
         _ running: NIOLockedValueBox<NodeConfiguration>, router: LeaderRouter,
-        sqlProcess: SQLProcess,
+        sqlProcesses: SQLProcesses,
         statements: RunningStatements, logging: NodeLogging, callLog: CallLog,
         account: MemoryAccount
     ) {
@@ -29,7 +29,7 @@ final class LiveSettings: Sendable {
         runningConfiguration = running
         database = router.node.database
         self.router = router
-        self.sqlProcess = sqlProcess
+        self.sqlProcesses = sqlProcesses
         self.statements = statements
         self.logging = logging
         self.callLog = callLog
@@ -85,7 +85,7 @@ final class LiveSettings: Sendable {
             database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             database.drafting.setLimit(byteCount: configuration.transactionByteCountMax)
-            sqlProcess.change(configuration.sql)
+            sqlProcesses.change(configuration.sql)
             statements.setTimeout(configuration.sql.timeout)
             try? router.raft().change(
                 snapshotDistance: UInt64(configuration.snapshotDistance),

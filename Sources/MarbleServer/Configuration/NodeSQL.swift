@@ -1,12 +1,12 @@
 internal import MarbleEnvironment
 
-/// The settings of a node's SQL engine, DuckDB, which runs in a separate process.
+/// The settings of a node's SQL engine, DuckDB, which runs in separate processes.
 public struct NodeSQL: Sendable, Equatable {
     /// The path of the `marble` executable that the process runs; `nil` disables SQL.
     public var program: String?
     /// The path of the DuckDB library; `nil` uses `libduckdb.so` next to the executable, then the system library path.
     public var libraryPath: String?
-    /// The memory limit shared by all statements, in bytes.
+    /// The memory limit shared by all statements, in bytes. Refreshes of materialized views have up to the same amount again.
     public var memoryByteCountMax: Int
     /// The disk space that large joins and sorts may spill to, in bytes.
     public var spillByteCountMax: Int

@@ -30,7 +30,7 @@ final class NodeServices: Sendable {
     let flightSQL: FlightSQLResources
     let reads: ReadService
     let postgres: PostgresServer
-    private let sqlProcess: SQLProcess
+    private let sqlProcesses: SQLProcesses
     private let sql: SQLResources
     private let viewEvaluator: SQLViewEvaluator
 
@@ -55,18 +55,18 @@ final class NodeServices: Sendable {
         sql = SQLResources(database, account: account, running: statements) { [weak raft] in
             raft?.nodeID ?? 0
         }
-        sqlProcess = SQLProcess(
-            configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
+        sqlProcesses = SQLProcesses(
+            configuration.sql, dataDirectory: configuration.dataDirectory, sql: sql,
             logger: logger)
 
         let running = NIOLockedValueBox(configuration)
         let ports = EnginePorts(
             runtime: SystemRuntime(), raft: raft, peers: peers,
             replicas: ServerReplicas(raft: raft, settings: running),
-            expressions: SQLExpressionEvaluator(tables: sql.tables, process: sqlProcess),
+            expressions: SQLExpressionEvaluator(tables: sql.tables, process: sqlProcesses),
             sessions: sql.nameSessions,
             shardQueries: ShardQueries(
-                runner: HolderQueryRunner(tables: sql.tables, process: sqlProcess)))
+                runner: HolderQueryRunner(tables: sql.tables, process: sqlProcesses)))
         let node = NodeContext(
             database: database, ports: ports, electionTimeout: configuration.electionTimeout,
             messageByteCountMax: configuration.messageByteCountMax, logger: logger)
@@ -74,7 +74,7 @@ final class NodeServices: Sendable {
         router = LeaderRouter(configuration: configuration, peers: peers, node: node)
 
         settings = LiveSettings(
-            running, router: router, sqlProcess: sqlProcess, statements: statements,
+            running, router: router, sqlProcesses: sqlProcesses, statements: statements,
             logging: logging, callLog: callLog, account: account)
         readiness = NodeReadiness(router)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
@@ -97,7 +97,7 @@ final class NodeServices: Sendable {
         pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
             access: .denyingAll(database), engine: engine, router: router, settings: settings,
-            sqlProcess: sqlProcess, callLog: callLog,
+            sqlProcesses: sqlProcesses, callLog: callLog,
             systemTables: SystemTables(observations: observations))
         let service = SQLService(host: host, resources: sql)
         flightSQL = FlightSQLResources(
@@ -152,10 +152,10 @@ final class NodeServices: Sendable {
         engine.node.database.changes.endSubscriptions("node \(router.nodeID) is stopping")
     }
 
-    /// Ends the SQL process, and closes the connections to other nodes.
+    /// Ends the SQL processes, and closes the connections to other nodes.
     func stop() async {
         engine.stop()
-        await sqlProcess.stop()
+        await sqlProcesses.stop()
         await router.peers.close()
     }
 }

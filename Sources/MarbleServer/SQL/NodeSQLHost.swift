@@ -12,10 +12,11 @@ internal import NIOCore
 struct NodeSQLHost: SQLHost {
     var caller: (any SQLCaller)?
     var access: TableAccess
+    var isForRefreshes: Bool = false
     let engine: Engine
     let router: LeaderRouter
     let settings: LiveSettings
-    let sqlProcess: SQLProcess
+    let sqlProcesses: SQLProcesses
     let callLog: CallLog
     let systemTables: any SystemTableSource
 
@@ -62,8 +63,13 @@ struct NodeSQLHost: SQLHost {
 
     func logWarning(_ message: String) { engine.node.logger.warning("\(message)") }
 
-    func callProcess<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
-        try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
+    func callProcess<Result>(for request: SQLRequest?, _ body: (SQLChannel) async throws -> Result)
+        async throws -> Result
+    {
+        let work = SQLWork(request, of: caller, isRefresh: isForRefreshes)
+        return try await RunningStatements.interruptibly {
+            try await sqlProcesses.call(for: work, body)
+        }
     }
 
     func commit(_ commit: Commit) async throws -> Int64 {

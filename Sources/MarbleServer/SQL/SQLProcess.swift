@@ -7,185 +7,169 @@ internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// The process that runs a node's SQL: started with the first statement, and again after it has ended. A statement that
-/// takes all its memory, or meets a fault of DuckDB's, ends this process and not the node.
-actor SQLProcess: SQLProcessCalling {
-    private struct Running {
-        var settings: NodeSQL
-        var process: Process
-        var client: FlightClient
-        var server: FlightServer
-        var directory: String
-        /// Open as long as this node lives: the process ends with it.
-        var input: Pipe
-    }
-
-    /// Of the process that is started next.
-    private let settings: NIOLockedValueBox<NodeSQL>
-    /// How many callers need the process now.
-    private let callCount = NIOLockedValueBox(0)
-    private let dataDirectory: String
-    private let tables: SQLTables
+/// One child process that runs SQL. A statement that takes all its memory, or meets a fault of DuckDB's, ends this process and
+/// not the node.
+final class SQLProcess: Sendable {
+    let client: FlightClient
+    /// Identifies the process in the log.
+    let metadata: Logger.Metadata
+    private let process: Process
+    private let server: FlightServer
+    private let directories: [String]
+    /// The process exits when this pipe closes, and so with the node.
+    private let input: Pipe
+    /// The node keeps the pipe's other end open too, so that a signal to a dead process can't raise `SIGPIPE`.
+    private let inputReader: FileHandle
     private let logger: Logger
-    private var running: Running?
-    private var starting: Task<FlightClient, any Error>?
-    private var isStopped = false
+    /// Whether the node has ended the process while it was still running.
+    private let wasKilled: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
-    init(_ settings: NodeSQL, dataDirectory: String, tables: SQLTables, logger: Logger) {
-        self.settings = NIOLockedValueBox(settings.ofProcess)
-        self.dataDirectory = dataDirectory
-        self.tables = tables
-        self.logger = logger
-    }
+    /// A process could otherwise inherit the pipes of another one that starts at the same time.
+    private static let launchLock: NIOLock = NIOLock()
+    /// The views' scheduler limits the number of refreshes, so `sql_statements_max` doesn't apply to them.
+    private static let refreshCountMax: Int = 128
 
-    /// Changes the settings. A process that runs is replaced by the first statement that finds no other one at work.
-    nonisolated func change(_ settings: NodeSQL) {
-        self.settings.withLockedValue { $0 = settings.ofProcess }
-    }
-
-    /// A client of the process, which runs by then. The caller is counted already.
-    private func client() async throws -> FlightClient {
-        guard !isStopped else { throw FlightError(.unavailable, "this node is stopping") }
-        if let starting { return try await starting.value }
-        if let running, running.process.isRunning {
-            let isCurrent = running.settings == settings.withLockedValue { $0 }
-            if isCurrent || callCount.withLockedValue({ $0 }) > 1 { return running.client }
-        }
-        let task = Task { try await start() }
-        starting = task
-        defer { starting = nil }
-        return try await task.value
-    }
-
-    /// Runs `body`, which asks the process for something, and says so if the process ends meanwhile.
-    nonisolated func call<Result>(
-        _ body: (FlightClient) async throws -> Result
-    ) async throws -> Result {
-        callCount.withLockedValue { $0 += 1 }
-        defer { callCount.withLockedValue { $0 -= 1 } }
-        let client = try await client()
-        do {
-            return try await body(client)
-        } catch let error as FlightError where error.reason == .sqlEngineFailed {
-            // DuckDB refuses everything from then on.
-            await end(client)
-            throw error
-        } catch let error as FlightError where error.code == .cancelled && !Task.isCancelled {
-            guard await running?.client !== client else { throw error }
-            throw FlightError(
-                .unavailable, "the node stopped its SQL process during the statement; try again",
-                cause: error)
-        } catch let error as FlightError where error.code == .unavailable {
-            guard !error.isAnswer, await hasEnded(client) else { throw error }
-            logger.warning("the SQL process exited; the next statement restarts it")
-            throw FlightError(
-                .resourceExhausted,
-                "the SQL process exited while running the statement, most likely because statements used too much memory (sql_memory_bytes); the next statement restarts it",
-                reason: .outOfMemory,
-                cause: error)
-        } catch let error as FlightError {
-            throw error.withDiagnosis
-        }
-    }
-
-    /// Whether the process of a client has exited. Its sockets close shortly before that is reported.
-    private func hasEnded(_ client: FlightClient) async -> Bool {
-        for _ in 0..<50 where !isStopped {
-            guard let running, running.client === client, running.process.isRunning else {
-                return true
-            }
-            try? await Task.sleep(for: .milliseconds(10))
-        }
-        return false
-    }
-
-    /// Ends the process that a client is of, unless another one runs by now.
-    private func end(_ client: FlightClient) async {
-        if running?.client === client { await end() }
-    }
-
-    func stop() async {
-        isStopped = true
-        await end()
-    }
-
-    private func end() async {
-        guard let running else { return }
-        self.running = nil
-        try? running.input.fileHandleForWriting.close()
-        await running.client.close()
-        await running.server.stop(gracefully: .zero)
-        if running.process.isRunning { kill(running.process.processIdentifier, SIGKILL) }
-        try? FileManager.default.removeItem(atPath: running.directory)
-    }
-
-    private func start() async throws -> FlightClient {
-        await end()
-        let settings = settings.withLockedValue { $0 }
+    /// Starts the process, and returns once it accepts calls.
+    init(
+        _ role: SQLProcessRole, _ settings: NodeSQL, spillDirectory: String, tables: SQLTables,
+        logger: Logger
+    ) async throws {
         guard let program = settings.program else {
             throw FlightError(
                 .unimplemented,
                 "SQL requires the marble executable, whose path is not configured; specify it when you open the database (marbleProgram), or read tables without SQL"
             )
         }
-        // What a process that was killed has left.
-        try? FileManager.default.removeItem(atPath: dataDirectory + "/sql")
         let directory = try Self.makeDirectory()
         let sockets = SQLSockets(directory: directory)
         var serving = FlightServerConfiguration(unixSocketPath: sockets.node)
         serving.concurrentStreamsMax = SQLSockets.callCountMax
-        let server = FlightServer(configuration: serving, service: tables, logger: logger)
-        try await server.start()
-        let process = Process()
-        let (input, output) = (Pipe(), Pipe())
+        server = FlightServer(configuration: serving, service: tables, logger: logger)
+        directories = [directory, spillDirectory]
+        process = Process()
         process.executableURL = URL(fileURLWithPath: program)
-        process.arguments = arguments(settings, directory)
+        let countMax = role == .refreshes ? Self.refreshCountMax : settings.statementCountMax
+        process.arguments =
+            [
+                "sql-engine", "--role", role.rawValue, "--directory", directory,
+                "--memory-bytes", "\(settings.memoryByteCountMax)", "--spill-directory",
+                spillDirectory, "--spill-bytes", "\(settings.spillByteCountMax)",
+                "--statements-max", "\(countMax)",
+            ] + (settings.libraryPath.map { ["--library", $0] } ?? [])
         // DuckDB allocates megabytes for each grouping, which huge pages provide with far fewer faults. Only glibc reads this.
         process.environment = ProcessInfo.processInfo.environment.merging([
             "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"
         ]) { given, _ in given }
-        process.standardInput = input
-        process.standardOutput = output
-        let answer = Task.detached { [handle = output.fileHandleForReading] in
-            String(decoding: handle.availableData, as: UTF8.self)
-        }
         do {
-            try process.run()
-            // Else the end of the process wouldn't be seen.
-            try? output.fileHandleForWriting.close()
-            let text = await answer.value
-            guard text.hasPrefix(SQLSockets.readyLine) else {
-                throw FlightError(
-                    .failedPrecondition,
-                    text.isEmpty ? "the SQL process exited during startup" : text)
-            }
+            try await server.start()
+            (input, inputReader) = try await Self.launch(process)
         } catch {
             await server.stop(gracefully: .zero)
-            try? FileManager.default.removeItem(atPath: directory)
+            for path in directories { try? FileManager.default.removeItem(atPath: path) }
             throw error
         }
         var configuration = FlightClientConfiguration(host: "localhost", port: 0)
         configuration.unixSocketPath = sockets.engine
         configuration.messageByteCountMax = 1 << 30
+        configuration.windowByteCount =
+            min(
+                SQLMemoryPlan(role, setting: settings.memoryByteCountMax).bufferByteCount,
+                role == .refreshes ? .max : 1 << 20)
         // Each process would have series of its own.
         configuration.metricsFactory = NOOPMetricsHandler.instance
-        let client = FlightClient(configuration: configuration, logger: logger)
-        logger.info("SQL process started", metadata: ["process": "\(process.processIdentifier)"])
-        running = Running(
-            settings: settings, process: process, client: client, server: server,
-            directory: directory, input: input)
-        return client
+        client = FlightClient(configuration: configuration, logger: logger)
+        metadata = ["process": "\(process.processIdentifier)", "role": "\(role.rawValue)"]
+        self.logger = logger
+        logger.info("SQL process started", metadata: metadata)
     }
 
-    private func arguments(_ settings: NodeSQL, _ directory: String) -> [String] {
-        var arguments = ["sql-engine", "--directory", directory]
-        if let path = settings.libraryPath { arguments += ["--library", path] }
-        arguments += [
-            "--memory-bytes", "\(settings.memoryByteCountMax)", "--spill-directory",
-            dataDirectory + "/sql", "--spill-bytes", "\(settings.spillByteCountMax)",
-            "--statements-max", "\(settings.statementCountMax)",
-        ]
-        return arguments
+    /// Returns the standard input of the process once it is ready.
+    private static func launch(_ process: Process) async throws -> (Pipe, reader: FileHandle) {
+        let (input, reader, output) = try launchLock.withLock {
+            let (input, output) = (Pipe(), Pipe())
+            let reader = FileHandle(
+                fileDescriptor: dup(input.fileHandleForReading.fileDescriptor), closeOnDealloc: true
+            )
+            process.standardInput = input
+            process.standardOutput = output
+            try process.run()
+            // Else the end of the process wouldn't be seen.
+            try? output.fileHandleForWriting.close()
+            return (input, reader, output.fileHandleForReading)
+        }
+        let text: String = await withCheckedContinuation { continuation in
+            Thread.detachNewThread {
+                continuation.resume(
+                    returning: String(decoding: output.availableData, as: UTF8.self))
+            }
+        }
+        guard text.hasPrefix(SQLSockets.readyLine) else {
+            throw FlightError(
+                .failedPrecondition, text.isEmpty ? "the SQL process exited during startup" : text)
+        }
+        return (input, reader)
+    }
+
+    var isRunning: Bool { process.isRunning && !wasKilled.withLockedValue { $0 } }
+
+    func send(_ signal: SQLProcessSignal) {
+        try? input.fileHandleForWriting.write(contentsOf: [signal.rawValue])
+    }
+
+    /// Kills the process, and removes its files.
+    func end() async {
+        if process.isRunning {
+            wasKilled.withLockedValue { $0 = true }
+            kill(process.processIdentifier, SIGKILL)
+        } else {
+            logger.warning(
+                "the SQL process exited; the next statement restarts it", metadata: metadata)
+        }
+        await client.close()
+        await server.stop(gracefully: .zero)
+        for path in directories { try? FileManager.default.removeItem(atPath: path) }
+    }
+
+    /// The error for the client, if the end of the process is the cause of a call's error.
+    func loss(causing error: FlightError) async -> FlightError? {
+        guard !Task.isCancelled,
+            error.code == .cancelled || error.code == .unavailable && !error.isAnswer
+        else { return nil }
+        // The sockets close shortly before the exit is reported.
+        for _ in 0..<200 where error.code == .unavailable && isRunning {
+            try? await Task.sleep(for: .milliseconds(10))
+        }
+        guard !isRunning else { return nil }
+        guard !wasKilled.withLockedValue({ $0 }) else {
+            return FlightError(
+                .unavailable, "the node stopped its SQL process during the statement; try again",
+                cause: error)
+        }
+        return FlightError(
+            .resourceExhausted,
+            "the SQL process exited while running the statement, most likely because statements used too much memory (sql_memory_bytes); the next statement restarts it",
+            reason: .outOfMemory, cause: error)
+    }
+
+    /// Whether the work of a failed or cancelled call ends in time. The current task may be cancelled.
+    func confirmsEnd(of call: SQLCall, within timeout: Duration) async -> Bool {
+        await Task.detached { await self.awaitEnd(of: call, by: SQLCall.awaitEndAction, timeout) }
+            .value
+    }
+
+    /// Returns once the work or the process has ended.
+    func awaitEnd(ofAbandoned call: SQLCall) async {
+        while await !awaitEnd(of: call, by: SQLCall.abandonAction, nil) {
+            try? await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
+    private func awaitEnd(of call: SQLCall, by action: String, _ timeout: Duration?) async -> Bool {
+        guard isRunning else { return true }
+        var options = call.options
+        options.timeout = timeout
+        let reply = try? await client.doAction(FlightAction(type: action), options: options)
+        return reply != nil || !isRunning
     }
 
     /// A directory of this user's alone. Its path is short, as those of sockets have to be.

@@ -4,11 +4,12 @@ import MarbleEnvironment
 import MarbleFlight
 import MarbleSQLProcess
 
-/// The process that a node runs its SQL in; not for people.
+/// A process that a node runs its SQL in; not for people.
 struct SQLProcessCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sql-engine", abstract: "Runs SQL for a node.", shouldDisplay: false)
 
+    @Option var role: SQLProcessRole
     @Option var directory: String
     @Option var library: String?
     @Option var memoryBytes: Int
@@ -16,61 +17,58 @@ struct SQLProcessCommand: AsyncParsableCommand {
     @Option var spillBytes: Int
     @Option var statementsMax: Int
 
-    /// The part of the memory that refreshes use outside of DuckDB.
-    private var refreshBytes: Int { memoryBytes / 16 }
-
-    /// - Parameter quarters: of the memory and the disk space that SQL may take.
-    private func database(
-        _ name: String, threadCount: Int, quarters: Int, less reserved: Int = 0
-    ) throws(FlightError) -> SQLDatabase {
-        // DuckDB makes only the last folder.
-        try? FileManager.default.createDirectory(
-            atPath: spillDirectory, withIntermediateDirectories: true)
-        return try SQLDatabase(
-            libraryPath: library ?? DuckDBLibrary.defaultPath,
-            limits: SQLLimits(
-                memoryByteCountMax: memoryBytes / 4 * quarters - reserved,
-                threadCount: threadCount,
-                spillDirectory: "\(spillDirectory)/\(name)",
-                spillByteCountMax: spillBytes / 4 * quarters))
-    }
+    private var memory: SQLMemoryPlan { SQLMemoryPlan(role, setting: memoryBytes) }
 
     /// DuckDB doesn't count all of its memory, such as that of a long string. A statement that goes far over the limit, or
     /// exhausts the machine or the control group, ends this process and not the node.
-    private func limitMemory() {
+    private func limitMemory() -> MemoryGuard {
+        let groups = ProcessMemory.text("/proc/self/cgroup") ?? ""
+        let memoryGuard = MemoryGuard(
+            memory, limitPaths: ProcessMemory.limitPaths(controlGroups: groups)
+        ) {
+            ProcessMemory.text($0)
+        }
         #if os(Linux)
             let byteCount = rlim_t(
-                2 * min(memoryBytes, 1 << 60) + 2 << 30 + statementsMax
-                    * SQLProcessService.threadByteCount)
+                2 * memory.byteCount + 2 << 30 + statementsMax * SQLProcessService.threadByteCount)
             var limit = rlimit(rlim_cur: byteCount, rlim_max: byteCount)
             setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
-            // Should the kernel have to kill a process, it chooses this one.
+            // Should the kernel have to kill a process, it chooses the largest SQL process.
             try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(
                 contentsOf: Data("1000".utf8))
-            let groups = ProcessMemory.text("/proc/self/cgroup") ?? ""
-            MemoryGuard(limitPaths: ProcessMemory.limitPaths(controlGroups: groups)) {
-                ProcessMemory.text($0)
-            }.start()
+            memoryGuard.start()
+            returnFreedMemory()
         #endif
+        return memoryGuard
+    }
+
+    /// glibc would retain the peak of each SQL process, which the node and the other processes then lack.
+    private func returnFreedMemory() {
+        let byteCount = memory.byteCount
+        FlightAllocator.limitFreedMemory(byteCountMax: min(byteCount / 16, 256 << 20))
+        Thread.detachNewThread {
+            while true {
+                Thread.sleep(forTimeInterval: 1)
+                if ProcessMemory.anonymousByteCount ?? 0 > byteCount / 2 { FlightAllocator.trim() }
+            }
+        }
     }
 
     func run() async throws {
-        limitMemory()
+        let memoryGuard = limitMemory()
         let sockets = SQLSockets(directory: directory)
         let server: FlightServer
         do throws(FlightError) {
-            // Each statement has a thread of the service.
-            let database = try database("one", threadCount: 1, quarters: 1)
-            let parallelDatabase = try self.database(
-                "many", threadCount: ProcessInfo.processInfo.activeProcessorCount, quarters: 3,
-                less: refreshBytes)
+            let databases = try SQLDatabases(
+                libraryPath: library ?? DuckDBLibrary.defaultPath, memory: memory,
+                spillDirectory: spillDirectory, spillByteCountMax: spillBytes)
             var configuration = FlightClientConfiguration(host: "localhost", port: 0)
             configuration.unixSocketPath = sockets.node
             configuration.messageByteCountMax = 1 << 30
+            configuration.windowByteCount = memory.bufferByteCount
             let service = SQLProcessService(
-                database: database, parallelDatabase: parallelDatabase,
-                node: FlightClient(configuration: configuration),
-                statementCountMax: statementsMax, refreshByteCountMax: refreshBytes)
+                databases: databases, memory: memory,
+                node: FlightClient(configuration: configuration), statementCountMax: statementsMax)
             var serving = FlightServerConfiguration(unixSocketPath: sockets.engine)
             serving.concurrentStreamsMax = SQLSockets.callCountMax
             server = FlightServer(configuration: serving, service: service)
@@ -80,9 +78,19 @@ struct SQLProcessCommand: AsyncParsableCommand {
         }
         try StandardOutput.line(SQLSockets.readyLine)
         // The node holds the other end, and closes it when it stops, however that comes about.
-        await Task.detached { while !FileHandle.standardInput.availableData.isEmpty {} }.value
-        await server.stop(gracefully: .zero)
+        await withCheckedContinuation { continuation in
+            Thread.detachNewThread {
+                while let byte = FileHandle.standardInput.availableData.last {
+                    memoryGuard.setRetired(SQLProcessSignal(rawValue: byte) == .retired)
+                }
+                continuation.resume()
+            }
+        }
         // The node may have had no time for it.
         try? FileManager.default.removeItem(atPath: directory)
+        // An orderly exit would wait for work that DuckDB can't interrupt.
+        withExtendedLifetime(server) { _exit(EXIT_SUCCESS) }
     }
 }
+
+extension SQLProcessRole: ExpressibleByArgument {}

@@ -199,7 +199,7 @@ def test_lookups_and_simple_changes_run_without_the_sql_process(make_cluster, ta
         client.ask(f"create materialized view {table}_totals as select n, sum(id) as total from {table}_source group by n")
         for number, sql in enumerate(statements):
             assert client.ask(parse(sql, f"s{number}", types or [0, 0]), SYNC) == ["1", "Z I"]
-        (process,) = psutil.Process(node.process.pid).children()
+        (process,) = (child for child in psutil.Process(node.process.pid).children() if "queries" in child.cmdline())
         process.suspend()
         try:
             for number, expected in enumerate(statements.values()):

@@ -1,0 +1,118 @@
+internal import Foundation
+internal import NIOConcurrencyHelpers
+
+/// Runs the blocking steps of statements, each on a thread of its own, so that the operating system shares the processors among
+/// them and a short statement doesn't wait for long ones. Threads start on demand and exit when idle.
+final class StatementThreads: @unchecked Sendable {
+    // Sendable: `condition` guards all mutable state.
+
+    private typealias Job = @Sendable () -> Void
+
+    /// DuckDB's parser and binder recurse.
+    static let stackByteCount: Int = 8 << 20
+    private static let idleSecondsMax: Double = 10
+
+    /// Describes the steps of the current task.
+    @TaskLocal static var step: StatementSlots.Step?
+
+    private let condition: NSCondition = NSCondition()
+    private var slots: StatementSlots
+    /// By call: the steps that wait for a slot.
+    private var waiting: [Int: (run: Job, cancel: Job)] = [:]
+    /// The steps that have a slot, until a thread takes them.
+    private var jobs: [Job] = []
+    private var idleCount: Int = 0
+
+    init(_ slots: StatementSlots) { self.slots = slots }
+
+    /// Runs a step once it has a slot. If the task is cancelled before that, the step never runs.
+    ///
+    /// - Parameter interrupt: stops a running step. DuckDB forgets an interrupt when it begins a statement, so it is repeated.
+    func run<Value: Sendable>(
+        _ body: @escaping @Sendable () throws -> Value,
+        interrupt: @escaping @Sendable () -> Void = {}
+    ) async throws -> Value {
+        guard let step = Self.step else { preconditionFailure("a step belongs to a call") }
+        let isRunning = NIOLockedValueBox(true)
+        defer { isRunning.withLockedValue { $0 = false } }
+        return try await withTaskCancellationHandler {
+            try await withCheckedThrowingContinuation { continuation in
+                submit(step) { [self] in
+                    let result = Result(catching: body)
+                    releaseSlot(of: step.call)
+                    continuation.resume(with: result)
+                } cancel: {
+                    continuation.resume(throwing: CancellationError())
+                }
+            }
+        } onCancel: {
+            Task {
+                withdraw(step.call)
+                while isRunning.withLockedValue({ $0 }) {
+                    interrupt()
+                    try? await Task.sleep(for: .milliseconds(20))
+                }
+            }
+        }
+    }
+
+    /// Runs the cleanup of a call, without a slot and even if the task is cancelled.
+    func cleanUp(_ body: @escaping @Sendable () -> Void) async {
+        await withCheckedContinuation { continuation in
+            condition.withLock {
+                start {
+                    body()
+                    continuation.resume()
+                }
+            }
+        }
+    }
+
+    /// Gives the slot of a call to other steps. Its own step may still be running.
+    func releaseSlot(of call: Int) {
+        condition.withLock {
+            for next in slots.release(call) {
+                if let job = waiting.removeValue(forKey: next) { start(job.run) }
+            }
+        }
+    }
+
+    private func submit(_ step: StatementSlots.Step, run: @escaping Job, cancel: @escaping Job) {
+        let isAccepted = condition.withLock {
+            if Task.isCancelled { return false }
+            if slots.submit(step) { start(run) } else { waiting[step.call] = (run, cancel) }
+            return true
+        }
+        if !isAccepted { cancel() }
+    }
+
+    private func withdraw(_ call: Int) {
+        let job = condition.withLock {
+            slots.withdraw(call)
+            return waiting.removeValue(forKey: call)
+        }
+        job?.cancel()
+    }
+
+    /// The caller holds the lock.
+    private func start(_ job: @escaping Job) {
+        jobs.append(job)
+        guard jobs.count > idleCount else { return condition.signal() }
+        let thread = Thread { [self] in
+            while let job = nextJob() { job() }
+        }
+        thread.stackSize = Self.stackByteCount
+        thread.start()
+    }
+
+    /// Nil once the thread is to exit.
+    private func nextJob() -> Job? {
+        condition.lock()
+        defer { condition.unlock() }
+        let deadline = Date(timeIntervalSinceNow: Self.idleSecondsMax)
+        idleCount += 1
+        while jobs.isEmpty, condition.wait(until: deadline) {}
+        idleCount -= 1
+        return jobs.isEmpty ? nil : jobs.removeFirst()
+    }
+}

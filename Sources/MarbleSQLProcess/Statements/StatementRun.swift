@@ -1,0 +1,238 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleSQLSyntax
+internal import NIOConcurrencyHelpers
+
+/// Runs or describes the statement of one call, within the capacity of the process.
+final class StatementRun {
+    /// A table with so many rows fills the buffers of a scan.
+    private static let bufferedRowCountMin: Int = 50_000
+    /// An unfinished result with so many rows counts as large, so that a cursor is refused before its first row.
+    private static let largeResultRowCountMin: Int = 8192
+
+    private let request: SQLRequest
+    private let parameters: ArrowRecordBatch?
+    private let call: SQLCall
+    private let service: SQLProcessService
+    private let threads: StatementThreads
+    private var step: StatementSlots.Step
+    private var kind: SQLDatabases.Kind = .serial
+    /// Whether this is the second attempt, because other statements have exhausted the memory of the first.
+    private var isDisplaced: Bool = false
+    /// Nil until a part of the result has been sent.
+    private var sentByteCount: Int?
+    private var isResultOpen: Bool = false
+
+    init(_ request: SQLRequest, for call: SQLCall, in service: SQLProcessService) throws {
+        (self.request, self.call, self.service) = (request, call, service)
+        parameters = try request.parameterRows()
+        threads = request.holderQuery == nil ? service.threads : service.holderThreads
+        step = StatementSlots.Step(call: call.id, caller: call.caller)
+    }
+
+    /// The values that conditions may use. Conditions are found for one run only.
+    private var constants: [SQLConstant?] {
+        guard let parameters, parameters.rowCount == 1 else { return [] }
+        return parameters.columns.map { SQLConstant($0) }
+    }
+
+    func description() async throws -> SQLDescription {
+        try await withQuery(isOnlyRun: false, isOnlyBound: parameters == nil) { query, _ in
+            try await run(query) { [parameters] in try query.description(parameters) }
+        }
+    }
+
+    func rowwiseScan() async throws -> SQLRowwiseScan? {
+        try await parsing { parser in
+            guard let tree = try await parser.tree(ofQuery: request.sql),
+                let name = try await service.rowwiseQueries.table(of: tree)
+            else { return nil }
+            let syntax = SQLSyntax([tree], parameters: constants)
+            guard !syntax.readsAnyTable, !syntax.catalogUse.listsObjects else { return nil }
+            let state = try await service.node.open(
+                SQLStateRequest(
+                    tables: [name], transaction: request.transaction, comparisons: syntax.conditions
+                ))
+            return state.tables.first.map { SQLRowwiseScan(table: name, condition: $0.condition) }
+        }
+    }
+
+    func write(to writer: FlightWriter<FlightData>) async throws {
+        defer { if isResultOpen { service.results.withLockedValue { $0.close(call) } } }
+        let parameters = parameters
+        try await withQuery(isOnlyRun: parameters == nil, isOnlyBound: false) { query, state in
+            var output = ResultWriter(writer)
+            var next: Int = 0
+            while next < parameters?.rowCount ?? 1 {
+                let row: Int = next
+                next += 1
+                if request.change == nil || request.change?.explanation != nil {
+                    try await copy(query, to: &output) { try query.start(row: row, of: parameters) }
+                } else {
+                    next = try await run(query) { try query.fill(from: row, of: parameters) }
+                }
+            }
+            if request.change?.explanation != nil {
+                // The existing rows that conflict are scans of the statement too.
+                try await run(query) { try query.startReadingChange() }
+            } else if request.change != nil {
+                try await copy(query, to: &output) { try query.startReadingChange() }
+            }
+            try await output.finish(state)
+        }
+    }
+
+    /// Runs a statement, and writes its result.
+    private func copy(
+        _ query: SQLQuery, to output: inout ResultWriter,
+        _ start: @escaping @Sendable () throws -> Void
+    ) async throws {
+        let byteCountMax = service.memory.bufferByteCount
+        var next = try await run(query) {
+            try start()
+            return try query.nextBatches(byteCountMax: byteCountMax)
+        }
+        while true {
+            try admit(next.batches, isAtEnd: next.isAtEnd)
+            try await output.begin(query.resultSchema)
+            try await output.write(next.batches, isFollowed: next.isAtEnd)
+            guard !next.isAtEnd else { return }
+            next = try await run(query) { try query.nextBatches(byteCountMax: byteCountMax) }
+        }
+    }
+
+    /// Throws if a client could stall the result with these rows, and the process has no room for that.
+    private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool) throws(FlightError) {
+        guard !isResultOpen else { return }
+        let buffer = service.memory.bufferByteCount
+        let byteCount = batches.reduce(0) { $0 + $1.byteCount }
+        let total = (sentByteCount ?? 0) + byteCount
+        sentByteCount = total
+        let isLarge =
+            total >= buffer
+            || !isAtEnd && batches.reduce(0) { $0 + $1.rowCount } >= Self.largeResultRowCountMin
+        guard isLarge, isReadByClient else { return }
+        let retained = 2 << 20 + 4 * buffer + 2 * byteCount + request.overheadByteCount
+        // Idle results must not fill the memory to which other statements are displaced.
+        guard !isDisplaced, service.results.withLockedValue({ $0.open(call, byteCount: retained) })
+        else { throw OpenResults.refusal }
+        isResultOpen = true
+    }
+
+    /// Nodes read all other results without a pause.
+    private var isReadByClient: Bool {
+        request.change == nil && request.holderQuery == nil && service.memory.role != .refreshes
+    }
+
+    private var hasOpenResults: Bool { service.results.withLockedValue { !$0.isEmpty } }
+
+    /// Prepares the statement over the tables as they are now.
+    private func withQuery<Result>(
+        isOnlyRun: Bool, isOnlyBound: Bool, _ body: (SQLQuery, SQLState) async throws -> Result
+    ) async throws -> Result {
+        while true {
+            do {
+                let (query, state) = try await prepare(
+                    isOnlyRun: isOnlyRun, isOnlyBound: isOnlyBound)
+                do { return try await body(query, state) } catch {
+                    if kind == .parallel { await threads.cleanUp { query.abandon() } }
+                    throw error
+                }
+            } catch let error as FlightError {
+                if let file = error.cause as? UnreadableFile {
+                    try await service.node.verify(file.path)
+                }
+                guard error.reason == .outOfMemory, kind == .serial, !isDisplaced,
+                    sentByteCount == nil,
+                    step.lane == .ordinary
+                        ? hasOpenResults || service.calls.isMinority(call.caller)
+                        : service.calls.count > 1
+                else { throw error }
+                isDisplaced = true
+            }
+        }
+    }
+
+    /// The instance of DuckDB for the current step, unless it reads many rows.
+    private var smallKind: SQLDatabases.Kind {
+        !isDisplaced ? .serial : step.lane == .ordinary ? .parallel : .reserve
+    }
+
+    /// Parsing decides the lane of a statement, so a short text is parsed in the best lane that it could get.
+    private func parsing<Result>(_ body: (SQLParser) async throws -> Result) async throws -> Result
+    {
+        step.byteCount = request.overheadByteCount
+        step.lane = step.byteCount > 0 ? .ordinary : call.isOperator ? .operators : .brief
+        let parser = SQLParser(
+            database: try service.databases.database(smallKind), threads: threads,
+            cache: service.trees)
+        return try await StatementThreads.$step.withValue(step) { try await body(parser) }
+    }
+
+    private func prepare(isOnlyRun: Bool, isOnlyBound: Bool) async throws -> (SQLQuery, SQLState) {
+        let hasHooks = service.databases.serial.hasHooks
+        if let query = request.holderQuery, !hasHooks || query.version != ScanHooks.version {
+            throw FlightError(.unimplemented, "the query was written for another version of DuckDB")
+        }
+        let (texts, syntax, conditions) = try await parsing { parser in
+            let (texts, syntax) = try await parser.check(request, parameters: constants)
+            let conditions = try await ZonedComparisons(database: parser.database, threads: threads)
+                .resolve(syntax.conditions, in: request.timeZone)
+            return (texts, syntax, conditions)
+        }
+        let views = Set<[UInt8]>(request.names?.views.map(\.name.sqlKey) ?? [])
+        let names =
+            syntax.tables.filter { !views.contains($0.sqlKey) } + (request.change?.tables ?? [])
+        let state = try await service.node.open(
+            SQLStateRequest(
+                tables: syntax.readsAnyTable ? nil : names, transaction: request.transaction,
+                wantsCatalog: syntax.catalogUse.listsObjects,
+                wantsRowCounts: syntax.readsAnyTable || syntax.catalogUse.listsRowCounts,
+                wantsDefinitions: syntax.catalogUse.describes,
+                wantsBounds: hasHooks && !syntax.readsAnyTable,
+                comparisons: conditions, holderSelection: request.holderSelection))
+        classify(syntax, state, readsRows: !isOnlyBound && syntax.catalogUse.readsRows)
+        kind = state.isLarge ? .parallel : smallKind
+        // The setting costs another statement, so it is skipped where few results can be large.
+        let limitsBuffer =
+            isReadByClient && service.memory.bufferByteCount < SQLMemoryPlan.bufferByteCountMax
+            && (hasOpenResults
+                || (step.byteCount > 0 || syntax.isUnbounded) && service.calls.count > 2)
+        let query = try await run(nil) { [request, service, kind] in
+            let inputs = try StatementInputs(
+                of: request, texts, naming: names, readsRows: syntax.catalogUse.readsRows,
+                in: state, of: service.node)
+            let query = try SQLQuery(
+                request, reading: inputs, in: service.databases.database(kind), isOnlyRun: isOnlyRun
+            )
+            if limitsBuffer { query.limitBuffer(toByteCount: service.memory.bufferByteCount) }
+            return query
+        }
+        return (query, state)
+    }
+
+    /// Chooses the lane and the memory of the steps after parsing.
+    private func classify(_ syntax: SQLSyntax, _ state: SQLState, readsRows: Bool) {
+        let tables = state.tables.filter { SystemTableName.name(ofStored: $0.name) == nil }
+        let inspects =
+            tables.count < state.tables.count || syntax.catalogUse.listsObjects
+            || request.prelude?.isEmpty == false
+        if readsRows, !tables.isEmpty || syntax.isUnbounded || syntax.generatesSeries && !inspects {
+            step.lane = .ordinary
+            if tables.contains(where: { $0.rowCount >= Self.bufferedRowCountMin }) {
+                step.byteCount += 2 << 20 + service.memory.bufferByteCount
+            }
+        } else if step.lane == .operators, !inspects {
+            step.lane = .brief
+        }
+    }
+
+    /// Runs a step, which interrupts the query if the call is cancelled.
+    private func run<Result: Sendable>(
+        _ query: SQLQuery?, _ body: @escaping @Sendable () throws -> Result
+    ) async throws -> Result {
+        try await StatementThreads.$step.withValue(step) {
+            try await threads.run(body) { query?.cancel() }
+        }
+    }
+}
