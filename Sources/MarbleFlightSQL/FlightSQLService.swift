@@ -365,8 +365,10 @@ package struct FlightSQLService: SQLTransactionControl {
     private func parameters(
         _ messages: some AsyncSequence<FlightData, any Error>, byteCountMax: Int
     ) async throws -> ArrowRecordBatch? {
-        var stream = BufferedRows(byteCountMax: byteCountMax)
-        for try await data in messages where try !stream.append(data) {
+        var stream = BufferedRows(
+            byteCountMax: byteCountMax, reservation: call.context.requestMemory)
+        for try await data in messages {
+            if try await stream.append(data) { continue }
             throw FlightError(
                 .resourceExhausted,
                 "the statement's parameters exceed the limit of \(byteText(byteCountMax)); send fewer rows at a time, or use bulk ingestion"

@@ -36,6 +36,8 @@ package protocol StreamClient: AnyObject, Sendable {
     var queue: any SerialQueue { get }
     /// The size of the receipts that the client hasn't read.
     var unreadByteCount: Int { get }
+    /// Nil if the stream's memory isn't charged to a caller.
+    var reservation: (any WriteReservation)? { get }
 
     /// Answers the next batch.
     func send(_ receipt: WriteReceipt)
@@ -45,10 +47,6 @@ package protocol StreamClient: AnyObject, Sendable {
 
     /// If the error is `declined`, the node that has forwarded the stream can resume it with `tableID`.
     func finish(_ error: EngineError?, tableID: UInt64?)
-
-    /// Reserves part of the node's memory for large messages; false if too little is left.
-    func keepMemory(_ byteCount: Int) -> Bool
-    func giveMemoryBack(_ byteCount: Int)
 }
 
 /// A `WriteStream` on another node. It is used on the queue of the client for which it was opened.

@@ -53,7 +53,7 @@ final class ForwardingSink: BatchSink, PeerStreamDelegate, @unchecked Sendable {
 
     func received(_ receipts: [WriteReceipt]) {
         for receipt in receipts { stream.answer(receipt) }
-        if stream.refusal != nil { stream.proceed() }
+        if stream.refusal != nil { stream.proceed() } else { stream.chargeMemory(for: load) }
     }
 
     func writabilityChanged() { stream.proceed() }

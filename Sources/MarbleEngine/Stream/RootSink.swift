@@ -73,12 +73,14 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
             stream.node.database.membersHave(.writeStreams) ? validator.streamID : nil
         var commands: [ByteBuffer] = []
         commands.reserveCapacity(stream.buffer.waitingCount)
+        var byteCount: Int = inFlight.byteCount
         do throws(DatabaseError) {
-            while !isDraining,
+            while !isDraining, !validated.isEmpty || stream.mayTake(inFlight: byteCount),
                 let command = try validated.isEmpty
                     ? encodeWaiting(streamID) : encodeValidated(streamID)
             {
                 commands.append(command)
+                byteCount += command.readableBytes
                 isDraining = streamID == nil && (turn == .held || Database.mayRefuseAlone(command))
             }
         } catch {
@@ -103,7 +105,9 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
                     if let command { return command } else { continue }
                 } catch {
                     // Decompressed, or with its dictionaries' values, a batch can be larger than its message.
-                    guard streamID != nil, error.code == .resourceExhausted else { throw error }
+                    guard streamID != nil, error.code == .resourceExhausted,
+                        error.reason != .overloaded
+                    else { throw error }
                 }
             }
             // The turn comes first, so that the node decodes only one large batch at a time.

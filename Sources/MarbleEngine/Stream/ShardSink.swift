@@ -50,7 +50,9 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     }
 
     func advance() -> SinkOutcome? {
-        while abandonment == nil, validator.canStep, !isGathering, !waitsForBatches() { divide() }
+        while abandonment == nil, validator.canStep, stream.mayTake(inFlight: writes.byteCount),
+            !isGathering, !waitsForBatches()
+        { divide() }
         if abandonment == nil, !isPausing, !isRedividing, writes.count > 0 { send() }
         guard !writes.isCommitting else { return nil }
         return abandonment ?? (writes.count == 0 ? validator.outcome : nil)

@@ -18,7 +18,7 @@ final class StreamBuffer {
     private let hasDictionaries: Bool
     /// In order; nil once they have exceeded the limit.
     private var dictionaries: [(id: Int64, message: StreamMessage)]? = []
-    private var dictionaryByteCount: Int = 0
+    private(set) var dictionaryByteCount: Int = 0
     private var messages = CircularBuffer<StreamMessage>()
     private var takenCount: Int = 0
     /// The number of the first batch in `messages`.

@@ -7,6 +7,7 @@ package final class StreamWriter: StreamClient, @unchecked Sendable {
     // Sendable because each variable belongs to the queue, or to the reading task.
 
     package let queue: any SerialQueue
+    package let reservation: (any WriteReservation)?
     private let output: AsyncThrowingStream<WriteReceipt, any Error>.Continuation
     private var receipts: AsyncThrowingStream<WriteReceipt, any Error>.AsyncIterator
     /// How many bytes may be written before the writer waits for the queue.
@@ -18,7 +19,11 @@ package final class StreamWriter: StreamClient, @unchecked Sendable {
 
     private static let creditMax: Int = 256 << 10
 
-    package init(_ request: StreamRequest, to streams: WriteStreams) {
+    package init(
+        _ request: StreamRequest, to streams: WriteStreams,
+        reservation: (any WriteReservation)? = nil
+    ) {
+        self.reservation = reservation
         let (receipts, output) = AsyncThrowingStream.makeStream(of: WriteReceipt.self)
         (self.receipts, self.output) = (receipts.makeAsyncIterator(), output)
         queue = streams.router.node.runtime.makeQueue()
@@ -78,8 +83,4 @@ package final class StreamWriter: StreamClient, @unchecked Sendable {
         output.finish(throwing: error)
         wakeWriter()
     }
-
-    /// The messages are the caller's own, which it holds while `write` waits.
-    package func keepMemory(_ byteCount: Int) -> Bool { true }
-    package func giveMemoryBack(_ byteCount: Int) {}
 }

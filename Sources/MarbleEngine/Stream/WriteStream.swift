@@ -11,15 +11,10 @@ internal import NIOCore
 package final class WriteStream: @unchecked Sendable {
     // Sendable because tasks and jobs carry it; the state is only touched on `queue`.
 
-    /// Larger messages count against the node's memory for large messages, and are written in parts.
+    /// Larger messages are written in parts.
     static let largeByteCountMin: Int = 16 << 20
     private static let unreadByteCountMax: Int = 32 << 20
 
-    private static let noMemory = EngineError(
-        .resourceExhausted,
-        "the memory budget for queued large batches is exhausted; try again "
-            + "later, or send smaller batches, for example with pyarrow's write_table(table, max_chunksize=100000)",
-        reason: .overloaded)
     private static let unreadReceipts = EngineError(
         .resourceExhausted,
         "more than \(byteText(unreadByteCountMax)) of PutResults are unread by this client; read them while writing"
@@ -52,8 +47,9 @@ package final class WriteStream: @unchecked Sendable {
     private var isReading: Bool = true
     private var isStopping: Bool = false
     private var hasEnded: Bool = false
-    /// Its part of the node's memory for large messages.
-    private var keptByteCount: Int = 0
+    private let memory: StreamMemory?
+    /// Whether the stream holds more than the node's memory account allows.
+    private var isOverdrawn: Bool = false
 
     init(
         _ request: StreamRequest, number: UInt64, for client: any StreamClient,
@@ -63,6 +59,7 @@ package final class WriteStream: @unchecked Sendable {
         (node, pipeline, queue) = (streams.router.node, streams.router.pipeline, client.queue)
         buffer = StreamBuffer(schema: request.schema, firstBatch: request.firstBatch)
         window = StreamWindow(budget: streams.budget, now: node.runtime.now)
+        memory = client.reservation.map { StreamMemory($0) }
         self.request.seed = request.seed ?? number
     }
 
@@ -71,12 +68,6 @@ package final class WriteStream: @unchecked Sendable {
     /// Accepts a batch or a dictionary. The messages up to the next `proceed()` are proposed together.
     package func append(_ message: StreamMessage) {
         guard !hasInputEnded else { return }
-        if message.byteCount > Self.largeByteCountMin {
-            guard client.keepMemory(message.byteCount) else {
-                return endInput(refusal: Self.noMemory)
-            }
-            keptByteCount += message.byteCount
-        }
         buffer.append(message)
     }
 
@@ -97,8 +88,9 @@ package final class WriteStream: @unchecked Sendable {
         guard !hasEnded else { return }
         (hasEnded, hasInputEnded) = (true, true)
         task?.cancel()
+        // Batches in flight retain the stream, and its reservation lasts as long as they do.
+        if sink?.load.count ?? 0 == 0 { memory?.hold(0, keepsRoom: false) }
         removeSink()
-        limitMemory(to: 0)
         streams.remove(number)
     }
 
@@ -122,10 +114,17 @@ package final class WriteStream: @unchecked Sendable {
     package func proceed() {
         if let outcome = sink?.advance() { handle(outcome) }
         guard let load = sink?.load else { return }
-        limitMemory(to: load.unsentByteCount ?? buffer.byteCount)
+        chargeMemory(for: load)
         let hasRoom: Bool = window.hasRoom(
             for: load, waitingByteCount: buffer.waitingByteCount, isReading: isReading)
-        setReading(hasRoom && refusal == nil && !(buffer.isFull && load.count > 0))
+        setReading(hasRoom && refusal == nil && !((buffer.isFull || isOverdrawn) && load.count > 0))
+    }
+
+    /// Whether a sink with so many bytes in flight may take another message. This limits only batches that have expanded.
+    func mayTake(inFlight byteCount: Int) -> Bool {
+        let expansion: Int = byteCount - 2 * (buffer.byteCount - buffer.waitingByteCount)
+        return expansion <= StreamWindow.shareByteCount
+            || !isOverdrawn && expansion < window.watermarks.high
     }
 
     /// Answers the next batch.
@@ -152,10 +151,14 @@ package final class WriteStream: @unchecked Sendable {
         if exchange(&self.isReading, with: isReading) != isReading { client.setReading(isReading) }
     }
 
-    private func limitMemory(to byteCount: Int) {
-        guard keptByteCount > byteCount else { return }
-        client.giveMemoryBack(keptByteCount - byteCount)
-        keptByteCount = byteCount
+    /// Brings the stream's reservation up to date.
+    func chargeMemory(for load: SinkLoad) {
+        guard let memory, !hasEnded else { return }
+        // The buffer and the writer each have the dictionaries, and stop growing at the buffer's limit.
+        let dictionaries: Int = min(buffer.dictionaryByteCount, StreamBuffer.byteCountMax)
+        let rows: Int = max(buffer.byteCount, load.byteCount, load.unsentByteCount ?? 0)
+        isOverdrawn = !memory.hold(
+            rows + dictionaries, keepsRoom: buffer.waitingCount > 0 || load.isBlocked)
     }
 
     private func handle(_ outcome: SinkOutcome) {
@@ -172,6 +175,15 @@ package final class WriteStream: @unchecked Sendable {
             }
             deadline = nil
             route()
+        case .invalid(let error, _)
+        where error.reason == .overloaded && memory?.lacksRoom == true && buffer.canRewind:
+            // The stream gives up its smaller room, so that others can finish meanwhile.
+            memory?.hold(buffer.byteCount + buffer.dictionaryByteCount, keepsRoom: false)
+            suspend { [memory] in
+                try await memory?.waitForRoom()
+            } then: { _ in
+                self.handle(.outdated)
+            }
         case .invalid(let error, let validator):
             let awaited = validator.writer.horizon.refusedIndex
             suspend { [node] in
@@ -216,6 +228,7 @@ package final class WriteStream: @unchecked Sendable {
         switch route {
         case .leader(let leader): sink = try ForwardingSink(self, to: leader)
         case .here(let writer, let index, let term):
+            if let memory { writer.charge(memory) }
             let validator = BatchValidator(self, writer: writer, preparedAt: index)
             guard writer.preparation == nil else { return sink = FirstBatchSink(validator) }
             if !writer.isContinued { request.tableID = writer.writeID }

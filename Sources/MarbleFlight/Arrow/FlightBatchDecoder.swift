@@ -9,6 +9,8 @@ import NIOCore
 public struct FlightBatchDecoder: Sendable {
     /// The stream's schema, or `nil` until the schema message has been decoded.
     public private(set) var schema: ArrowSchema?
+    /// The limit for the decompressed body of a message.
+    package var uncompressedByteCountMax: Int = ArrowLimits.uncompressedByteCountMax
     private var dictionaries: ArrowDictionaries
     private let validation: ArrowValidation
 
@@ -64,12 +66,14 @@ public struct FlightBatchDecoder: Sendable {
         switch message {
         case .schema: return nil
         case .dictionaryBatch(let header):
-            try dictionaries.read(header, body: body, schema: schema, validation: validation)
+            try dictionaries.read(
+                header, body: body, schema: schema, validation: validation,
+                uncompressedByteCountMax: uncompressedByteCountMax)
             return nil
         case .recordBatch(let header):
             return try ArrowIPC.decodeRecordBatch(
                 header: header, body: body, schema: schema, dictionaries: &dictionaries,
-                validation: validation)
+                validation: validation, uncompressedByteCountMax: uncompressedByteCountMax)
         }
     }
 }

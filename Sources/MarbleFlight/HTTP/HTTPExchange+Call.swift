@@ -18,6 +18,7 @@ extension HTTPExchange: StreamTransport {
                     headers, endStream: false, transport: self, connection: connection)
             else { return }
             self.call = call
+            if let memory = bodyMemory.take() { call.prepay(with: memory) }
             for (index, chunk) in data.enumerated() {
                 call.dataReceived(chunk, endStream: index == data.count - 1)
             }

@@ -32,6 +32,10 @@ final class HTTPExchange {
     /// How often a client that has closed its side is asked whether it is still there.
     private static let probeInterval: TimeAmount = .seconds(1)
 
+    /// The call's message is a copy of the body. The rows of an upload also exist as a batch, a message and a log entry.
+    private static let bodyCopyCount: Int = 2
+    private static let uploadCopyCount: Int = 5
+
     let routes: HTTPRoutes
     let isHTTP2: Bool
     let connection: FlightConnectionHandler
@@ -46,6 +50,9 @@ final class HTTPExchange {
     private var isRequestComplete = false
     var mustClose = false
     private var reservedByteCount = 0
+    /// The body's reservation, until its call takes it over. The client is not authenticated yet, so its host pays.
+    var bodyMemory: MemoryReservation?
+    private var answerMemory: MemoryReservation?
     private var timer: Scheduled<Void>?
 
     init(
@@ -117,15 +124,46 @@ final class HTTPExchange {
         guard body.readableBytes + chunk.readableBytes <= byteCountMax else {
             return answer(HTTPRefusal.tooLarge(byteCountMax).answer, to: head)
         }
-        guard routes.budget.reserve(chunk.readableBytes) else {
-            let error = FlightError(
-                .resourceExhausted,
-                "the memory for incoming requests is exhausted; try again later")
+        do throws(FlightError) {
+            try reserve(body.readableBytes + chunk.readableBytes, of: head, route)
+        } catch {
             return answer(HTTPAnswer(error, status: .serviceUnavailable), to: head)
         }
-        reservedByteCount += chunk.readableBytes
         body.writeImmutableBuffer(chunk)
         phase = .receiving(head, route, body: body)
+    }
+
+    /// Reserves memory for a body of which so much has arrived.
+    private func reserve(_ byteCount: Int, of head: HTTPRequestHead, _ route: HTTPRoute)
+        throws(FlightError)
+    {
+        guard let account = routes.account else {
+            guard routes.budget.reserve(byteCount - reservedByteCount) else {
+                throw FlightError(
+                    .resourceExhausted,
+                    "the memory for incoming requests is exhausted; try again later")
+            }
+            return reservedByteCount = byteCount
+        }
+        // A connection of HTTP/2 can have many requests at once, so none of them is free.
+        guard isHTTP2 || byteCount > InboundMemory.freeByteCount else { return }
+        let isUpload = if case .upload = route { true } else { false }
+        let reservation =
+            bodyMemory ?? hostMemory(account).reservation(for: isUpload ? .upload : .statement)
+        bodyMemory = reservation
+        var cost = Self.bodyCopyCount * byteCount
+        // A large request reserves all that it will need. Otherwise many of them would fill the account, and none could finish.
+        if cost > MemoryLedger.smallByteCountMax {
+            let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
+            cost =
+                min(max(declared, byteCount), routes.bodyByteCountMax(of: route))
+                * (isUpload ? Self.uploadCopyCount : Self.bodyCopyCount)
+        }
+        try reservation.resize(to: min(cost, account.requestByteCountMax))
+    }
+
+    private func hostMemory(_ account: MemoryAccount) -> CallerMemory {
+        CallerMemory(account, owner: MemoryOwner(identity: nil, address: remoteAddress))
     }
 
     private func complete() {
@@ -212,6 +250,10 @@ final class HTTPExchange {
                 name: "connection", value: mustClose ? "close" : "keep-alive")
         }
         guard let wire else { return }
+        if let account = routes.account, answer.body.readableBytes > InboundMemory.freeByteCount {
+            answerMemory = (call?.memory ?? hostMemory(account)).reservation(for: .result)
+            answerMemory?.force(to: answer.body.readableBytes)
+        }
         startTimer(routes.timeout) { $0.wire?.close() }
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         let written = eventLoop.makePromise(of: Void.self)
@@ -228,6 +270,7 @@ final class HTTPExchange {
 
     private func answered() {
         guard case .answering = phase else { return }
+        answerMemory = nil
         phase = mustClose || isHTTP2 ? .leaving : .waiting
         guard !isHTTP2 else {
             // The stream ends by itself once the client has ended its side too.
@@ -249,6 +292,7 @@ final class HTTPExchange {
     private func release() {
         if reservedByteCount > 0 { routes.budget.release(reservedByteCount) }
         reservedByteCount = 0
+        (bodyMemory, answerMemory) = (nil, nil)
     }
 
     private func startTimer(_ duration: Duration, _ body: @escaping (HTTPExchange) -> Void) {

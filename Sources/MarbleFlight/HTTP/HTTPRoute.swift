@@ -41,6 +41,8 @@ struct HTTPRoutes: Sendable {
     /// How long the first request of a connection may take to begin.
     let handshakeTimeout: Duration
     let budget: BufferBudget
+    /// If there is one, it pays for bodies instead of the budget.
+    let account: MemoryAccount?
     let connections: ServerConnections
     let acceptor: ServerCallAcceptor
     let metrics: FlightMetrics
@@ -64,6 +66,7 @@ struct HTTPRoutes: Sendable {
         browserHosts = configuration.browserHosts
         self.acceptor = acceptor
         self.budget = budget
+        account = configuration.account
         self.connections = connections
         self.metrics = metrics
         self.authentication = authentication

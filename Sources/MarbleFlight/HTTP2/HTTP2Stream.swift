@@ -156,6 +156,7 @@ final class HTTP2Stream: StreamTransport {
 
     /// Adjusts the reservation to what is held beyond the configured window.
     private func payForHeld() {
+        user?.heldChanged(byteCount: window.heldByteCount - window.excessByteCount)
         guard let budget else { return }
         let missing = window.excessByteCount - reservedByteCount
         if missing < 0 { budget.release(-missing) }
@@ -300,6 +301,8 @@ protocol HTTP2StreamUser: AnyObject {
     var windowBudget: BufferBudget? { get }
     /// Whether compressed data is worth decompressing: `false` once the user ignores its input.
     var acceptsData: Bool { get }
+    /// Reports how much of the configured window has arrived, and waits to be read.
+    func heldChanged(byteCount: Int)
     /// Headers, or trailers.
     func headersReceived(_ headers: HPACKHeaders, endStream: Bool)
     /// A part of the data.
@@ -322,6 +325,8 @@ protocol HTTP2StreamUser: AnyObject {
 extension HTTP2StreamUser {
     var windowBudget: BufferBudget? { nil }
     var acceptsData: Bool { true }
+
+    func heldChanged(byteCount: Int) {}
 
     func fill(
         _ byteCounts: ClosedRange<Int>, by read: (UnsafeMutableRawBufferPointer) -> Int

@@ -8,7 +8,7 @@ struct InboundWindow {
     /// What the peer may still send.
     private(set) var byteCount: Int
     /// What has arrived and waits to be read: the window isn't reopened for it before then.
-    private var heldByteCount = 0
+    private(set) var heldByteCount = 0
     /// How much larger than the target the window is, for a long link.
     private(set) var growth = 0
     /// The peer sends nothing more.

@@ -37,10 +37,25 @@ package final class MemoryAccount: Sendable {
     package static let unlimited: MemoryAccount = MemoryAccount(limitByteCount: .max / 2)
 
     let state: NIOLockedValueBox<State>
+    private let pools: (unread: MemoryAccount, forwarded: MemoryAccount)?
 
-    package init(limitByteCount: Int) {
-        state = NIOLockedValueBox(State(ledger: MemoryLedger(limit: limitByteCount)))
+    /// Each of the two side pools has this fraction of the limit in addition.
+    private static let poolDivisor: Int = 4
+
+    package convenience init(limitByteCount: Int) {
+        let pool = { MemoryAccount(limit: limitByteCount / Self.poolDivisor, pools: nil) }
+        self.init(limit: limitByteCount, pools: (pool(), pool()))
     }
+
+    private init(limit: Int, pools: (MemoryAccount, MemoryAccount)?) {
+        state = NIOLockedValueBox(State(ledger: MemoryLedger(limit: limit)))
+        self.pools = pools
+    }
+
+    /// The pool for what paused streams have received. It is separate, so that waiters don't use up what they wait for.
+    package var unread: MemoryAccount { pools?.unread ?? self }
+    /// The pool for the single requests of other nodes.
+    package var forwarded: MemoryAccount { pools?.forwarded ?? self }
 
     package var limitByteCount: Int { state.withLockedValue { $0.ledger.limit } }
     /// The size of the largest reservation that can be granted.
@@ -48,7 +63,9 @@ package final class MemoryAccount: Sendable {
     package var waiterCount: Int { state.withLockedValue { $0.waiters.count } }
     /// Whether requests wait, or half of the account is in use. Optional buffers should then stay small.
     package var isScarce: Bool {
-        state.withLockedValue { !$0.waiters.isEmpty || $0.ledger.used > $0.ledger.limit / 2 }
+        state.withLockedValue {
+            !$0.waiters.isEmpty || $0.ledger.used.byteCount > $0.ledger.limit / 2
+        }
     }
 
     package var usage: [Usage] {
@@ -63,14 +80,22 @@ package final class MemoryAccount: Sendable {
     }
 
     /// Existing reservations stay valid under a lower limit.
-    package func setLimit(byteCount: Int) { change { $0.ledger.limit = byteCount } }
+    package func setLimit(byteCount: Int) {
+        change { $0.ledger.limit = byteCount }
+        pools?.unread.setLimit(byteCount: byteCount / Self.poolDivisor)
+        pools?.forwarded.setLimit(byteCount: byteCount / Self.poolDivisor)
+    }
 
     /// Changes the ledger, and then resumes the waiters that fit, outside the lock.
     func change<Result>(_ body: (inout State) -> Result) -> Result {
         var granted: [Waiter] = []
         let result = state.withLockedValue { state in
+            guard !state.waiters.isEmpty else { return body(&state) }
+            let before = (state.ledger.used, state.ledger.limit, state.waiters.count)
             let result = body(&state)
-            guard !state.waiters.isEmpty else { return result }
+            if before == (state.ledger.used, state.ledger.limit, state.waiters.count) {
+                return result
+            }
             granted = state.ledger.admit().compactMap { state.waiters.removeValue(forKey: $0) }
             for waiter in granted {
                 waiter.reservation.held = waiter.wanted

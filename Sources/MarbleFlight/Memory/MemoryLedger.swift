@@ -25,29 +25,62 @@ struct MemoryLedger: Sendable {
         case tooLarge
     }
 
-    /// The waiters that must not overtake each other; `owner` is nil for those of all callers.
-    private struct Lane: Hashable {
+    /// The waiters that must not overtake each other; `owner` is nil for those of all callers. Purposes have separate lanes,
+    /// because a request that holds an upload must not wait for its transaction behind further uploads.
+    private struct Lane: Equatable {
         let owner: MemoryOwner.Key?
+        let purpose: MemoryPurpose
         let headroom: Int
+
+        init(_ request: Request, isShared: Bool) {
+            owner = isShared ? nil : request.owner.key
+            (purpose, headroom) = (request.purpose, request.headroom)
+        }
+    }
+
+    /// A sum of reservations.
+    struct Total: Sendable, Equatable {
+        private(set) var byteCount: Int = 0
+        private var largeByteCount: Int = 0
+
+        mutating func record(_ request: Request) {
+            byteCount += request.growth
+            if request.held > smallByteCountMax { largeByteCount -= request.held }
+            if request.wanted > smallByteCountMax { largeByteCount += request.wanted }
+            precondition(byteCount >= 0, "more memory was released than reserved")
+        }
+
+        /// Large reservations that were forced beyond the ceiling don't take the headroom of small ones.
+        func allows(_ request: Request, ceiling: Int, unit: Int) -> Bool {
+            let excess = max(0, largeByteCount - ceiling * unit)
+            return byteCount - excess + request.growth <= (ceiling + request.headroom) * unit
+        }
     }
 
     static let smallByteCountMax: Int = 1 << 20
     static let tinyByteCountMax: Int = 64 << 10
     static let waiterCountMax: Int = 1024
 
+    // These sizes are in fortieths of the limit. A request gets less than a caller, so that the caller's idle
+    // sessions don't keep its largest request waiting.
+    private static let requestCeiling: Int = 24
+    private static let callerCeiling: Int = 25
+    private static let totalCeiling: Int = 33
+
     var limit: Int
     /// What all clients hold.
-    private(set) var used: Int = 0
+    private(set) var used: Total = Total()
     /// By `MemoryPurpose.position`, including the node's own work.
     private(set) var usedByPurpose: [Int] = MemoryPurpose.allCases.map { _ in 0 }
-    private(set) var usedByOwner: [MemoryOwner.Key: Int] = [:]
+    private(set) var usedByOwner: [MemoryOwner.Key: Total] = [:]
+    /// Those that hold memory come first.
     private(set) var waiters: [(ticket: Int, request: Request)] = []
     private var lastTicket: Int = 0
 
     init(limit: Int) { self.limit = limit }
 
-    /// It is less than a caller's share, so that the caller's connections don't keep its largest request waiting.
-    var requestByteCountMax: Int { limit / 40 * 24 }
+    private var unit: Int { limit / 40 }
+    var requestByteCountMax: Int { Self.requestCeiling * unit }
 
     /// Grants a request if it fits now, even while others wait: work that has begun must end to free its memory.
     mutating func attempt(_ request: Request) -> Verdict {
@@ -59,19 +92,22 @@ struct MemoryLedger: Sendable {
         return .granted
     }
 
-    /// Grants a request unless it lacks room or earlier ones precede it, and otherwise queues it.
-    mutating func enqueue(_ request: Request) -> Verdict {
-        let mustQueue =
+    /// Like `attempt`, but it yields to the waiters of its lane.
+    mutating func attemptInTurn(_ request: Request) -> Verdict {
+        let mustYield =
             request.growth > 0 && request.owner.key != .node
             && request.wanted <= requestByteCountMax
             && waiters.contains { precedes($0.request, request) }
-        if !mustQueue {
-            let verdict = attempt(request)
-            guard verdict == .busy else { return verdict }
-        }
-        guard mayWait(request) else { return .busy }
+        return mustYield ? .busy : attempt(request)
+    }
+
+    /// Grants or queues a request. One that holds memory precedes those that don't, because it frees more when it ends.
+    mutating func enqueue(_ request: Request) -> Verdict {
+        let verdict = request.held > 0 ? attempt(request) : attemptInTurn(request)
+        guard verdict == .busy, mayWait(request) else { return verdict }
         lastTicket += 1
-        waiters.append((lastTicket, request))
+        let position = request.held > 0 ? waiters.firstIndex { $0.request.held == 0 } : nil
+        waiters.insert((lastTicket, request), at: position ?? waiters.count)
         return .queued(ticket: lastTicket)
     }
 
@@ -79,16 +115,16 @@ struct MemoryLedger: Sendable {
 
     /// Grants the waiting requests whose turn has come, and returns their tickets.
     mutating func admit() -> [Int] {
-        var blocked: Set<Lane> = []
+        var blocked: [Lane] = []
         var tickets: [Int] = []
         for (ticket, request) in waiters {
-            if blocked.contains(Lane(owner: request.owner.key, headroom: request.headroom))
-                || blocked.contains(Lane(owner: nil, headroom: request.headroom))
+            if blocked.contains(Lane(request, isShared: false))
+                || blocked.contains(Lane(request, isShared: true))
             {
                 continue
             }
             if let lane = fullLane(for: request) {
-                blocked.insert(lane)
+                blocked.append(lane)
             } else {
                 record(request)
                 tickets.append(ticket)
@@ -101,43 +137,43 @@ struct MemoryLedger: Sendable {
     /// Counts a change, whether or not it fits.
     mutating func record(_ request: Request) {
         usedByPurpose[request.purpose.position] += request.growth
-        guard request.owner.key != .node else { return }
-        used += request.growth
-        let total = usedByOwner[request.owner.key, default: 0] + request.growth
-        precondition(total >= 0, "more memory was released than reserved")
-        usedByOwner[request.owner.key] = total == 0 ? nil : total
+        guard request.growth != 0, request.owner.key != .node else { return }
+        used.record(request)
+        var total = usedByOwner[request.owner.key] ?? Total()
+        total.record(request)
+        usedByOwner[request.owner.key] = total.byteCount == 0 ? nil : total
     }
 
     private func precedes(_ waiter: Request, _ request: Request) -> Bool {
-        waiter.headroom == request.headroom
+        Lane(waiter, isShared: true) == Lane(request, isShared: true)
             && (waiter.owner.key == request.owner.key || fullLane(for: waiter)?.owner == nil)
     }
 
     /// Nil if the request fits. A caller that has used up its share delays only its own requests.
     private func fullLane(for request: Request) -> Lane? {
-        let headroom = request.headroom
-        let share = limit / 40 * (25 + headroom)
-        if used + request.growth <= share { return nil }
-        if usedByOwner[request.owner.key, default: 0] + request.growth > share {
-            return Lane(owner: request.owner.key, headroom: headroom)
+        if used.byteCount + request.growth <= Self.callerCeiling * unit { return nil }
+        let own = usedByOwner[request.owner.key] ?? Total()
+        guard own.allows(request, ceiling: Self.callerCeiling, unit: unit) else {
+            return Lane(request, isShared: false)
         }
-        return used + request.growth > limit / 40 * (33 + headroom)
-            ? Lane(owner: nil, headroom: headroom) : nil
+        return used.allows(request, ceiling: Self.totalCeiling, unit: unit)
+            ? nil : Lane(request, isShared: true)
     }
 
-    /// Waiters keep what they hold, so each must fit beside the holdings of all of them. This rules out a deadlock.
+    /// Waiters keep what they hold, so each holder must fit beside the holdings of all of them. This rules out a deadlock.
     private func mayWait(_ request: Request) -> Bool {
+        let lane = Lane(request, isShared: false)
+        guard waiters.count < Self.waiterCountMax,
+            waiters.count(where: { Lane($0.request, isShared: false) == lane })
+                < Self.waiterCountMax / 4
+        else { return false }
+        guard request.held > 0 else { return true }
         var held = request.held
         var growthMax = request.growth
-        var ownCount = 0
-        for (_, waiter) in waiters {
+        for (_, waiter) in waiters where waiter.held > 0 {
             held += waiter.held
             growthMax = max(growthMax, waiter.growth)
-            if waiter.owner.key == request.owner.key, waiter.headroom == request.headroom {
-                ownCount += 1
-            }
         }
-        return held + growthMax <= requestByteCountMax && waiters.count < Self.waiterCountMax
-            && ownCount < Self.waiterCountMax / 4
+        return held + growthMax <= requestByteCountMax
     }
 }

@@ -78,13 +78,24 @@ package final class MemoryReservation: @unchecked Sendable {
         if let failure { throw failure }
     }
 
-    /// Changes the size if that is possible now and nobody waits.
+    /// Changes the size if that is possible now, without overtaking a waiter.
     package func resizeInTurn(to byteCount: Int) -> Bool {
-        memory.account.state.withLockedValue { state in
-            guard state.waiters.isEmpty, state.ledger.attempt(request(byteCount)) == .granted
-            else { return false }
+        change { state in
+            guard state.ledger.attemptInTurn(request(byteCount)) == .granted else { return false }
             held = byteCount
             return true
+        }
+    }
+
+    /// Moves memory to another reservation of the same account, so that no waiter can take it in between.
+    func transfer(keeping byteCount: Int, to other: MemoryReservation) {
+        other.change { state in
+            precondition(ticket == nil, "a waiting reservation keeps its size")
+            let moved = max(0, held - byteCount)
+            state.ledger.record(request(held - moved))
+            state.ledger.record(other.request(other.held + moved))
+            held -= moved
+            other.held += moved
         }
     }
 

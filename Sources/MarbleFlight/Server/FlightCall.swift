@@ -37,8 +37,6 @@ public final class FlightCallContext: Sendable {
 
     /// The client's connection; `nil` for a call from within the process, or over HTTP/1.
     package let connection: FlightServerConnection?
-    /// The server's memory budget for requests.
-    package let budget: BufferBudget
     private let account: MemoryAccount?
 
     /// The caller's part of the server's account.
@@ -54,20 +52,39 @@ public final class FlightCallContext: Sendable {
         var headers = FlightMetadata()
         var trailers = FlightMetadata()
         var isChanged = false
+        var requestMemory: MemoryReservation?
     }
     private let answer = NIOLockedValueBox(Answer())
 
     /// On the stream's event loop.
     package init(_ call: FlightCall) {
         connection = call.stream.connection?.serverConnection
-        budget = call.stream.limits.budget
-        account = call.stream.limits.account
+        account = call.stream.limits.memory?.account
         method = call.method
         metadata = call.metadata
         remoteAddress = call.remoteAddress
         deadline = call.deadline
         serviceContext = call.serviceContext
         identity = call.identity
+    }
+
+    /// The reservation that holds a single request's bytes until the service's method returns. Grow it for what the request
+    /// allocates.
+    package var requestMemory: MemoryReservation {
+        answer.withLockedValue { answer in
+            let reservation = answer.requestMemory ?? memory.reservation(for: .statement)
+            answer.requestMemory = reservation
+            return reservation
+        }
+    }
+
+    func adopt(_ reservation: MemoryReservation) {
+        // A replaced reservation ends outside the lock.
+        _ = answer.withLockedValue { exchange(&$0.requestMemory, with: reservation) }
+    }
+
+    package func releaseRequestMemory() {
+        answer.withLockedValue { $0.requestMemory.take() }?.release()
     }
 
     /// Checks that the caller has a role. Always succeeds on a server without an authenticator.

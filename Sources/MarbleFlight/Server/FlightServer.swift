@@ -64,7 +64,7 @@ public final class FlightServer: Sendable {
             writeLowWatermark: configuration.writeLowWatermark, budget: budget,
             metrics: metrics, tracing: FlightTracing(),
             messageTimeout: TimeAmount(configuration.messageTimeout),
-            account: configuration.account)
+            memory: configuration.account.map { ServerMemory($0, service: service) })
         let makeAcceptor = { [counterValues] (authentication: ServerAuthentication?) in
             ServerCallAcceptor(
                 service: service, health: configuration.health, limits: limits,
@@ -251,6 +251,7 @@ public final class FlightServer: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: FlightSocket.writeWatermark)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    self.limitReceiveBuffer(of: channel)
                     try self.accept(channel, self.state.withLockedValue { $0.diversion })
                 }
             }
@@ -298,6 +299,16 @@ public final class FlightServer: Sendable {
             reserved?.keepForPeer()
             try diversion.accept(channel)
         }
+    }
+
+    /// An idle connection keeps its last receive buffer, so only a few connections get one that can grow to a megabyte.
+    private func limitReceiveBuffer(of channel: any Channel) {
+        guard let account = configuration.account,
+            connections.count > account.limitByteCount / (8 << 20)
+        else { return }
+        try? channel.syncOptions?.setOption(
+            .recvAllocator,
+            value: AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 4096, maximum: 32 << 10))
     }
 
     private func refuse() {

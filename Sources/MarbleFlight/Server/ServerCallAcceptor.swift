@@ -90,9 +90,17 @@ final class ServerCallAcceptor: Sendable {
         stream.acceptor = self
         stream.attach(transport, connection: connection)
         stream.startDeadline()
-        counters.withLockedValue {
+        let openCallCount = counters.withLockedValue {
             $0.callsStarted += 1
             $0.callsOpen += 1
+            return $0.callsOpen
+        }
+        do throws(FlightError) {
+            stream.overhead = try limits.memory?.admit(stream, openCallCount: openCallCount)
+        } catch {
+            stream.inputEnded = endStream
+            stream.fail(error)
+            return stream
         }
         if let builtIn = request.builtIn, authentication == nil || builtIn.isOpenToAll {
             stream.delegate = builtIn.makeDelegate(health: health)
@@ -183,6 +191,8 @@ final class ServerCallAcceptor: Sendable {
             return
         }
         let context = FlightCallContext(call)
+        stream.context = context
+        if let prepaid = stream.prepaid { context.adopt(prepaid) }
         let bridge = FlightStreamBridge(stream: stream, context: context)
         stream.delegate = bridge
         let runner = ServerCallRunner(service: service, bridge: bridge, context: context)

@@ -26,6 +26,7 @@ struct ServerCallRunner: Sendable {
     }
 
     private func callMethod() async throws {
+        defer { context.releaseRequestMemory() }
         switch context.method {
         case .handshake:
             try await service.handshake(

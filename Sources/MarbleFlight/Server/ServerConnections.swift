@@ -159,6 +159,6 @@ struct ReservedConnection: Sendable {
             .unavailable,
             "the server has \(connections.limits.ordinaryMax) connections, which is its limit; close"
                 + " idle connections, use another server, or raise the server's limit of"
-                + " open files (ulimit -n)")
+                + " open files (ulimit -n) or its memory budget")
     }
 }

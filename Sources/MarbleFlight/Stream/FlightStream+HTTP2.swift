@@ -4,7 +4,11 @@ import NIOCore
 extension FlightStream: HTTP2StreamUser {
     /// Handshakes and built-in methods are open to callers that are not authenticated.
     var windowBudget: BufferBudget? {
-        method == .handshake || !acceptsData ? nil : limits.budget
+        if method == .handshake || !acceptsData { return nil }
+        guard let server = limits.memory, server.payer(of: self) != .raft else {
+            return limits.budget
+        }
+        return server.windows
     }
 
     var acceptsData: Bool { phase == .open && closeReason == nil }

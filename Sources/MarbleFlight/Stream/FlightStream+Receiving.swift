@@ -17,7 +17,7 @@ extension FlightStream {
         guard !isReadingPaused else { return }
         isReadingPaused = true
         meter.readingPaused()
-        transport?.setReading(false)
+        if !isInputDiscarded { transport?.setReading(false) }
     }
 
     /// Resumes the delivery of messages on the next event loop tick.
@@ -39,10 +39,13 @@ extension FlightStream {
     func dataReceived(_ chunk: ByteBuffer, endStream: Bool) {
         guard phase == .open, closeReason == nil else { return }
         meter.received(byteCount: chunk.readableBytes)
+        if isInputDiscarded { return inputEnded = inputEnded || endStream }
         let countBefore = received.count
-        if let error = assembler.append(chunk, kind: inboundKind, messages: &received) {
-            return fail(role == .client ? error.ofAnswer : error)
+        var failure = assembler.append(chunk, kind: inboundKind, messages: &received)
+        while failure == nil, assembler.wantedCredit != nil, payForInput() {
+            failure = assembler.resume(kind: inboundKind, messages: &received)
         }
+        if let failure { return fail(role == .client ? failure.ofAnswer : failure) }
         messagesCame(received.count - countBefore)
         if assembler.hasWaitingMessages { transport?.setReading(false) }
         guard endStream else { return }
@@ -73,15 +76,17 @@ extension FlightStream {
     }
 
     private func checkInputEnd() {
-        if assembler.hasPartialMessage, !assembler.hasWaitingMessages {
+        if assembler.hasWaitingMessages || isInputDiscarded { return }
+        if assembler.hasPartialMessage {
             fail(FlightError(.internal, "the stream ended in the middle of a message"))
         } else if hasSingleInput, inputMessageCount == 0 {
             fail(.requestCount(methodName, "none"))
         }
     }
 
-    /// Decompresses some of the messages that wait. Reading from the peer goes on when none is left.
+    /// Goes on with some of the messages that wait. Reading from the peer goes on when none is left.
     private func resumeWaitingMessages() {
+        guard payForInput() else { return waitForMemory() }
         let countBefore = received.count
         if let error = assembler.resume(kind: inboundKind, messages: &received) {
             return fail(role == .client ? error.ofAnswer : error)
@@ -114,6 +119,7 @@ extension FlightStream {
         if !received.isEmpty {
             var batch: [FlightData] = []
             swap(&batch, &received)
+            handOverMemory()
             meter.delivered(messageCount: batch.count)
             delegate?.flightStream(self, received: &batch)
             endPauseOfEnded()
@@ -123,7 +129,10 @@ extension FlightStream {
         }
         guard !isReadingPaused, received.isEmpty, phase != .closed else { return }
         // In the loop's next turn, so that no stream monopolizes it.
-        if assembler.hasWaitingMessages { return scheduleDelivery() }
+        if assembler.hasWaitingMessages {
+            if inbound?.isWaiting != true { scheduleDelivery() }
+            return
+        }
         if inputEnded, !isInputEndDelivered {
             isInputEndDelivered = true
             delegate?.flightStreamInputEnded(self)
@@ -138,8 +147,7 @@ extension FlightStream {
         guard closeReason == nil, phase != .closed else { return }
         guard role == .server, ending == .none, phase == .open else { return abort(error) }
         closeReason = error
-        received.removeAll()
-        assembler.reset()
+        dropUndelivered()
         finish(error)
     }
 
@@ -147,8 +155,7 @@ extension FlightStream {
     func abort(_ error: FlightError) {
         guard phase != .closed else { return }
         if closeReason == nil { closeReason = error }
-        received.removeAll()
-        assembler.reset()
+        dropUndelivered()
         if let transport {
             transport.close()
         } else {
@@ -184,6 +191,8 @@ extension FlightStream {
         progressTask = nil
         outgoing = OutgoingMessages()
         assembler.reset()
+        inbound?.abandon()
+        (context, inbound, overhead, unread, prepaid) = (nil, nil, nil, nil, nil)
         isWritable = false
         let error = closingError()
         // A server's call is counted by the status that the client gets, also if the stream itself ended

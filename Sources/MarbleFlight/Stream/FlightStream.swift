@@ -148,6 +148,16 @@ public final class FlightStream: @unchecked Sendable {
     var inputMessageCount = 0
     var progressTask: Scheduled<Void>?
 
+    // Memory, on a server with an account: see `FlightStream+Memory.swift`.
+    var context: FlightCallContext?
+    /// Nil until the call needs it.
+    var inbound: InboundMemory?
+    /// The reservations for the call's own state, for what its transport holds, and for the body of an HTTP request.
+    var overhead: MemoryReservation?
+    var unread: MemoryReservation?
+    var prepaid: MemoryReservation?
+    var isInputDiscarded: Bool = false
+
     init(
         method: FlightMethod, builtIn: BuiltInMethod? = nil, role: Role, eventLoop: any EventLoop,
         limits: FlightStreamLimits, hasSingleInput: Bool = false
@@ -164,6 +174,7 @@ public final class FlightStream: @unchecked Sendable {
             builtIn.map { limits.metrics.of($0) } ?? limits.metrics.of(method))
         self.assembler = MessageAssembler(
             messageByteCountMax: limits.messageByteCountMax, budget: limits.budget)
+        if limits.memory != nil { assembler.grant(InboundMemory.freeByteCount) }
     }
 
     private struct Shown {
@@ -209,5 +220,5 @@ struct FlightStreamLimits: Sendable {
     /// How long a message may take once it has begun, and a single request; `nil`: as long as it takes.
     var messageTimeout: TimeAmount?
     /// Nil unless the stream belongs to a node's server.
-    var account: MemoryAccount?
+    var memory: ServerMemory?
 }

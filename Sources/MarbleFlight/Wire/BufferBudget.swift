@@ -1,8 +1,8 @@
 import NIOConcurrencyHelpers
 
 /// How much memory all streams of a server or client together may hold for messages in transit: those that
-/// have only arrived in part, decompressed ones that haven't been taken, the bodies of plain HTTP requests,
-/// and those of ``FlightStream/keepMemory(_:)``.
+/// have only arrived in part, decompressed ones that haven't been taken, and the bodies of plain HTTP requests.
+/// On a server with a ``MemoryAccount``, clients use the account instead, and this is the reserve of replication.
 package final class BufferBudget: Sendable {
     let byteCountMax: Int
     private let used = NIOLockedValueBox(0)

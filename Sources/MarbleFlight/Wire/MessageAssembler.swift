@@ -10,6 +10,9 @@ import NIOCore
 /// Compressed messages are decompressed a few at a time: a kilobyte of them may stand for a megabyte.
 /// What waits goes on with ``resume(kind:messages:)`` when those before were taken, and what was taken out
 /// counts against the budget until ``decompressedTaken()``.
+///
+/// A stream can also limit its undelivered messages to a *credit*. A message that exceeds it waits in the same way, before any
+/// memory is allocated for it.
 struct MessageAssembler {
     private static let prefixByteCount = 5
     /// What may be reserved for a claimed length before a fraction of it has arrived: a megabyte of data, and
@@ -26,7 +29,7 @@ struct MessageAssembler {
     private static let decompressedAtOnce = 1 << 20
 
     var messageByteCountMax: Int
-    private let budget: BufferBudget
+    private var budget: BufferBudget?
     private var partial: ByteBuffer?
     /// Prefix and message together, once the prefix is whole.
     private var partialTotal: Int?
@@ -36,6 +39,12 @@ struct MessageAssembler {
     private var decompressor: MessageDecompressor?
     private var decompressedByteCount = 0
     private var waiting: ByteBuffer?
+    /// A message that precedes `waiting`, and lacks the credit for its decompression.
+    private var compressed: ByteBuffer?
+    private var credit: Int = .max
+    /// The size of the undelivered messages, including all of a partial one.
+    private(set) var usedCredit: Int = 0
+    private var lackedCredit: Int?
 
     init(messageByteCountMax: Int, budget: BufferBudget) {
         self.messageByteCountMax = messageByteCountMax
@@ -48,10 +57,37 @@ struct MessageAssembler {
     /// Whether ``resume(kind:messages:)`` has something to do.
     var hasWaitingMessages: Bool { waiting != nil }
 
+    /// The credit with which the waiting messages can go on; nil unless they lack it.
+    var wantedCredit: Int? { lackedCredit.map { usedCredit + $0 } }
+
+    /// Sets the credit; `Int.max` removes the limit for good.
+    mutating func grant(_ byteCount: Int) { (credit, lackedCredit) = (byteCount, nil) }
+
+    /// The complete messages have been delivered.
+    mutating func renewCredit(_ byteCount: Int) {
+        usedCredit = partialTotal ?? compressed?.readableBytes ?? 0
+        if credit != .max { credit = max(byteCount, usedCredit) }
+    }
+
+    /// Stops charging the budget, because an account pays for the messages.
+    mutating func leaveBudget() { budget.take()?.release(reserved + decompressedByteCount) }
+
+    /// Uses credit for a message, or notes its lack.
+    ///
+    /// - Parameter available: how much has arrived from the message's start on, so that one payment covers all of it.
+    private mutating func admit(_ byteCount: Int, available: Int) -> Bool {
+        guard byteCount <= credit - usedCredit else {
+            lackedCredit = max(byteCount, available)
+            return false
+        }
+        usedCredit += byteCount
+        return true
+    }
+
     /// Gives back what is held for a message that won't be completed.
     mutating func reset() {
         partialDone()
-        waiting = nil
+        (waiting, compressed, lackedCredit) = (nil, nil, nil)
         decompressor = nil
         decompressedTaken()
     }
@@ -106,7 +142,7 @@ struct MessageAssembler {
     /// The messages that were decompressed are no longer held here.
     mutating func decompressedTaken() {
         guard decompressedByteCount > 0 else { return }
-        budget.release(decompressedByteCount)
+        budget?.release(decompressedByteCount)
         decompressedByteCount = 0
     }
 
@@ -119,7 +155,14 @@ struct MessageAssembler {
                 return
             }
             guard let (message, isCompressed) = try complete(from: &chunk) else { return }
-            let content = isCompressed ? try decompress(message) : message
+            if isCompressed {
+                compressed = message
+            } else {
+                messages.append(try FlightData(decoding: message, as: kind))
+            }
+        }
+        if let message = compressed.take() {
+            guard let content = try decompress(message) else { return waiting = chunk }
             messages.append(try FlightData(decoding: content, as: kind))
         }
         if chunk.readableBytes >= Self.prefixByteCount,
@@ -145,12 +188,17 @@ struct MessageAssembler {
                 let (total, isCompressed) = try totalByteCount(bytes, at: start)
                 guard bytes.count - start >= total else { break }
                 let message = (start + Self.prefixByteCount)..<(start + total)
+                guard !isCompressed || decompressedByteCount < Self.decompressedAtOnce,
+                    admit(total, available: bytes.count - start)
+                else {
+                    waiting = chunk.slice(start..<bytes.count)
+                    break
+                }
                 if isCompressed {
-                    guard decompressedByteCount < Self.decompressedAtOnce else {
-                        waiting = chunk.slice(start..<bytes.count)
+                    guard let content = try decompress(chunk.slice(message)) else {
+                        waiting = chunk.slice(message.upperBound..<bytes.count)
                         break
                     }
-                    let content = try decompress(chunk.slice(message))
                     messages.append(try FlightData(decoding: content, as: kind))
                 } else {
                     messages.append(try FlightData(decoding: chunk, bytes, message, as: kind))
@@ -161,18 +209,29 @@ struct MessageAssembler {
         }
     }
 
-    private mutating func decompress(_ message: ByteBuffer) throws(FlightError) -> ByteBuffer {
+    /// Returns nil, and keeps the message, if its content exceeds the credit.
+    private mutating func decompress(_ message: ByteBuffer) throws(FlightError) -> ByteBuffer? {
         if decompressor == nil { decompressor = try MessageDecompressor(compression) }
-        guard
-            let content = try decompressor?.decompress(message, byteCountMax: messageByteCountMax)
-        else { return message }
-        guard budget.reserve(content.readableBytes) else { throw overBudget }
+        let room = min(credit - usedCredit, messageByteCountMax)
+        let content: ByteBuffer
+        do throws(FlightError) {
+            content = try decompressor?.decompress(message, byteCountMax: room) ?? message
+        } catch {
+            guard error.code == .resourceExhausted, room < messageByteCountMax else { throw error }
+            compressed = message
+            lackedCredit = min(
+                2 * max(room, message.readableBytes, Self.copiedByteCountMax), messageByteCountMax)
+            return nil
+        }
+        try charge(content.readableBytes)
+        usedCredit += content.readableBytes
         decompressedByteCount += content.readableBytes
         return content
     }
 
-    private var overBudget: FlightError {
-        FlightError(
+    private func charge(_ byteCount: Int) throws(FlightError) {
+        guard let budget, !budget.reserve(byteCount) else { return }
+        throw FlightError(
             .resourceExhausted,
             "the messages in transit would take more than \(budget.byteCountMax) bytes of memory; "
                 + "send fewer big messages at once")
@@ -219,14 +278,18 @@ struct MessageAssembler {
     private mutating func partialDone() {
         partial = nil
         partialTotal = nil
-        if reserved > 0 { budget.release(reserved) }
+        if reserved > 0 { budget?.release(reserved) }
         reserved = 0
     }
 
     private mutating func begin(with rest: ByteBuffer) throws(FlightError) {
+        if rest.readableBytes >= Self.prefixByteCount {
+            let total = try totalByteCount(rest).byteCount
+            // A copy, because a slice would keep the socket's buffer during the wait.
+            guard admit(total, available: total) else { return waiting = rest.exactCopy }
+            partialTotal = total
+        }
         partial = ByteBuffer()
-        partialTotal =
-            rest.readableBytes >= Self.prefixByteCount ? try totalByteCount(rest).byteCount : nil
         try add(rest)
     }
 
@@ -246,7 +309,7 @@ struct MessageAssembler {
         // The whole message is reserved as soon as that is allowed: the sooner, the less is copied to a
         // larger buffer.
         guard buffer.capacity < arrived || (reserved < total && capacity >= total) else { return }
-        guard budget.reserve(capacity - reserved) else { throw overBudget }
+        try charge(capacity - reserved)
         reserved = capacity
         guard buffer.capacity < capacity else { return }
         var larger = ByteBufferAllocator().buffer(capacity: capacity)
@@ -262,7 +325,12 @@ struct MessageAssembler {
         if partialTotal == nil {
             try take(from: &chunk, upTo: Self.prefixByteCount)
             guard let partial, partial.readableBytes == Self.prefixByteCount else { return nil }
-            partialTotal = try totalByteCount(partial).byteCount
+            let total = try totalByteCount(partial).byteCount
+            guard admit(total, available: total) else {
+                waiting = chunk
+                return nil
+            }
+            partialTotal = total
         }
         guard let total = partialTotal else { return nil }
         try take(from: &chunk, upTo: total)

@@ -4,7 +4,7 @@ internal import NIOCore
 
 /// Turns the data of `COPY FROM` into batches. It holds at most one batch and one incomplete row.
 struct CopyDecoder {
-    private static let batchByteCount: Int = 4 << 20
+    static let batchByteCount: Int = 4 << 20
     private static let rowByteCountMax: Int = 128 << 20
     /// The size of the batch is checked after so much data.
     private static let stepByteCount: Int = 16 << 10
@@ -20,6 +20,9 @@ struct CopyDecoder {
         splitter =
             options.format == .binary ? CopyBinarySplitter() : try CopyTextSplitter(options, schema)
     }
+
+    /// The size of the rows that haven't been taken, including an incomplete one.
+    var byteCount: Int { rows.byteCount + pending.readableBytes }
 
     /// Consumes data until a batch is full; nil once it has consumed all.
     mutating func read(_ data: inout ByteBuffer) throws -> CopyRows.Batch? {

@@ -110,6 +110,8 @@ struct CopyRun {
         -> Int
     {
         var rowCount = 0
+        var memory = CopyMemory(context.session.host.memory)
+        defer { memory.release() }
         func write(_ batch: CopyRows.Batch) async throws {
             do { try await insert.write(batch.rows) } catch let refused as BulkInsert.RefusedRow {
                 throw decoder.locating(refused.cause, line: batch.lines[refused.row])
@@ -120,6 +122,9 @@ struct CopyRun {
             try Task.checkCancellation()
             switch message {
             case .copyData(var data):
+                if memory.receive(data.readableBytes, into: decoder) {
+                    try await memory.reserve(for: decoder)
+                }
                 while let batch = try decoder.read(&data) { try await write(batch) }
             case .copyDone:
                 try await write(decoder.finish())

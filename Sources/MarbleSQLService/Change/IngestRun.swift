@@ -202,7 +202,9 @@ package struct IngestRun: Sendable {
         let byteCountMax: Int =
             DatabaseTransaction.byteCountMax - (isLimited ? transaction.byteCount : 0)
         var iterator = messages.makeAsyncIterator()
-        var stream = BufferedRows(byteCountMax: byteCountMax)
+        let memory: MemoryReservation = sql.host.memory.reservation(for: .transaction)
+        defer { memory.release() }
+        var stream = BufferedRows(byteCountMax: byteCountMax, reservation: memory)
         var isMissing: Bool = createsTable
         /// Passes on the whole stream, beginning with the messages that are buffered.
         func replay(_ send: (FlightData) async throws -> Void) async throws {
@@ -217,7 +219,7 @@ package struct IngestRun: Sendable {
                 isMissing = false
             }
             let hadSchema: Bool = stream.schema != nil
-            let fits: Bool = try stream.append(data)
+            let fits: Bool = try await stream.append(data)
             if !hadSchema, let schema = stream.schema, bypasses(transaction, with: schema) {
                 try await mark(transaction)
                 transaction.noteIrreversibleIngestion(into: ingest.table)
@@ -254,11 +256,11 @@ package struct IngestRun: Sendable {
                     "no rows were ingested, because another statement of the transaction ran at the same time; ingest them again"
                 )
             }
-            var decoder = FlightBatchDecoder()
+            var decoder = UploadDecoder(sql.host.memory.reservation(for: .transaction))
             try await produce { data in
-                guard let rows = try decoder.decode(data) else { return }
-                try await write(
-                    rows.decodingDictionaries(byteCountMax: sql.host.statementByteCountMax))
+                let rows: ArrowRecordBatch? = try await decoder.decode(
+                    data, byteCountMax: sql.host.statementByteCountMax, keptByteCount: 0)
+                if let rows { try await write(rows) }
             }
         }
     }

@@ -26,7 +26,8 @@ struct AdminService: Sendable {
         var preview: JSONObjectReader = reader
         guard let name = try preview.string("transaction") else { return nil }
         try await CallAccess(context.identity, router: router).check(.writeTables, action.body)
-        let request: WriteTablesRequest = try WriteTablesRequest(&reader)
+        let request: WriteTablesRequest = try WriteTablesRequest(
+            &reader, memory: context.requestMemory)
         let rowCount: Int64 = try await TransactionWrites(session).add(
             request.writes, request.extras, to: name)
         return FlightResult(body: JSONWriter.object { $0.member("rows", rowCount) })
@@ -89,8 +90,8 @@ struct AdminService: Sendable {
             case .createTable: try await tables.createTable(&reader)
             case .dropTable: try await tables.change(&reader, CatalogChange.drop)
             case .truncateTable: try await tables.change(&reader, CatalogChange.truncate)
-            case .alterTable: try await tables.alterTable(&reader)
-            case .writeTables: try await tables.writeTables(&reader)
+            case .alterTable: try await tables.alterTable(&reader, memory: context.requestMemory)
+            case .writeTables: try await tables.writeTables(&reader, memory: context.requestMemory)
             case .positions: try await tables.positions(&reader, for: access)
             case .holdChanges: try await HoldAction(engine: engine).perform(&reader)
             case .materializedViews:

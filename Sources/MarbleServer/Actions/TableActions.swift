@@ -119,14 +119,17 @@ struct TableActions: Sendable {
     }
 
     /// `alter_table`: `{"table", "rename_to"}`, `{"table", "partition_by"}` or `{"table", "schema", "renamed", "defaults"}` → `{"table", "index"}`.
-    func alterTable(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
+    func alterTable(_ reader: inout JSONObjectReader, memory: MemoryReservation) async throws
+        -> ByteBuffer
+    {
         let name = try reader.string("table")
         let other = try reader.string("rename_to")
         let partitionKey = try reader.string("partition_by")
         let schemaText = try reader.string("schema")
         let renamed = reader.value("renamed")
         let unchangedSince: Int64? = try reader.count("columns_unchanged_since")
-        let defaults = try Self.rows(try reader.string("defaults"), "\"defaults\"")
+        let defaults = try EncodedRows.read(
+            try reader.string("defaults"), "\"defaults\"", memory: memory)
         let options = try OptionAction(&reader)
         try reader.finish()
         guard let name else { throw reader.missing("table") }
@@ -180,8 +183,10 @@ struct TableActions: Sendable {
     }
 
     /// `write_tables` outside a transaction.
-    func writeTables(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
-        try await apply(WriteTablesRequest(&reader).change, to: nil)
+    func writeTables(_ reader: inout JSONObjectReader, memory: MemoryReservation) async throws
+        -> ByteBuffer
+    {
+        try await apply(WriteTablesRequest(&reader, memory: memory).change, to: nil)
     }
 
     /// `positions`: `{"names"}` → `{"positions": [{"name", "value", "index"}]}`.
@@ -210,21 +215,6 @@ struct TableActions: Sendable {
                 writer.member("value", position.value)
                 writer.member("index", position.index)
             }
-        }
-    }
-
-    /// The rows of an Arrow IPC stream that JSON has as base64.
-    static func rows(_ text: String?, _ name: String) throws -> ArrowRecordBatch? {
-        guard let text else { return nil }
-        guard let bytes = Data(base64Encoded: text) else {
-            throw FlightError(.invalidArgument, "\(name) isn't base64")
-        }
-        do throws(ArrowError) {
-            return try ArrowRecordBatch(stream: ByteBuffer(bytes: bytes))
-        } catch {
-            throw FlightError(
-                .invalidArgument, "\(name) is not an Arrow IPC stream: \(error.message)",
-                cause: error)
         }
     }
 

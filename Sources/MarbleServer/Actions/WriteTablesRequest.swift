@@ -11,7 +11,7 @@ struct WriteTablesRequest {
     private let index: UInt64?
     private let tables: [String]?
 
-    init(_ reader: inout JSONObjectReader) throws {
+    init(_ reader: inout JSONObjectReader, memory: MemoryReservation) throws {
         extras = try WriteExtras(&reader)
         let items: [JSONObjectReader] = try Self.objects(
             "writes", of: &reader, isOptional: !extras.isEmpty)
@@ -22,8 +22,8 @@ struct WriteTablesRequest {
         for var member in items {
             let table: String = try member.requiredString("table")
             let name: String = try member.string("operation") ?? "upsert"
-            let rows: ArrowRecordBatch? = try TableActions.rows(
-                member.requiredString("rows"), "\"rows\"")
+            let rows: ArrowRecordBatch? = try EncodedRows.read(
+                member.requiredString("rows"), "\"rows\"", memory: memory)
             try member.finish()
             let deletesIdentical: Bool = name == "delete_identical"
             guard !deletesIdentical || transaction != nil else {

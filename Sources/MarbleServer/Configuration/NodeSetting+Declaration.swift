@@ -135,13 +135,14 @@ extension NodeSetting {
                 placeholder: "BYTES", standard: "\(NodeConfiguration.messageByteCountMaxDefault)",
                 text: "The maximum size of a request message.",
                 details:
-                    "From 65536 up to the default, which fits a 1 GiB batch and its framing. Partially received requests and queued batches above 16 MiB share a memory budget of twice this value (2 GiB by default, at least 512 MiB)"
+                    "From 65536 up to the default, which fits a 1 GiB batch and its framing. A message must also fit in the [memory account](../internals/memory.md#the-account)"
             )
         case .memoryByteCountMax:
             Declaration(
                 kind: .number(DatabaseConfiguration.memoryByteCountMin...Int.max),
                 placeholder: "BYTES", standard: "a quarter of machine or container memory",
-                text: "The memory budget for writes and for the refreshes of materialized views.",
+                text:
+                    "The memory budget for writes and for the refreshes of materialized views. It also determines the memory for clients' requests.",
                 details:
                     "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) when unflushed rows reach an eighth to a quarter of the budget, or a quarter of `max_replay_bytes` (within 128 to 512 MiB) if that is less. See [memory](../operations/deployment.md#memory)",
                 canChange: true)

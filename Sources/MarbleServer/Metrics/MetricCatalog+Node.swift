@@ -11,6 +11,22 @@ extension MetricCatalog {
             "process_resident_memory_bytes", meaning: "Resident memory of the process.",
             details: "Linux only"),
         gauge(
+            "memory_limit_bytes", by: "pool", meaning: "Size of the memory account.",
+            details:
+                "The pools are `clients`, `unread` for the input of paused streams, and `forwarded` for the requests of other nodes"
+        ),
+        gauge(
+            "memory_reserved_bytes", by: "pool", "purpose",
+            meaning: "Memory that requests have reserved.",
+            details:
+                "The purposes are `statement`, `parameters`, `upload`, `result`, `cursor`, `transaction`, `subscriber` and `connection`"
+        ),
+        gauge("memory_waiters", by: "pool", meaning: "Requests that are waiting for memory."),
+        counter(
+            "memory_refusals", by: "pool", "purpose", "cause",
+            meaning: "Reservations of memory that were refused.",
+            details: "The cause is `busy` or `too_large`"),
+        gauge(
             "process_open_fds",
             meaning: "Open file descriptors, including connections."),
         gauge("process_max_fds", meaning: "Maximum number of open file descriptors."),

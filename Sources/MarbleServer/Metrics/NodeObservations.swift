@@ -51,8 +51,9 @@ struct NodeObservations: Sendable {
             ConnectorObservations.of(sourceReports(for: access))
             + ConnectorObservations.of(sinkReports(for: access))
         let paths = (try? router.raft())?.transport.paths.flatMap(\.observations) ?? []
+        let ofNode: [MetricObservation] = (ofSystem ?? []) + MemoryObservations.of(sql.account)
         return metrics.families(
-            adding: (ofSystem ?? []) + observeTables(access?.readableTables ?? database.tables)
+            adding: ofNode + observeTables(access?.readableTables ?? database.tables)
                 + observeStorage() + paths + ofViews + ofConnectors
                 + (await observeGroup()) + (shards?.observations ?? []))
     }

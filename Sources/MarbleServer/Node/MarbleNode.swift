@@ -94,6 +94,12 @@ public final class MarbleNode: Service {
         serverConfiguration.resources = services.resources.pages
         serverConfiguration.upload = services.uploads.route
         serverConfiguration.account = services.account
+        // Each connection has buffers, and each paused stream holds its window, so both follow the account's size.
+        let accountByteCount: Int = services.account.limitByteCount
+        serverConfiguration.connectionsMax = min(
+            serverConfiguration.connectionsMax, accountByteCount / (256 << 10))
+        serverConfiguration.windowByteCount = min(
+            serverConfiguration.windowByteCount, max(accountByteCount / 512, 1 << 20))
         serverConfiguration.metricsFactory = metrics
         serverConfiguration.guest = services.postgres.guest
         credentials.apply(to: &serverConfiguration)
@@ -245,8 +251,7 @@ public final class MarbleNode: Service {
 }
 
 extension NodeConfiguration {
-    /// The memory for requests of all clients that have arrived only in part, in bytes: enough for the
-    /// largest request, even if it is compressed.
+    /// The limit for the messages of replication that have arrived only in part, in bytes. Clients use the account instead.
     var partialMessagesByteCountMax: Int {
         max(512 << 20, 2 * messageByteCountMax)
     }

@@ -59,10 +59,10 @@ final class FlightPeers: PeerPort {
         async throws(EngineError) -> ByteBuffer
     {
         let action = FlightAction(type: request.rawValue, body: body)
-        // Large partitioned writes make these calls, which need neither the header nor trailers.
+        // Large partitioned writes make these calls, which need no trailers.
         let results: [FlightResult] =
             request == .park || request == .commitPieces
-            ? try await perform(action, at: node, FlightCallOptions(timeout: timeout))
+            ? try await perform(action, at: node, options(timeout: timeout))
             : try await forward(action, to: node, timeout: timeout)
         return results.first?.body ?? ByteBuffer()
     }

@@ -2,6 +2,7 @@ internal import Logging
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEngine
+internal import MarbleEnvironment
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLProcess
@@ -178,11 +179,13 @@ struct NodeSQLHost: SQLHost {
             operation == .upsert
             ? ByteBuffer() : JSONWriter.object { $0.member("operation", operation.rawValue) }
         var writer: StreamWriter?
+        var hasSent: Bool = false
         defer { writer?.cancel() }
         do {
             try await produce { data in
                 // What a client sends beside its rows is for Flight SQL.
                 if let writer {
+                    hasSent = true
                     try await answering {
                         try await writer.write(
                             StreamMessage(
@@ -191,7 +194,9 @@ struct NodeSQLHost: SQLHost {
                 } else if data.dataHeader.readableBytes > 0 {
                     let request = StreamRequest(
                         table: table, schema: data.dataHeader, timeZone: timeZone)
-                    writer = StreamWriter(request, to: engine.streams)
+                    writer = StreamWriter(
+                        request, to: engine.streams,
+                        reservation: UploadReservation(memory.reservation(for: .upload)))
                 }
             }
             guard let writer else { throw PutStream.noSchema }
@@ -199,6 +204,10 @@ struct NodeSQLHost: SQLHost {
             var rowCount: Int64 = 0
             while let receipt = try await writer.receipt() { rowCount += Int64(receipt.rowCount) }
             return rowCount
+        } catch
+            where hasSent && !StagingTable.isName(table) && status(of: error).reason == .overloaded
+        {
+            throw status(of: error).afterPartialEffect("some batches may have been written")
         } catch let error as EngineError {
             throw FlightError(error)
         }

@@ -15,10 +15,11 @@ private struct FlightPutMessages: AsyncSequence, Sendable {
         fileprivate let put: SQLPut
 
         mutating func next() async throws -> FlightData? {
+            put.processed()
             let message = try await iterator.next()
             // A stream whose task is cancelled ends without an error.
             try Task.checkCancellation()
-            if let message { put.taken(message.byteCount) }
+            if let message { put.taken(message.queuedByteCount) }
             return message
         }
     }
@@ -28,13 +29,20 @@ private struct FlightPutMessages: AsyncSequence, Sendable {
     }
 }
 
+extension FlightData {
+    /// Empty messages take memory too.
+    fileprivate var queuedByteCount: Int { byteCount + MemoryLayout<FlightData>.stride }
+}
+
 /// A `do_put` of Flight SQL: hands its messages to a task, and reading pauses while that has enough of them. Lives on the
 /// stream's event loop.
 final class SQLPut: @unchecked Sendable {
     // Sendable: the task carries it, and comes back to the loop.
 
-    private static let waitingByteCountMax = 16 << 20
-
+    private let waitingByteCountMax: Int
+    private let memory: UploadReservation?
+    /// The size of the messages that the task hasn't finished with, and that of its current one.
+    private let held: Mutex<(all: Int, current: Int)> = Mutex((0, 0))
     private let stream: FlightStream
     private let input: AsyncThrowingStream<FlightData, any Error>.Continuation
     private var task: Task<Void, Never>?
@@ -48,6 +56,8 @@ final class SQLPut: @unchecked Sendable {
         flightSQL: FlightSQLService
     ) {
         self.stream = stream
+        memory = stream.uploadMemory
+        waitingByteCountMax = min(16 << 20, context.memory.account.limitByteCount / 256)
         let (messages, input) = AsyncThrowingStream.makeStream(of: FlightData.self)
         self.input = input
         task = Task { [self] in
@@ -59,25 +69,40 @@ final class SQLPut: @unchecked Sendable {
             } catch {
                 result = .failure(FlightError(answering: error))
             }
+            context.releaseRequestMemory()
             stream.eventLoop.execute { self.finish(result, context) }
         }
     }
 
     func received(_ messages: inout [FlightData]) {
+        let byteCount: Int = messages.reduce(0) { $0 + $1.queuedByteCount }
+        held.withLock { held in
+            held.all += byteCount
+            memory?.hold(held.all)
+        }
         for message in messages {
-            waitingByteCount.add(message.byteCount, ordering: .sequentiallyConsistent)
+            waitingByteCount.add(message.queuedByteCount, ordering: .sequentiallyConsistent)
             input.yield(message)
         }
         let waiting = waitingByteCount.load(ordering: .sequentiallyConsistent)
-        guard waiting > Self.waitingByteCountMax, !isPaused, !isClosed else { return }
+        guard waiting > waitingByteCountMax, !isPaused, !isClosed else { return }
         isPaused = true
         stream.pauseReading()
     }
 
+    /// The task has finished with its current message. What it keeps of it, it has reserved itself.
+    fileprivate func processed() {
+        held.withLock { held in
+            held = (held.all - held.current, 0)
+            memory?.hold(held.all)
+        }
+    }
+
     fileprivate func taken(_ byteCount: Int) {
+        held.withLock { $0.current = byteCount }
         let (before, after) = waitingByteCount.subtract(
             byteCount, ordering: .sequentiallyConsistent)
-        let threshold = Self.waitingByteCountMax / 2
+        let threshold = waitingByteCountMax / 2
         guard before > threshold, after <= threshold else { return }
         stream.eventLoop.execute {
             // If more has arrived meanwhile, the count falls below the threshold again later.
@@ -89,6 +114,8 @@ final class SQLPut: @unchecked Sendable {
     }
 
     func inputEnded() { input.finish() }
+
+    func inputRefused(_ error: FlightError) { input.finish(throwing: error) }
 
     func closed() {
         isClosed = true

@@ -139,7 +139,7 @@ struct Upload: Sendable {
         }
         let writer = StreamWriter(
             StreamRequest(table: table, schema: StreamMessage(schema: batch.schema).header),
-            to: engine.streams)
+            to: engine.streams, reservation: memory.forStream(ofByteCount: batch.byteCount))
         defer { writer.cancel() }
         try await writer.write(message)
         writer.finish()

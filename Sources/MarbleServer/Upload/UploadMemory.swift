@@ -1,4 +1,3 @@
-internal import MarbleEnvironment
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
@@ -11,33 +10,41 @@ final class UploadMemory: Sendable {
         var isReleased: Bool = false
     }
 
-    /// The shared budgets are charged in steps, because the parser reserves memory for every list.
+    /// The account is charged in steps, because the parser reserves memory for every list.
     private static let stepByteCount: Int = 16 << 10
     /// The HTTP exchange keeps the body, and the call's message is a copy of it.
     private static let bodyCopyCount: Int = 2
     /// The rows exist as a batch, a message and a log entry.
     private static let rowCopyCount: Int = 3
 
-    private let requests: BufferBudget
-    private let total: NIOLockedValueBox<Int>
+    private let reservation: MemoryReservation
     private let byteCountMax: Int
-    private let state: NIOLockedValueBox<State> = NIOLockedValueBox(State())
+    private let state: NIOLockedValueBox<State>
 
-    /// - Parameters:
-    ///   - requests: the server's budget for all requests.
-    ///   - total: what all uploads of the node have reserved, which `byteCountMax` limits.
-    init(requests: BufferBudget, total: NIOLockedValueBox<Int>, byteCountMax: Int) {
-        (self.requests, self.total, self.byteCountMax) = (requests, total, byteCountMax)
+    /// - Parameter reservation: the request's, which may already hold its body.
+    init(_ reservation: MemoryReservation) {
+        self.reservation = reservation
+        // The copies of the body and of its rows don't all exist at once, so their sum may exceed the largest reservation.
+        byteCountMax = reservation.memory.account.requestByteCountMax / 3 * 4
+        state = NIOLockedValueBox(State(reservedByteCount: reservation.byteCount))
     }
 
     /// Precedes the response, so that the sender's next request finds the memory. Parsing tasks can outlive a refusal.
     func release() {
-        let byteCount: Int = state.withLockedValue { state in
-            state.isReleased = true
-            return exchange(&state.reservedByteCount, with: 0)
+        state.withLockedValue { $0.isReleased = true }
+        reservation.release()
+    }
+
+    /// Hands the memory of the rows over to a write stream, which also reserves what they expand to in their table.
+    func forStream(ofByteCount byteCount: Int) -> UploadReservation {
+        let stream = UploadReservation(reservation.memory.reservation(for: .upload))
+        stream.hold(byteCount)
+        state.withLockedValue { state in
+            state.usedByteCount -= Self.rowCopyCount * byteCount
+            state.reservedByteCount = min(max(0, state.usedByteCount), reservation.byteCount)
+            reservation.force(to: state.reservedByteCount)
         }
-        requests.release(byteCount)
-        total.withLockedValue { $0 -= byteCount }
+        return stream
     }
 
     /// Why a reservation has failed.
@@ -67,29 +74,19 @@ final class UploadMemory: Sendable {
             guard state.refusal == nil, !state.isReleased else { return false }
             state.usedByteCount += byteCount
             guard state.usedByteCount > state.reservedByteCount else { return true }
-            let growth = state.usedByteCount - state.reservedByteCount + Self.stepByteCount
-            if state.reservedByteCount + growth > byteCountMax {
-                state.refusal = .tooLarge(
-                    "the body and its rows need more than \(byteText(byteCountMax)) of memory")
-            } else if take(growth) {
-                state.reservedByteCount += growth
-            } else {
-                let message = "the memory for incoming requests is exhausted; try again later"
+            let wanted: Int = state.usedByteCount + Self.stepByteCount
+            let account: MemoryAccount = reservation.memory.account
+            let charged: Int = min(wanted, account.requestByteCountMax)
+            if wanted > byteCountMax {
                 state.refusal = UploadRefusal(
-                    status: 503,
-                    error: FlightError(.resourceExhausted, message, reason: .overloaded))
+                    status: 413, error: account.refusal(of: wanted, for: .upload))
+            } else if reservation.tryResize(to: charged) {
+                state.reservedByteCount = wanted
+            } else {
+                state.refusal = UploadRefusal(
+                    status: 503, error: account.refusal(of: charged, for: .upload))
             }
             return state.refusal == nil
-        }
-    }
-
-    private func take(_ byteCount: Int) -> Bool {
-        total.withLockedValue { total in
-            guard total + byteCount <= byteCountMax, requests.reserve(byteCount) else {
-                return false
-            }
-            total += byteCount
-            return true
         }
     }
 }

@@ -9,7 +9,6 @@ internal import MarbleJSON
 internal import MarbleQuery
 internal import MarbleSQLService
 internal import MarbleStore
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// Serves `POST /api/tables/NAME`: checks the caller, applies the limits, and runs an `Upload`.
@@ -19,7 +18,6 @@ struct UploadService: Sendable {
     private let engine: Engine
     private let router: LeaderRouter
     private let callLog: CallLog
-    private let reservedByteCount: NIOLockedValueBox<Int> = NIOLockedValueBox(0)
     private let spellings: UploadSpellings = UploadSpellings()
 
     init(engine: Engine, router: LeaderRouter, callLog: CallLog) {
@@ -37,21 +35,13 @@ struct UploadService: Sendable {
         min(64 << 20, router.configuration.messageByteCountMax - 64)
     }
 
-    /// Tables need part of the one budget, and the bodies that are still arriving need part of the other.
-    private var memoryByteCountMax: Int {
-        min(
-            engine.node.database.storage.memoryLimit,
-            router.configuration.partialMessagesByteCountMax) / 2
-    }
-
     /// Nil unless the action is an upload.
     func perform(_ action: FlightAction, _ context: FlightCallContext) async throws -> FlightResult?
     {
         guard action.type == Self.actionType,
             let target = context.metadata.first(HTTPUploadRoute.targetHeader)
         else { return nil }
-        let memory = UploadMemory(
-            requests: context.budget, total: reservedByteCount, byteCountMax: memoryByteCountMax)
+        let memory = UploadMemory(context.requestMemory)
         defer { memory.release() }
         do {
             let request = try UploadRequest(target: target, metadata: context.metadata)
@@ -70,6 +60,10 @@ struct UploadService: Sendable {
             if let refusal = memory.refusal ?? error as? UploadRefusal {
                 context.addResponseTrailer(HTTPUploadRoute.statusTrailer, "\(refusal.status)")
                 throw refusal.error
+            }
+            // Senders repeat a request after the status 429, which would be that of this error.
+            if FlightError(answering: error).reason == .outOfMemory {
+                context.addResponseTrailer(HTTPUploadRoute.statusTrailer, "413")
             }
             guard let flaw = error as? FileError else { throw error }
             throw FlightError(.invalidArgument, flaw.message)

@@ -8,7 +8,7 @@ internal import NIOCore
 
 /// A client's `do_put` call. It reads the descriptor and the schema, checks the caller's permissions, and connects the call to a
 /// `WriteStream` or to Flight SQL.
-final class PutStream: FlightStreamDelegate, @unchecked Sendable {
+final class PutStream: InputRefusalDelegate, @unchecked Sendable {
     // Sendable because the engine carries it; the state is only touched on the call's event loop.
 
     private enum State {
@@ -66,6 +66,15 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         case .sql(let put): put.inputEnded()
         case .waiting: end(Self.noSchema)
         case .authorizing, .ended: break
+        }
+    }
+
+    func flightStream(_ stream: FlightStream, refusedInput error: FlightError) {
+        switch state {
+        case .writing(let write): write.endInput(refusal: error.engineError)
+        case .sql(let put): put.inputRefused(error)
+        case .waiting, .authorizing: end(error)
+        case .ended: break
         }
     }
 
@@ -180,6 +189,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
 
 extension PutStream: StreamClient {
     var queue: any SerialQueue { EventLoopQueue(loop: stream.eventLoop) }
+    var reservation: (any WriteReservation)? { stream.uploadMemory }
     var unreadByteCount: Int { stream.pendingByteCount }
 
     func send(_ receipt: WriteReceipt) {
@@ -199,7 +209,6 @@ extension PutStream: StreamClient {
         }
         end(error.map { FlightError($0) })
     }
-
-    func keepMemory(_ byteCount: Int) -> Bool { stream.keepMemory(byteCount) }
-    func giveMemoryBack(_ byteCount: Int) { stream.giveMemoryBack(byteCount) }
 }
+
+extension UploadReservation: WriteReservation {}

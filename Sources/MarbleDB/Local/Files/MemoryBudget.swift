@@ -26,8 +26,10 @@ package struct MemoryBudget: Sendable, Equatable {
     /// How many sealed rows a large refresh may keep in memory, instead of waiting for their flush.
     var refreshSealedByteCountMax: Int { surplus / 4 }
 
-    /// The size of the account that clients reserve memory from.
-    package var accountByteCount: Int { (320 << 20) + surplus / 4 * 3 }
+    /// The size of the account that clients reserve memory from. It grows faster until it has room for the largest batch.
+    package var accountByteCount: Int {
+        (320 << 20) + (min(surplus, 1 << 30) / 4 + surplus / 4) * 3
+    }
 
     // MARK: Freed memory
 

@@ -13,7 +13,7 @@ package struct StreamEvaluator: Sendable {
         package var failure: (any Error)?
         fileprivate var byteCount: Int = 0
 
-        fileprivate var isComplete: Bool { failure != nil || byteCount >= byteCountMax }
+        fileprivate var isComplete: Bool { failure != nil || byteCount >= byteCountMax / 4 }
 
         /// Nil stands for a message that isn't a batch.
         fileprivate mutating func append(_ batch: consuming TableWriter.Checked?) {

@@ -54,6 +54,8 @@ public final class TableWriter: Sendable {
     private let streamSchema: ArrowSchema
     /// What has come of the stream's dictionaries.
     private let dictionaries: Mutex<ArrowDictionaries>
+    /// Nil unless a client's stream uses the writer.
+    private let memory: Mutex<StreamMemory?> = Mutex(nil)
     /// The IDs of tables that a write depends on.
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
@@ -301,16 +303,15 @@ public final class TableWriter: Sendable {
             if evaluatedDefaults == nil, let omitted = way.defaults.first(where: \.needsDuckDB) {
                 throw lacksDuckDB(for: "the DEFAULT of column \"\(omitted.field.name)\"")
             }
-            message = try convert(
-                message, by: way, evaluatedDefaults: evaluatedDefaults, byteCountMax: byteCountMax)
+            message = try expanding(message, upTo: byteCountMax) { (limit) throws(DatabaseError) in
+                try convert(
+                    message, by: way, evaluatedDefaults: evaluatedDefaults, byteCountMax: limit)
+            }
         }
         var header = try target.decode(header: ArrowBuffer(message.header))
         try checkByteCount(message, rowCount: header.rowCount, byteCountMax)
         if header.compression != nil {
-            let plain = try withTableErrors(target.name) {
-                try ArrowIPC.decompress(
-                    header: header, body: ArrowBuffer(message.body), byteCountMax: byteCountMax)
-            }
+            let plain = try decompress(header, of: message, byteCountMax: byteCountMax)
             header = plain.header
             message = (
                 ByteBuffer(copying: plain.header.metadata), ByteBuffer(copying: plain.body)
@@ -382,18 +383,45 @@ public final class TableWriter: Sendable {
         return way
     }
 
+    /// Makes batches reserve the memory that they expand to.
+    package func charge(_ memory: StreamMemory) { self.memory.withLock { $0 = memory } }
+
+    private func expanding<Value>(
+        _ message: Message, upTo byteCountMax: Int,
+        _ convert: (_ byteCountMax: Int) throws(DatabaseError) -> Value
+    ) throws(DatabaseError) -> Value {
+        guard let memory = memory.withLock({ $0 }) else { return try convert(byteCountMax) }
+        return try memory.expand(
+            messageByteCount: message.body.readableBytes, upTo: byteCountMax, convert)
+    }
+
+    private func decompress(_ header: RecordBatchHeader, of message: Message, byteCountMax: Int)
+        throws(DatabaseError) -> (header: RecordBatchHeader, body: ArrowBuffer)
+    {
+        try expanding(message, upTo: byteCountMax) { (limit) throws(DatabaseError) in
+            try withTableErrors(target.name) {
+                try ArrowIPC.decompress(
+                    header: header, body: ArrowBuffer(message.body), byteCountMax: limit)
+            }
+        }
+    }
+
     /// Whether the message is a dictionary batch.
     private func readDictionary(_ message: Message) throws(DatabaseError) -> Bool {
+        let decoded: ArrowMessage = try reading { (_) throws(ArrowError) in
+            try ArrowIPC.decodeMessage(header: ArrowBuffer(message.header))
+        }
+        guard case .dictionaryBatch(let header) = decoded else { return false }
+        if header.values.compression != nil, let memory = memory.withLock({ $0 }) {
+            let plain = try decompress(header.values, of: message, byteCountMax: entryByteCountMax)
+            memory.noteDictionary(header, byteCount: plain.body.count)
+        }
         try reading { (dictionaries) throws(ArrowError) in
-            guard
-                case .dictionaryBatch(let header) = try ArrowIPC.decodeMessage(
-                    header: ArrowBuffer(message.header))
-            else { return false }
             try dictionaries.read(
                 header, body: ArrowBuffer(message.body), schema: streamSchema,
                 uncompressedByteCountMax: entryByteCountMax)
-            return true
         }
+        return true
     }
 
     /// A batch with the table's columns and types.
@@ -485,13 +513,24 @@ extension TableWriter {
         let generated: Set<String> = Set(
             columns.defaults.filter { $0.generation != nil }.map(\.field.name))
         guard !generated.isEmpty else { return nil }
+        return try expanding((message.header, message.body), upTo: batchByteCountMax) {
+            (limit) throws(DatabaseError) in
+            try inputs(for: generated, of: message, evaluatedDefaults, byteCountMax: limit)
+        }
+    }
+
+    private func inputs(
+        for generated: Set<String>, of message: StreamMessage,
+        _ evaluatedDefaults: ArrowRecordBatch?,
+        byteCountMax: Int
+    ) throws(DatabaseError) -> ArrowRecordBatch {
         let all: ArrowRecordBatch = try rows(
             of: (message.header, message.body),
             adding: columns.defaults.filter { $0.generation == nil }, evaluatedDefaults,
-            byteCountMax: batchByteCountMax)
+            byteCountMax: byteCountMax)
         let given: ArrowRecordBatch = all.select(
             all.columns.indices.filter { !generated.contains(all.schema.fields[$0].name) })
-        var byteCountMax: Int = batchByteCountMax
+        var byteCountMax: Int = byteCountMax
         let inputs: ArrowRecordBatch = try withTableErrors(target.name) {
             let conversion = try ArrowBatchConversion(
                 from: given.schema, to: target.typedSchema.forGeneration)
@@ -511,14 +550,17 @@ extension TableWriter {
         let defaults: [ColumnDefault] = try way(for: options(in: message.appMetadata).operation)
             .defaults
         guard !defaults.isEmpty else { return nil }
-        return try reading { (dictionaries) throws(ArrowError) in
-            let rowCount: Int = try ArrowIPC.decodeRecordBatch(
-                header: header, body: ArrowBuffer(message.body), schema: streamSchema,
-                dictionaries: &dictionaries, uncompressedByteCountMax: batchByteCountMax
-            ).rowCount
-            try ColumnDefault.checkSize(
-                of: defaults, rowCount: rowCount, byteCountMax: batchByteCountMax)
-            return rowCount
+        return try expanding((message.header, message.body), upTo: batchByteCountMax) {
+            (limit) throws(DatabaseError) in
+            try reading { (dictionaries) throws(ArrowError) in
+                let rowCount: Int = try ArrowIPC.decodeRecordBatch(
+                    header: header, body: ArrowBuffer(message.body), schema: streamSchema,
+                    dictionaries: &dictionaries, uncompressedByteCountMax: limit
+                ).rowCount
+                try ColumnDefault.checkSize(
+                    of: defaults, rowCount: rowCount, byteCountMax: limit)
+                return rowCount
+            }
         }
     }
 
@@ -536,6 +578,13 @@ extension TableWriter {
     }
 
     private func options(in metadata: ByteBuffer) throws(DatabaseError) -> WriteOptions {
-        metadata.readableBytes == 0 ? WriteOptions() : try WriteOptions(appMetadata: metadata)
+        if metadata.readableBytes == 0 { return WriteOptions() }
+        // Parsed JSON is many times as large as its text.
+        guard metadata.readableBytes <= 1 << 20 else {
+            throw DatabaseError(
+                .invalidArgument,
+                "a batch's app_metadata exceeds 1 MiB; send only the write's options in it")
+        }
+        return try WriteOptions(appMetadata: metadata)
     }
 }

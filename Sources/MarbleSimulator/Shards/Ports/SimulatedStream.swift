@@ -69,9 +69,7 @@ final class SimulatedStream: StreamClient, @unchecked Sendable {
         close()
     }
 
-    func keepMemory(_ byteCount: Int) -> Bool { true }
-
-    func giveMemoryBack(_ byteCount: Int) {}
+    var reservation: (any WriteReservation)? { nil }
 }
 
 /// A write stream that one node forwards to another.
