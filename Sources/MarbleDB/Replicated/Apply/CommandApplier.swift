@@ -43,6 +43,7 @@ final class CommandApplier: Sendable {
             switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
             case .write(var command):
                 command.verdict = verdict
+                command.detachIfSmall(from: payload)
                 rows.journal.mayOpenTail = time != nil && CommitTime.mayOpenTail(entry.payload)
                 defer { rows.journal.mayOpenTail = false }
                 return state.sequencer.apply(command, entry)

@@ -127,6 +127,20 @@ struct WriteCommand {
     /// Whether its rows are written whatever their versions are, as those of a transaction.
     var isExact: Bool = false
 
+    /// Copies the rows if they are a minor part of their payload's allocation, which they would otherwise retain.
+    ///
+    /// Memtables and the change history count only the rows, and keep those of a rarely written table for a long time.
+    mutating func detach(from payload: borrowing ByteBuffer) {
+        guard payload.storageCapacity > 2 * (header.count + body.count) + 1024 else { return }
+        body = body.withUnsafeBytes { ArrowBuffer(copying: $0) }
+    }
+
+    /// The same for a write outside a transaction, which shares its allocation with the entries that were received or read with
+    /// it. Bulk writes aren't copied, because their neighbors usually belong to the same stream.
+    mutating func detachIfSmall(from payload: borrowing ByteBuffer) {
+        if body.count <= 16 << 10 { detach(from: payload) }
+    }
+
     /// Whether a `MergeResolver` determines the rows that it writes.
     func needsResolver(in table: Table) -> Bool {
         operation == .merge

@@ -114,6 +114,7 @@ struct TransactionStateMachine: Sendable {
         var countedRows: Int?
         for var write in command.writes {
             (write.verdict, write.isKnownUnique) = (verdict, true)
+            write.detach(from: entry.payload)
             let table = try rows.table(for: write)
             if write.needsVerdict(in: table) {
                 countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows

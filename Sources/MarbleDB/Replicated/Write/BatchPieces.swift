@@ -172,7 +172,8 @@ enum BatchPieces {
                 write.missingShards.append(shard)
                 continue
             }
-            let piece: WriteCommand = try CommandDecoder.piece(payload)
+            var piece: WriteCommand = try CommandDecoder.piece(payload)
+            piece.detachIfSmall(from: payload)
             guard piece.operation == command.operation,
                 piece.layout == command.layout, piece.tableID == command.tableID,
                 piece.sequence < shardCount
