@@ -9,6 +9,7 @@ struct TableCensus: Sendable {
         var shardSizes: [Size] = []
         var fileNames: [String] = []
         var fileRowCount: Int = 0
+        var unsealedByteCount: Int = 0
     }
 
     /// By write ID.
@@ -16,6 +17,8 @@ struct TableCensus: Sendable {
     private var shards: [(size: Size, tableCount: Int)] = []
     private(set) var fileCount: Int = 0
     private(set) var fileRowCount: Int = 0
+    /// The size of the rows that are in this node's memtables.
+    private(set) var unsealedByteCount: Int = 0
     /// Changes when a table gains or loses a file.
     private(set) var fileVersion: Int = 0
     /// The write IDs of the tables that have files.
@@ -43,6 +46,10 @@ struct TableCensus: Sendable {
                     (isJournal ? 0 : $0.rowCount, $0.byteCount)
                 },
                 fileNames: files.map(\.name), fileRowCount: files.reduce(0) { $0 + $1.rowCount })
+            let unsealed = rows.unsealed
+            new.unsealedByteCount =
+                UnsealedChanges(rowCount: unsealed.rowCount, byteCount: unsealed.byteCount)
+                .memoryByteCount
             entries[id] = new
             if !files.isEmpty { stored.insert(id) }
             if !files.isEmpty, !table.indexes.columns.isEmpty { indexed.insert(id) }
@@ -56,6 +63,7 @@ struct TableCensus: Sendable {
     private mutating func add(_ entry: Entry, times factor: Int) {
         fileCount += factor * entry.fileNames.count
         fileRowCount += factor * entry.fileRowCount
+        unsealedByteCount += factor * entry.unsealedByteCount
         for (shard, size) in entry.shardSizes.enumerated() {
             if shard == shards.count { shards.append(((0, 0), 0)) }
             shards[shard].size.rowCount += factor * size.rowCount

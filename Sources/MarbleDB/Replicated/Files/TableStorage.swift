@@ -153,7 +153,7 @@ package final class TableStorage: Sendable {
     }
 
     var unstoredByteCount: Int {
-        memtableByteCount + (files?.jobs.sealedByteCount ?? 0)
+        memtables.withLock { $0.heldByteCount } + (files?.jobs.sealedByteCount ?? 0)
             + maintenance.withLock { $0.livenessByteCount + $0.tailByteCount }
     }
 
@@ -359,9 +359,11 @@ package final class TableStorage: Sendable {
             return (maintenance.count, isQuiet)
         }
         if files.jobs.failure.current != nil { cancelJobsOfDroppedTables(pins) }
-        let (fileCount, rowCount, version): (Int, Int, Int) = catalog.census {
-            ($0.fileCount, $0.fileRowCount, $0.fileVersion)
+        let added = memtables.withLock { $0.addedByteCount }
+        let (fileCount, rowCount, version, unsealed): (Int, Int, Int, Int) = catalog.census {
+            ($0.fileCount, $0.fileRowCount, $0.fileVersion, $0.unsealedByteCount)
         }
+        memtables.withLock { $0.noteMeasurement(byteCount: unsealed, afterAdding: added) }
         let isBusy: Bool = hasJobs || files.directory.damagedFileCount > 0
         let tailByteCount = catalog.withLock {
             $0.journals.values.reduce(0) { $0 + $1.tail.byteCount }
