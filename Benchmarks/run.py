@@ -17,7 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients/python/src"))
 
-from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, round_goals, scale, shapes, sinks, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
+from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, round_goals, scale, shapes, sinks, retention, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -133,7 +133,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("postgres", "PostgreSQL's protocol, beside PostgreSQL", lambda given: {"rounds": few_rounds(given), "runs": postgres.run(few_rounds(given))}, default=True),
     Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rounds": given.rounds, "rows": python_client.run(given.rounds)}, default=True),
     Entry("failover", "Failover, beside etcd", lambda given: {"rounds": few_rounds(given), "runs": failover.run(few_rounds(given))}, default=True),
-    Entry("soak", "A stream with retention", lambda given: soak.run(soak.Load(), few_rounds(given)), default=True),
+    Entry("retention", "A stream with retention", lambda given: retention.run(retention.Load(), few_rounds(given)), default=True),
     Entry("idle", "Many idle tables", lambda given: {"rounds": few_rounds(given), "runs": idle.run(few_rounds(given))}, default=True),
     Entry("dimensions", "Large statements and table definitions", lambda given: {"rounds": few_rounds(given), "rows": dimensions.run(few_rounds(given))}, default=True),
     *(comparison(name) for name in BENCHMARKS if name != "flight"),

@@ -46,7 +46,7 @@ def large_changes(gib: float, rows: int, options: str = "") -> Step:
 ROUND_LOADS = page.BLOCKS["rounds"].parts
 #: The longest steps come last.
 STEPS = (
-    *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql", "keys", "index", "idle", "dimensions", "soak")),
+    *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql", "keys", "index", "idle", "dimensions", "retention")),
     Step("cost", tuple(load.name for load in cost.LOADS)),
     Step("reference", page.BLOCKS["reference"].parts),
     Step("rounds", ROUND_LOADS, f"--loads {' '.join(ROUND_LOADS)}"),

@@ -66,7 +66,7 @@ def bench(monkeypatch, tmp_path):
     for module in ("view_case", "round_goals", "changes", "space"):
         monkeypatch.setattr(f"bench.{module}.RESULTS", tmp_path)
     (tmp_path / "bench-results").mkdir()
-    for module in ("failover", "files", "index", "keys", "pauses", "shapes", "soak"):
+    for module in ("failover", "files", "index", "keys", "pauses", "shapes", "retention"):
         monkeypatch.setattr(f"bench.{module}.ROOT", tmp_path)
     monkeypatch.setattr("signal.signal", lambda *_: None)
 
@@ -468,10 +468,10 @@ def stubs_by_benchmark():
             },
             "| 6.00× | ≤ 5×, **missed** |",
         ),
-        "soak": (
+        "retention": (
             {
-                "soak.Cluster": MagicMock(),
-                "soak.stream": constant([uniform(runner.soak.MEASURES, number) for number in range(1, 11)]),
+                "retention.Cluster": MagicMock(),
+                "retention.stream": constant([uniform(runner.retention.MEASURES, number) for number in range(1, 11)]),
             },
             "| Files | 9.00 | 1.50× | ≤ 1.2×, **missed** |",
         ),

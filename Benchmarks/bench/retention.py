@@ -79,7 +79,7 @@ def stream(node: Node, metadata: dict[str, str], load: Load) -> list[dict[str, f
     latencies: list[float] = []
     samples: list[dict[str, float]] = []
     with connected(node) as client:
-        writer, reader = client.do_put(flight.FlightDescriptor.for_path("soak"), batch(0).schema)
+        writer, reader = client.do_put(flight.FlightDescriptor.for_path("retention"), batch(0).schema)
         began = time.monotonic()
 
         def collect_results() -> None:
@@ -127,7 +127,7 @@ def table(parts: Parts) -> str:
     """Compares the means of the later and the earlier half of the steady periods."""
     middle = (WARM_PERIOD_COUNT + PERIOD_COUNT) // 2
     texts = []
-    for title, runs in parts["soak"]["tables"].items():
+    for title, runs in parts["retention"]["tables"].items():
         rows = []
         for key, (name, unit) in MEASURES.items():
             earlier, later = (
