@@ -25,11 +25,12 @@ from . import (
     python_client,
     reference,
     results,
+    retention,
     round_goals,
     scale,
     shapes,
     sinks,
-    retention,
+    soak,
     source_tables,
     space_tables,
     sql,
@@ -65,11 +66,12 @@ TABLES: dict[str, Callable[[Parts], str]] = {
     "postgres": postgres.table,
     "python": python_client.table,
     "reference": reference.table,
+    "retention": retention.table,
     "rounds": round_goals.table,
     "scale": scale.table,
     "shapes": shapes.table,
     "sinks": sinks.table,
-    "retention": retention.table,
+    "soak": soak.table,
     "sources": source_tables.table,
     "space": space_tables.table,
     "sql": sql.table,
@@ -178,7 +180,7 @@ def objections(part: Part, fixed_options: tuple[str, ...] = ()) -> Iterator[str]
         yield "was not measured with the release build"
     if failures := part.get("failures"):
         yield f"has failures: {'; '.join(failures)}"
-    elif part["rounds"] < ROUNDS_MIN:
+    elif part["rounds"] < part.get("rounds_min", ROUNDS_MIN):
         yield f"has {part['rounds']} of at least {ROUNDS_MIN} rounds"
     for omission in part.get("omissions", ()):
         yield f"omits {omission}"

@@ -4,6 +4,7 @@ Beside its measurements, a part has these keys:
 
 * `provenance`: what produced it;
 * `rounds`: how often it was measured;
+* `rounds_min`, optional: how many rounds suffice, if fewer than usual;
 * `failures`, optional: why its measurements are invalid;
 * `omissions`, optional: what the options left out, although a goal depends on it.
 

@@ -59,6 +59,7 @@ STEPS = (
     *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name not in ("cost", "scaling")),
     large_changes(1, 20_000_000, "--gib 1 --rows 20000000"),
     large_changes(5, 100_000_000),
+    Step("soak", ("soak",), limit_s=3 * HOUR_S),
 )
 
 
