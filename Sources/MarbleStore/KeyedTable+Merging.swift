@@ -13,11 +13,18 @@ extension KeyedTable {
             incoming = WaitingChunks()
             merge(places, atLeast: .small)
         }
-        if configuration.isDue(small: small.weight) {
+        if configuration.isDue(small: small.weight) || areSmallChunksMostlyDead {
             let places = small.places
             small = WaitingChunks()
             merge(places, atLeast: .small)
         }
+    }
+
+    /// Whether the small chunks have many times more rows than the table, because its rows are overwritten. Otherwise a table
+    /// with few rows would grow for hours, until its dead rows filled a chunk.
+    private var areSmallChunksMostlyDead: Bool {
+        incoming.places.isEmpty && small.places.count > 1
+            && small.weight.rowCount > 6 * content.withLock { $0.rowCount }
     }
 
     /// Merges all chunks that wait for it.
