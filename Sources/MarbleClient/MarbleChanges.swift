@@ -247,7 +247,9 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             let now = ContinuousClock.now
             let since = failedSince ?? now
             failedSince = since
-            guard error.code == .unavailable, now - since < Self.patience else {
+            guard error.code == .unavailable || error.reason == .overloaded,
+                now - since < Self.patience
+            else {
                 var failure = MarbleDatabaseError(error, table: changes.request.table)
                 if error.code == .outOfRange { failure.code = .conflict }
                 // The node knows whether the table was dropped or replaced.

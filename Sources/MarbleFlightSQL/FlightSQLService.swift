@@ -68,7 +68,7 @@ package struct FlightSQLService: SQLTransactionControl {
                     if let rows = result?.rows { rows } else {
                         .empty(try await session.describe(statement).schema)
                     }
-                let handle = try call.resources.returnedRows.add(rows)
+                let handle = try call.resources.returnedRows.add(rows, in: session.host.memory)
                 var info = FlightInfo(
                     rows.schema, descriptor, FlightSQLCommand.ticket(handle: handle))
                 info.totalRecords = Int64(rows.rowCount)
@@ -111,6 +111,8 @@ package struct FlightSQLService: SQLTransactionControl {
             if !caller.hasCookie, marker.isReturned { marker.update(afterSuccess: true) }
         case .statementTicket(let handle):
             if let rows = try call.resources.returnedRows.find(handle) {
+                // A refusal would invite the client to run the statement again.
+                writer.memory?.force(heldByteCount: 0)
                 return try await writer.write(result: rows)
             }
             let request = try handle.decoded(SQLRequest.self)

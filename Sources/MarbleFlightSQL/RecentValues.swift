@@ -55,6 +55,10 @@ final class RecentValues<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    func shrink(toByteCount byteCount: Int) {
+        state.withLockedValue { $0.evict(countMax: countMax, byteCountMax: byteCount) }
+    }
+
     @discardableResult
     func remove(_ key: Key) -> Value? { state.withLockedValue { $0.remove(key) } }
 }

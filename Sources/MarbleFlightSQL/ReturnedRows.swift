@@ -19,18 +19,22 @@ final class ReturnedRows: Sendable {
     private static let inlineByteCountMax = 256 << 10
     private static let lifetime = Duration.seconds(300)
 
-    private let stored: RecentValues<String, ArrowRecordBatch> = RecentValues(
-        countMax: .max, byteCountMax: 256 << 20)
+    private let stored: RecentValues<String, (rows: ArrowRecordBatch, memory: MemoryReservation)> =
+        RecentValues(
+            countMax: .max, byteCountMax: 256 << 20)
 
     /// Returns the handle of a ticket for the rows.
-    func add(_ rows: ArrowRecordBatch) throws -> ByteBuffer {
+    func add(_ rows: ArrowRecordBatch, in memory: CallerMemory) throws -> ByteBuffer {
         if rows.byteCount <= Self.inlineByteCountMax {
             var handle = ByteBuffer(integer: Kind.inline.rawValue)
             handle.writeImmutableBuffer(try rows.stream())
             return handle
         }
         let id = RandomID.make()
-        stored.set(rows, for: id, byteCount: rows.byteCount)
+        let reservation = memory.reservation(for: .cursor)
+        reservation.force(to: rows.byteCount)
+        stored.set((rows, reservation), for: id, byteCount: rows.byteCount)
+        stored.shrink(toByteCount: memory.account.limitByteCount / 4)
         Task { [weak self] in
             try? await Task.sleep(for: Self.lifetime)
             self?.stored.remove(id)
@@ -47,7 +51,7 @@ final class ReturnedRows: Sendable {
         case .inline:
             return try ArrowRecordBatch(stream: ByteBuffer(bytes: handle.readableBytesView))
         case .stored:
-            guard let rows = stored[String(buffer: handle)] else {
+            guard let rows = stored[String(buffer: handle)]?.rows else {
                 throw FlightError(
                     .notFound,
                     "the statement has run, but its RETURNING rows have expired or are on another node; don't run it again, but query the table"

@@ -13,6 +13,8 @@ package struct SQLAction: Sendable {
 
     /// What plain HTTP gives for an action at most.
     private static let byteCountMax = 7 << 20
+    /// So many bytes of columns are formatted at a time.
+    private static let partByteCount: Int = 256 << 10
 
     package init(_ tickets: TicketService) { self.tickets = tickets }
 
@@ -33,22 +35,38 @@ package struct SQLAction: Sendable {
         let portal = tickets.session.portal(for: statement, control: tickets)
         var warnings: [String] = []
         portal.warn = { warnings.append($0) }
-        var (rows, byteCount, isCut) = ([ByteBuffer](), 0, false)
+        var rows = ByteBuffer(string: "[")
+        var byteCount = 0
+        var isCut = false
+        let memory = tickets.session.host.memory.reservation(for: .result)
+        defer { memory.release() }
+        func stop() -> any Error {
+            isCut = rowCountMax != nil
+            // This ends the statement, too.
+            if isCut { return CancellationError() }
+            return FlightError(
+                .resourceExhausted,
+                "the result has more than \(byteText(Self.byteCountMax)) as JSON; request fewer rows, or read it with do_get"
+            )
+        }
         func add(_ batch: ArrowRecordBatch) throws {
             let formatter = ArrowJSONFormatter(
                 schema: portal.schema ?? batch.schema, spellsNonFiniteNumbers: true)
-            for line in formatter.lines(of: batch).split(separator: "\n") {
-                isCut = rowCountMax != nil && byteCount + line.utf8.count >= Self.byteCountMax
-                // This ends the statement, too.
-                if isCut { throw CancellationError() }
-                byteCount += line.utf8.count + 1
-                rows.append(ByteBuffer(substring: line))
-            }
-            guard byteCount <= Self.byteCountMax else {
-                throw FlightError(
-                    .resourceExhausted,
-                    "the result has more than \(byteText(Self.byteCountMax)) as JSON; request fewer rows, or read it with do_get"
-                )
+            for part in batch.parts(byteCountMax: Self.partByteCount) {
+                // The text exists as lines, as rows and as the result.
+                let needed = 3 * (byteCount + part.byteCount)
+                if needed >= ReadMemory.stepByteCount {
+                    if statement.isQuery {
+                        try memory.resize(to: needed)
+                    } else {
+                        memory.force(to: needed)
+                    }
+                }
+                for line in formatter.lines(of: part).split(separator: "\n") {
+                    guard byteCount + line.utf8.count < Self.byteCountMax else { throw stop() }
+                    if byteCount > 0 { rows.writeString(",") }
+                    byteCount += rows.writeSubstring(line) + 1
+                }
             }
         }
         do {
@@ -57,6 +75,7 @@ package struct SQLAction: Sendable {
         let summary = try portal.outcome.flatMap { try tickets.finish(statement, $0) }
         if let summary { if rowCountMax == 0 { isCut = true } else { try add(summary) } }
         let schema = summary?.schema ?? portal.schema ?? ArrowSchema([])
+        rows.writeString("]")
         return FlightResult(
             body: JSONWriter.object { writer in
                 writer.key("columns")
@@ -67,7 +86,7 @@ package struct SQLAction: Sendable {
                     }
                 }
                 writer.key("rows")
-                writer.array(rows) { $0.json($1) }
+                writer.json(rows)
                 if rowCountMax != nil { writer.member("is_complete", !isCut) }
                 let notices = (portal.outcome?.notices ?? []) + warnings
                 if !notices.isEmpty {

@@ -67,6 +67,7 @@ package struct TicketService: SQLTransactionControl {
             if let rows = try finish(statement, outcome) ?? outcome.rows {
                 let schema = ResultNotices.adding(
                     outcome.notices + outcome.viewWarnings, to: rows.schema)
+                writer.memory?.force(heldByteCount: rows.byteCount)
                 try await writer.write(result: rows.with(schema: schema))
             }
         }

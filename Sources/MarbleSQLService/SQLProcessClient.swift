@@ -14,16 +14,25 @@ struct SQLProcessClient: Sendable {
     /// It takes the place of the session's.
     var timeZone: String?
 
+    /// What a stalled result holds besides its unread messages: the call's window, and the batches of the scan that feeds it.
+    private static let backlogByteCount: Int = 4 << 20
+
     private var names: StatementNames { sql.names }
 
     /// Has the SQL process run a statement, and takes the messages of its result.
+    ///
+    /// - Parameter isForClient: whether `take` waits for a client, so that the messages behind must be reserved.
     func read(
-        _ request: SQLRequest, from source: StatementSource,
+        _ request: SQLRequest, from source: StatementSource, isForClient: Bool = false,
         _ take: (FlightData) async throws -> Void
     ) async throws {
         try await call(request, from: source) { client, request in
             var isFirst: Bool = true
-            for try await data in try await client.doGet(FlightTicket(request)) {
+            let reader = try await client.doGet(FlightTicket(request))
+            if isForClient {
+                reader.meter(in: sql.host.memory, backlogByteCount: Self.backlogByteCount)
+            }
+            for try await data in reader {
                 try await take(isFirst ? names.respelled(schemaMessage: data) : data)
                 isFirst = false
             }

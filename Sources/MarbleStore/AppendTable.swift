@@ -79,7 +79,7 @@ package final class AppendTable: ShardStore {
             content.withLock { $0.capture.version = version }
             return 0
         }
-        let rows = ChunkRows(batch: batch, keys: nil)
+        let rows = ChunkRows(batch: batch, keys: nil, in: configuration.files?.directory)
         let level = configuration.level(rowCount: batch.rowCount, byteCount: rows.byteCount)
         // What came before lies before: it must be merged now if this chunk ends its waiting.
         if level != .incoming { mergeIncoming() }
@@ -124,7 +124,8 @@ package final class AppendTable: ShardStore {
 
     package func stage(_ batch: ArrowRecordBatch, for change: StagedChange) {
         guard batch.rowCount > 0 else { return }
-        let chunk = RowChunk(ChunkRows(batch: batch, keys: nil), level: .full)
+        let chunk = RowChunk(
+            ChunkRows(batch: batch, keys: nil, in: configuration.files?.directory), level: .full)
         staged.withLock { $0.append(chunk) }
     }
 
@@ -216,7 +217,11 @@ package final class AppendTable: ShardStore {
             let batch = try? ArrowRecordBatch.concatenate(
                 chunks.compactMap { $0?.liveness == nil ? $0?.rows.batch : try $0?.liveRows() })
         {
-            return [RowChunk(ChunkRows(batch: batch, keys: nil), level: level)]
+            return [
+                RowChunk(
+                    ChunkRows(batch: batch, keys: nil, in: configuration.files?.directory),
+                    level: level)
+            ]
         }
         // One chunk, or more than 2 GiB of text in a column: they stay as they are.
         return chunks.map { chunk in

@@ -63,7 +63,9 @@ extension KeyedTable {
         guard !sorted.isEmpty else { return remove(places) }
         // Where rows can't be merged (more than 2 GiB of text in a column), they stay as they are.
         guard let (batch, mergedKeys) = try? sort.finish() else { return }
-        let rows = ChunkRows(batch: batch, keyColumns: keyColumns, keys: mergedKeys)
+        let rows = ChunkRows(
+            batch: batch, keyColumns: keyColumns, keys: mergedKeys,
+            in: configuration.files?.directory)
         let moved = sort.rows.map { Place(chunk: sorted[Int($0.source)], row: $0.row) }
         replace(places, by: rows, moved: moved)
     }

@@ -55,7 +55,8 @@ extension KeyedTable {
         let place = takePlace(for: batchKeys)
         content.withLock { put(nil, at: place, in: &$0) }
         index.reserve(batchKeys.count)
-        let rows = ChunkRows(batch: batch, keyColumns: columns, keys: batchKeys)
+        let rows = ChunkRows(
+            batch: batch, keyColumns: columns, keys: batchKeys, in: configuration.files?.directory)
         staged?.chunks[place] = RowChunk(rows, level: .full)
         let rowsBefore = staged?.rowCount ?? 0
         staged?.rowsBefore[place] = rowsBefore

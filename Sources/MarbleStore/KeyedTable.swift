@@ -454,7 +454,9 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
     private func publish(
         _ batch: ArrowRecordBatch, _ batchKeys: ChunkKeys, at place: UInt32, version: UInt64
     ) -> Int {
-        let rows = ChunkRows(batch: batch, keyColumns: keyColumns, keys: batchKeys)
+        let rows = ChunkRows(
+            batch: batch, keyColumns: keyColumns, keys: batchKeys,
+            in: configuration.files?.directory)
         replaceWhereStaged(rows.keys, at: place)
         let level = configuration.level(
             rowCount: rows.rowCount, byteCount: rows.byteCount)

@@ -102,6 +102,15 @@ struct MergeScanSteps {
         )
     }
 
+    /// About what the open sequences take. Those of files have their own copy of the keys.
+    var heldByteCount: Int {
+        open.reduce(0) { sum, number in
+            let isStored = chunks[sequences[number].chunks[0]].rows.stored != nil
+            return sum + sequences[number].items.capacity * MemoryLayout<Item>.stride
+                * (isStored ? 2 : 1)
+        }
+    }
+
     private func number(of chunk: Int) -> Int { chunks[chunk].rows.stored?.number ?? 0 }
 
     private func turned(_ prefix: UInt64) -> UInt64 { descending ? ~prefix : prefix }

@@ -111,6 +111,8 @@ struct RowChunk: Sendable {
 final class ChunkRows: Sendable {
     private enum Source {
         case memory(ArrowRecordBatch)
+        /// These count as rows in memory, even after they have moved into a temporary file.
+        case memtable(MemtableRows)
         case file(FileBatch)
     }
 
@@ -118,8 +120,8 @@ final class ChunkRows: Sendable {
     let rowCount: Int
     /// The positions of the key's columns, in the key's order.
     let keyColumns: [Int]
-    /// Kept for rows in memory only.
-    let keys: ChunkKeys?
+    /// Nil unless the source is `memory`.
+    private let ownKeys: ChunkKeys?
     let byteCount: Int
     /// Nil if the rows are stored with the table's current columns. Positions in this class's interface are the table's.
     let columnMap: ColumnMap?
@@ -136,14 +138,26 @@ final class ChunkRows: Sendable {
 
     /// Rows in memory.
     ///
-    /// - Parameter keys: nil in a table without a key.
-    init(batch: ArrowRecordBatch, keyColumns: [Int] = [], keys: ChunkKeys?) {
-        source = .memory(batch)
+    /// - Parameters:
+    ///   - keys: nil in a table without a key.
+    ///   - directory: that of the table, if the rows enter its memtable.
+    init(
+        batch: ArrowRecordBatch, keyColumns: [Int] = [], keys: ChunkKeys?,
+        in directory: @autoclosure () -> TableDirectory? = nil
+    ) {
         rowCount = batch.rowCount
         self.keyColumns = keyColumns
-        self.keys = keys
         byteCount = batch.byteCount
         columnMap = nil
+        if byteCount >= MemtableChunks.byteCountMin, let directory = directory() {
+            let rows = MemtableRows(batch, byteCount: byteCount, keyColumns: keyColumns, keys: keys)
+            directory.memtableChunks.add(rows)
+            source = .memtable(rows)
+            ownKeys = nil
+        } else {
+            source = .memory(batch)
+            ownKeys = keys
+        }
     }
 
     /// Rows of a file, which lie in the order of their keys.
@@ -151,7 +165,7 @@ final class ChunkRows: Sendable {
         source = .file(stored)
         rowCount = stored.rowCount
         self.keyColumns = keyColumns
-        keys = nil
+        ownKeys = nil
         self.byteCount = byteCount
         columnMap = nil
     }
@@ -161,9 +175,16 @@ final class ChunkRows: Sendable {
         source = rows.source
         rowCount = rows.rowCount
         keyColumns = map.history.keyColumns
-        keys = rows.keys
+        ownKeys = rows.ownKeys
         byteCount = rows.byteCount
         columnMap = map
+    }
+
+    /// Kept for rows in memory only.
+    var keys: ChunkKeys? { ownKeys ?? memtableRows?.keys }
+
+    var memtableRows: MemtableRows? {
+        if case .memtable(let rows) = source { rows } else { nil }
     }
 
     /// nil for rows in memory.
@@ -173,8 +194,11 @@ final class ChunkRows: Sendable {
 
     /// The rows of a chunk in memory. Those of a file are read through `checked(columns:)`.
     var batch: ArrowRecordBatch {
-        guard case .memory(let batch) = source else {
-            preconditionFailure("rows of a file are read without a check")
+        let batch: ArrowRecordBatch
+        switch source {
+        case .memory(let own): batch = own
+        case .memtable(let rows): batch = rows.batch
+        case .file: preconditionFailure("rows of a file are read without a check")
         }
         guard let columnMap else { return batch }
         do throws(ArrowError) { return try columnMap.columns.viewed(batch) } catch {
@@ -225,6 +249,8 @@ final class ChunkRows: Sendable {
     func checked(columns: [Int]?) throws(StoreError) -> CheckedRows {
         switch source {
         case .memory(let batch): try viewed(.plain(batch))
+        case .memtable(let rows):
+            try viewed(rows.checked(columns: fileColumns(columns)))
         case .file(let stored): try viewed(stored.check(columns: fileColumns(columns)))
         }
     }
@@ -248,14 +274,16 @@ final class ChunkRows: Sendable {
 
     /// Returns rows of which only those that have passed the verifier may be read. Rows in memory need no verifier.
     func unverified(columns: [Int]?) throws(StoreError) -> (CheckedRows, RowVerifier?) {
-        guard let stored else { return (try checked(columns: columns), nil) }
+        guard let stored = stored ?? memtableRows?.file else {
+            return (try checked(columns: columns), nil)
+        }
         let (rows, verifier) = try stored.unverified(columns: fileColumns(columns))
         return (try viewed(rows), verifier)
     }
 
     /// All columns, checked, and without views of a file, which could be damaged while they are retained.
     func detached() throws(StoreError) -> CheckedRows {
-        guard let stored else { return try checked(columns: nil) }
+        guard let stored = stored ?? memtableRows?.file else { return try checked(columns: nil) }
         let columns = fileColumns(nil)
         let rows = try stored.check(columns: columns)
         guard let copy = try? rows.detached(columns) else {
@@ -322,7 +350,7 @@ final class ChunkRows: Sendable {
     func rows(
         of sought: SoughtKeys, in prefixes: ClosedRange<UInt64> = 0 ... .max
     ) -> [(position: Int, row: Int)] {
-        guard let keys, sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) })
+        guard sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }), let keys
         else { return [] }
         let filter = filter(of: keys)
         let candidates = sought.open.filter {

@@ -25,7 +25,9 @@ package enum ScannedRows: Sendable {
 /// Whole stretches of rows that lie as they are wanted go out without a copy, unless they are encoded; others are
 /// gathered.
 package struct StoreScan {
-    let limit: ScanBatchLimit
+    private(set) var limit: ScanBatchLimit
+    /// Whether it decodes only about one batch at a time, instead of a whole stretch.
+    private var dividesSteps: Bool = false
     let columns: [Int]?
     /// How many rows are yet to be skipped, and to be handed out.
     private var skipCount: Int
@@ -133,6 +135,47 @@ package struct StoreScan {
         checked = [CheckedRows?](repeating: nil, count: steps.chunkCount)
     }
 
+    /// Makes the batches smaller, and what the scan holds between them. Only before the first batch.
+    package mutating func limitBatches(toByteCount byteCount: Int) {
+        precondition(rowsReturned == 0, "the scan has begun")
+        guard byteCount < limit.byteCount else { return }
+        // A change stream adds two columns to each row.
+        limit = ScanBatchLimit(rowCount: min(limit.rowCount, byteCount / 16), byteCount: byteCount)
+        gather = ArrowGather(
+            schema: gather.schema, rowCountMax: limit.rowCount / 2 + 1, byteCountMax: byteCount / 2)
+        dividesSteps = true
+    }
+
+    /// An estimate of the size of its batches.
+    package var batchByteCount: Int {
+        let rowByteCount = fixedRowByteCount ?? extent.byteCount / max(extent.rowCount, 1)
+        return min(min(extent.rowCount, leftCount, limit.rowCount) * rowByteCount, limit.byteCount)
+    }
+
+    /// About how much memory it holds apart from its last batch and its table's rows.
+    package var heldByteCount: Int {
+        var byteCount = dueSteps.capacity * MemoryLayout<ScanStep>.stride
+        for case .batch(let batch) in ready[readyPosition...] { byteCount += batch.byteCount }
+        if case .merged(let merge) = steps { byteCount += merge.heldByteCount }
+        return byteCount
+    }
+
+    /// The size of its largest chunk. A batch that isn't copied keeps its whole chunk in memory.
+    package var chunkByteCountMax: Int {
+        (0..<steps.chunkCount).reduce(0) { max($0, steps.chunk($1).rows.byteCount) }
+    }
+
+    /// The size of the rows that it has copied or sorted at its start.
+    package var copiedByteCount: Int {
+        (0..<steps.chunkCount).reduce(0) { sum, number in
+            let rows = steps.chunk(number).rows
+            let isOwn =
+                rows.byteCount >= MemtableChunks.byteCountMin && rows.stored == nil
+                && rows.memtableRows == nil
+            return isOwn ? sum + rows.byteCount : sum
+        }
+    }
+
     /// The next rows, at least one; nil at the end.
     package mutating func next() throws(StoreError) -> ArrowRecordBatch? {
         guard case .batch(let batch) = try next(placing: false) else { return nil }
@@ -171,6 +214,10 @@ package struct StoreScan {
                 continue
             }
             while dueStep < dueSteps.count, ready.isEmpty, decoded == nil, leftCount > 0 {
+                if dividesSteps, let part = dividedStep() {
+                    try take(part, placing: placing)
+                    continue
+                }
                 if skipCount == 0, try appendShortSteps() { continue }
                 let step = dueSteps[dueStep]
                 dueStep += 1
@@ -179,10 +226,24 @@ package struct StoreScan {
         }
     }
 
+    /// Removes the first rows of the next step if it has too many for one batch, and returns them.
+    private mutating func dividedStep() -> ScanStep? {
+        let step = dueSteps[dueStep]
+        let size = max(rowByteCount(of: steps.chunk(step.chunk).rows), 1)
+        let count = max(min(limit.byteCount / 4 * 3 / size, limit.rowCount), 1)
+        guard step.rows.count > count else { return nil }
+        dueSteps[dueStep] = ScanStep(chunk: step.chunk, rows: step.rows.dropFirst(count))
+        return ScanStep(chunk: step.chunk, rows: step.rows.prefix(count))
+    }
+
     private mutating func check(_ chunk: Int) throws(StoreError) -> CheckedRows {
         if let known = checked[chunk] { return known }
         let rows: CheckedRows = try steps.chunk(chunk).checked(columns: columns)
-        checked[chunk] = rows
+        // Keeping a memtable's batch here would keep it in memory after it has moved into a file.
+        let own = steps.chunk(chunk).rows
+        if own.columnMap != nil || own.memtableRows.map({ $0.file != nil }) ?? true {
+            checked[chunk] = rows
+        }
         return rows
     }
 
@@ -205,7 +266,7 @@ package struct StoreScan {
             return ready.append(.stored(place))
         }
         let checked: CheckedRows = try check(step.chunk)
-        if rows.count >= Self.stretchCandidateRowCount {
+        if rows.count >= Self.stretchCandidateRowCount, !dividesSteps {
             let byteCount: Int =
                 if case .plain = checked {
                     try checked.select(columns, rows: rows).byteCount
@@ -276,6 +337,7 @@ package struct StoreScan {
             let size: Int = rowByteCounts[step.chunk]
             let count = Int(step.count)
             guard count <= leftCount,
+                !dividesSteps || byteCount + count * size <= limit.byteCount / 4,
                 !Self.isStretch(rowCount: count, byteCount: count * size)
             else { break }
             short.append(step)

@@ -94,7 +94,8 @@ struct WatchCommand: AsyncParsableCommand {
                 }
             } catch let error as FlightError {
                 let message = ClientAccess.explain(error.message)
-                guard error.code == .unavailable, cursor.hasBegun else {
+                guard error.code == .unavailable && cursor.hasBegun || error.reason == .overloaded
+                else {
                     throw ServerError(.process, message, cause: error)
                 }
                 if !isInterrupted { StandardOutput.error("\(endpoint): \(message); reconnecting") }

@@ -15,6 +15,7 @@ struct ChangeDelivery: Delivery {
     private let hold: ChangeHolds.Hold
     private let sink: any MessageSink
     private let node: NodeContext
+    private let memory: ChangeMemory
     /// The index in the last message.
     private var reportedIndex: RaftIndex?
     private var reportTime: Instant?
@@ -29,6 +30,7 @@ struct ChangeDelivery: Delivery {
         to sink: any MessageSink,
         _ node: NodeContext
     ) {
+        memory = ChangeMemory(allowance: sink.allowance, isNetted: keyed != nil)
         (index, self.keyed) = (subscription.startIndex, keyed)
         (self.subscription, self.hold, self.sink, self.node) = (subscription, hold, sink, node)
     }
@@ -107,7 +109,10 @@ struct ChangeDelivery: Delivery {
         }
         keyed?.restart(after: index)
         let metadata: ByteBuffer = JSONWriter.object { $0.member("snapshot", index) }
+        let scanMemory = ScanMemory(scan, sink.allowance)
+        if scanMemory.mustWait { try await scanMemory.wait() }
         while let rows = try await scan.next() {
+            try scanMemory.update()
             for batch in try subscription.batches(ofSnapshot: rows, at: index) {
                 try await sink.write(StreamMessage(batch: batch.rows, appMetadata: metadata))
             }
@@ -124,7 +129,7 @@ struct ChangeDelivery: Delivery {
             let start: RaftIndex = index
             keyed?.restart(after: start)
             do {
-                switch try subscription.source(after: start) {
+                switch try source(after: start) {
                 case .memory(let window): try await sendFromMemory(window)
                 case .journal(let merge): try await sendFromJournal(merge)
                 }
@@ -137,14 +142,29 @@ struct ChangeDelivery: Delivery {
         }
     }
 
+    /// The next changes. A subscriber with small batches also takes fewer changes from memory at a time.
+    private func source(after start: RaftIndex) throws -> ChangeSubscription.Source {
+        let source = try subscription.source(after: start)
+        guard case .memory(let window) = source, case let size = memory.partByteCount(of: window),
+            size < min(window.byteCount, ChangeSubscription.byteCountMax)
+        else { return source }
+        return try subscription.source(after: start, byteCountMax: size)
+    }
+
     private mutating func send(_ window: ChangeWindow) async throws {
         hold.advance(to: window.end)
         guard !window.isEmpty else { return index = window.end }
-        try await send(subscription.batches(of: window), through: window.end)
+        for part in window.parts(byteCountMax: memory.partByteCount(of: window)) {
+            try await send(subscription.batches(of: part), through: part.end)
+        }
     }
 
     /// Adds the rows of the shards that this node lacks first.
     private mutating func sendFromMemory(_ incomplete: ChangeWindow) async throws {
+        guard !incomplete.isEmpty else { return try await send(incomplete) }
+        let shared = try await memory.reserve(
+            incomplete, of: subscription.table, partByteCount: memory.partByteCount(of: incomplete))
+        defer { withExtendedLifetime(shared) {} }
         guard incomplete.gap != nil else { return try await send(incomplete) }
         var window: ChangeWindow = incomplete
         var search = ShardSearch(node)
@@ -166,9 +186,11 @@ struct ChangeDelivery: Delivery {
     private mutating func sendFromLog(through end: RaftIndex) async throws {
         guard var changes = subscription.loggedChanges(after: index, through: end) else { return }
         var log = InlinedLog(from: changes.nextIndex, through: end, on: node)
+        try await memory.reserveLog()
         while !changes.isStopped, let entries = try await log.next(countMax: .max),
             var window = changes.window(of: entries)
         {
+            try memory.hold(logged: window)
             // Only the nodes that stored a shard know which identities its rows have kept.
             var search = ShardSearch(node)
             if node.raft.shards?.pool?.placements != nil {
@@ -189,7 +211,7 @@ struct ChangeDelivery: Delivery {
         var search = ShardSearch(node)
         var lastRowIndex: RaftIndex = 0
         while true {
-            guard let missing = try await JournalReader.fill(&merge, &search) else {
+            guard let missing = try await memory.fill(&merge, &search) else {
                 // This throws if the subscription has ended meanwhile.
                 _ = try subscription.source(after: index)
                 try await send([], through: index)

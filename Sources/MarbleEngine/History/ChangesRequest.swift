@@ -93,12 +93,13 @@ package struct ChangesRequest: Sendable {
 
     /// What nets the changes of the request's subscription; nil unless they are keyed.
     func keyedChanges(
-        of subscription: ChangeSubscription, in database: Database,
+        of subscription: ChangeSubscription, in database: Database, storage: SubscriberScratch,
         keyOfView: (MaterializedView) -> [String]?
     ) throws(DatabaseError) -> KeyedChanges? {
         guard isKeyed else { return nil }
         return try KeyedChanges(
-            subscription, in: database, isTruncated: isTruncated, keyOfView: keyOfView)
+            subscription, in: database, storage: storage, isTruncated: isTruncated,
+            keyOfView: keyOfView)
     }
 
     /// The request as a ticket's text.

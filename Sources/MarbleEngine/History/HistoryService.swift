@@ -33,22 +33,27 @@ package struct HistoryService: Sendable {
         _ request: ChangesRequest, to sink: any MessageSink, expires: Bool = false,
         keyOfView: (MaterializedView) -> [String]? = { _ in nil }
     ) async throws {
+        let allowance = sink.allowance
+        if allowance?.tryHold(batchByteCount: 0, besides: 0) == false {
+            try await allowance?.wait()
+        }
+        let storage = scratch(in: allowance)
         try await node.barrier.linearize()
         if let name = request.options.sink {
-            let (held, changes) = try open(request, sink: name, keyOfView: keyOfView)
+            let (held, changes) = try open(request, sink: name, storage, keyOfView: keyOfView)
             return try await deliver(request, of: name, held, changes, to: sink, expires: expires)
         }
         let subscription = try node.database.changes.subscribe(
             to: request.table, columns: request.columns, after: request.index.map(feedIndex),
             options: request.options)
         let keyed = try request.keyedChanges(
-            of: subscription, in: node.database, keyOfView: keyOfView)
+            of: subscription, in: node.database, storage: storage, keyOfView: keyOfView)
         let hold = await holds.begin(table: request.table, after: subscription.startIndex)
         defer { hold.end() }
         var delivery = ChangeDelivery(subscription, keyed: keyed, hold: hold, to: sink, node)
         try await sink.write(StreamMessage(schema: (keyed?.schema ?? subscription.schema).forRows))
         do {
-            try await run(request, subscription, &delivery, expires: expires)
+            try await run(request, subscription, &delivery, sink.allowance, expires: expires)
         } catch let error as ChangeFeedError {
             // A stream has one schema. Who wants the other one, too, learns where it begins.
             if case .columnsChanged(let changed) = error {
@@ -63,25 +68,38 @@ package struct HistoryService: Sendable {
     package func schema(of request: ChangesRequest, keyOfView: (MaterializedView) -> [String]?)
         throws -> ArrowSchema
     {
+        let storage = scratch(in: nil)
         if let name = request.options.sink {
-            return try open(request, sink: name, keyOfView: keyOfView).changes.schema
+            return try open(request, sink: name, storage, keyOfView: keyOfView).changes.schema
         }
         let subscription = try node.database.changes.subscribe(
             to: request.table, columns: request.columns, after: request.index,
             options: request.options)
-        return try request.keyedChanges(of: subscription, in: node.database, keyOfView: keyOfView)?
+        return try request.keyedChanges(
+            of: subscription, in: node.database, storage: storage, keyOfView: keyOfView)?
             .schema ?? subscription.schema
     }
 
+    private func scratch(in allowance: (any ReadAllowance)?) -> SubscriberScratch {
+        SubscriberScratch(in: node.database) {
+            guard let allowance else { return { byteCount in byteCount } }
+            return allowance.makeLease()
+        }
+    }
+
     private func open(
-        _ request: ChangesRequest, sink: String, keyOfView: (MaterializedView) -> [String]?
+        _ request: ChangesRequest, sink: String, _ storage: SubscriberScratch,
+        keyOfView: (MaterializedView) -> [String]?
     ) throws -> (held: HeldChanges, changes: SinkChanges) {
         do {
             let held = try HeldChanges(
                 of: request.table, sink: sink, after: request.index.map(feedIndex),
                 options: request.options, in: node.database.changes)
             return try (
-                held, SinkChanges(held, key: request.key, in: node.database, keyOfView: keyOfView)
+                held,
+                SinkChanges(
+                    held, key: request.key, in: node.database, storage: storage,
+                    keyOfView: keyOfView)
             )
         } catch let error as SinkFeedError {
             throw EngineError.ending(
@@ -96,7 +114,7 @@ package struct HistoryService: Sendable {
         var delivery = SinkDelivery(held, changes, to: sink, node)
         try await sink.write(StreamMessage(schema: changes.schema.forRows))
         do {
-            try await run(request, held.subscription, &delivery, expires: expires)
+            try await run(request, held.subscription, &delivery, sink.allowance, expires: expires)
         } catch let error as SinkFeedError {
             if error == .columnsChanged {
                 try await delivery.sendProgress(columnsChanged: delivery.index)
@@ -112,11 +130,11 @@ package struct HistoryService: Sendable {
 
     private func run(
         _ request: ChangesRequest, _ subscription: ChangeSubscription,
-        _ delivery: inout some Delivery, expires: Bool
+        _ delivery: inout some Delivery, _ allowance: (any ReadAllowance)?, expires: Bool
     ) async throws {
         if request.includesSnapshot { try await delivery.sendSnapshot(request.snapshot) }
         guard !request.follows else {
-            return try await follow(subscription, &delivery, expires: expires)
+            return try await follow(subscription, &delivery, allowance, expires: expires)
         }
         _ = try await delivery.sendChanges()
         if !delivery.isIndexReported { try await delivery.sendProgress(columnsChanged: nil) }
@@ -128,7 +146,8 @@ package struct HistoryService: Sendable {
     }
 
     private func follow(
-        _ subscription: ChangeSubscription, _ delivery: inout some Delivery, expires: Bool
+        _ subscription: ChangeSubscription, _ delivery: inout some Delivery,
+        _ allowance: (any ReadAllowance)?, expires: Bool
     ) async throws {
         let end: Instant? = expires ? node.runtime.now + Self.durationMax : nil
         let timer = node.runtime.spawn {
@@ -148,7 +167,9 @@ package struct HistoryService: Sendable {
             }
             let confirmation = outcome.withLockedValue { $0.take() }
             if confirmation != nil { barrier = nil }
-            if try await delivery.sendChanges() { continue }
+            let hasChanges = try await delivery.sendChanges()
+            try await allowance?.rest()
+            if hasChanges { continue }
             // Nothing is new only if the other nodes say so, too.
             if let confirmation {
                 try confirmation.get()

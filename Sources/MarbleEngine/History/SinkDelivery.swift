@@ -22,6 +22,8 @@ struct SinkDelivery: Delivery {
         (self.held, self.changes, self.sink, self.node) = (held, changes, sink, node)
     }
 
+    private var memory: ChangeMemory { ChangeMemory(allowance: sink.allowance, isNetted: true) }
+
     var isIndexReported: Bool { reportedIndex == index }
 
     mutating func sendProgress(columnsChanged: RaftIndex? = nil) async throws {
@@ -37,7 +39,10 @@ struct SinkDelivery: Delivery {
             changes.liveKeys = try changes.makeLiveKeys(for: scan.head.schema)
         }
         let metadata = JSONWriter.object { $0.member("snapshot", index) }
+        let scanMemory = ScanMemory(scan, sink.allowance)
+        if scanMemory.mustWait { try await scanMemory.wait() }
         while let rows = try await scan.next() {
+            try scanMemory.update()
             try changes.liveKeys?.load(rows)
             for batch in try held.subscription.batches(ofSnapshot: rows, at: index) {
                 try await sink.write(StreamMessage(batch: batch.rows, appMetadata: metadata))
@@ -91,7 +96,7 @@ struct SinkDelivery: Delivery {
         -> ArrowRecordBatch?
     {
         while merge.completeIndex < merge.range.end {
-            guard let missing = try await JournalReader.fill(&merge, &search) else {
+            guard let missing = try await memory.fill(&merge, &search) else {
                 try held.check(after: index)
                 continue
             }

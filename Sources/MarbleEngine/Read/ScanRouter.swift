@@ -102,6 +102,7 @@ struct ScanRouter {
         do {
             while let message = try await RemoteRows.blaming(node, for: shards, reader.next) {
                 byteCount += message.byteCount
+                try sink.allowance?.hold(besides: ScanMemory.byteCount(ofRemoteAfter: byteCount))
                 try await sink.write(message, isFollowed: byteCount <= Self.gatheredByteCountMax)
             }
         } catch let failure as RemoteRows.Failure { throw failure.engineError }

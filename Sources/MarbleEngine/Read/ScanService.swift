@@ -61,10 +61,13 @@ package final class ScanService: Sendable {
         if case .local(let scan) = scan {
             isShort = request.isExplained || scan.extent.batchCount <= Self.shortBatchCountMax
         }
+        let memory = ScanMemory(scan, request.isExplained ? nil : sink.allowance)
+        if memory.mustWait { try await memory.wait() }
         try await sink.write(StreamMessage(schema: schema.forRows), isFollowed: isShort)
         var rowCount: Int = 0
         while !request.isExplained, let batch = try await scan.next() {
             rowCount += batch.rowCount
+            try memory.update()
             try await sink.write(StreamMessage(batch: batch), isFollowed: isShort)
         }
         let (summary, localRowsScanned): (ScanSummary, Int) =

@@ -23,6 +23,8 @@ final class ShardedScan {
     private var merge: KeyMerge?
     private var skipCount: Int
     private var leftCount: Int
+    /// The size of the largest batch of any source.
+    private var batchByteCount: Int = 0
 
     /// How many sources of a sequence are open at a time.
     private static let sequenceWidth = 8
@@ -58,6 +60,16 @@ final class ShardedScan {
         (skipCount, leftCount) = (plan.offset, plan.limit ?? .max)
         try await startSources(all: request.isExplained)
         for case .failed(let failure) in sources { throw failure }
+    }
+
+    /// About how much memory its open sources hold.
+    var heldByteCount: Int {
+        unfinished.reduce(0) { sum, source in
+            guard case .local(let scan, _) = sources[source] else {
+                return sum + ScanMemory.byteCount(ofRemoteAfter: batchByteCount)
+            }
+            return sum + scan.heldByteCount + (merge == nil ? 0 : batchByteCount)
+        }
     }
 
     /// The next batch, which has at least one row.
@@ -114,6 +126,7 @@ final class ShardedScan {
             replacements[source] = try await replacement(of: source, after: failure)
             batch = try await nextBatch(of: source)
         }
+        batchByteCount = max(batchByteCount, batch?.byteCount ?? 0)
         if let batch { progress[source].add(batch) } else { unfinished.removeAll { $0 == source } }
         return batch
     }

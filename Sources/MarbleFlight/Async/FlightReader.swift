@@ -28,6 +28,13 @@ public struct FlightReader<Element: Sendable>: AsyncSequence, Sendable {
     /// The underlying stream, which is safe to use from any thread.
     public var stream: FlightStream { bridge.stream }
 
+    /// Reserves the messages that wait to be read. If they are refused, the call is cancelled, and the next read throws the refusal.
+    ///
+    /// - Parameter backlogByteCount: what else the call holds once reading pauses, such as its window.
+    package func meter(in memory: CallerMemory, backlogByteCount: Int) {
+        bridge.meterUnread(UnreadMemory(memory, backlogByteCount: backlogByteCount))
+    }
+
     /// Waits for the peer's headers and returns them. On a server, these are the request headers.
     ///
     /// A server may delay its headers until its first message. Cancelling the waiting task cancels

@@ -21,6 +21,9 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         var reader: CheckedContinuation<Result<FlightData?, FlightError>, Never>?
         var inputEnded = false
         var onInput: (@Sendable () -> Void)?
+        var unreadMemory: UnreadMemory?
+        /// Set once unread messages were discarded for lack of memory.
+        var refusal: FlightError?
 
         var unwritten: [FlightData] = []
         var unwrittenByteCount = 0
@@ -30,6 +33,10 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         var writer: CheckedContinuation<FlightError?, Never>?
         /// How often a writer has had to wait.
         var waitCount: Int = 0
+        /// Whether the writer waits until the socket has taken all messages.
+        var isFlushing: Bool = false
+        /// It covers the written messages, which can outlast their writer.
+        var writtenMemory: ReadMemory?
 
         /// What the server sent ahead of its messages, and with its status.
         var headers: FlightMetadata?
@@ -149,6 +156,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
 
     private func takeUnread(_ state: inout State) -> Result<FlightData?, FlightError>? {
         guard let data = state.unread.popFirst() else {
+            if let refusal = state.refusal { return .failure(refusal) }
             if state.isClosed {
                 state.isEndKnown = true
                 if let closing = state.closing { return .failure(closing) }
@@ -167,7 +175,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
         let (reader, first, mustPause, onInput) = state.withLockedValue { state in
-            if state.isUnattended { messages.removeAll() }
+            if state.isUnattended || state.refusal != nil { messages.removeAll() }
             for message in messages {
                 state.unread.append(message)
                 state.unreadByteCount += message.byteCount + Self.messageOverhead
@@ -178,11 +186,34 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
             let mustPause =
                 state.unreadByteCount >= Self.unreadByteCountMax && !state.isReadingPaused
             if mustPause { state.isReadingPaused = true }
+            coverUnread(&state, arrived: messages)
             return (reader, first, mustPause, state.onInput.take())
         }
         if mustPause { stream.pauseReading() }
         reader?.resume(returning: .success(first))
         onInput?()
+    }
+
+    func meterUnread(_ memory: UnreadMemory) {
+        state.withLockedValue { state in
+            state.unreadMemory = memory
+            coverUnread(&state, arrived: state.unread)
+        }
+    }
+
+    /// Fails the call unless its unread messages can be reserved. No reader may be waiting.
+    private func coverUnread(_ state: inout State, arrived: some Sequence<FlightData>) {
+        guard state.unreadMemory != nil, state.refusal == nil else { return }
+        let unreadByteCount = state.unreadByteCount
+        let isPaused = state.isReadingPaused
+        state.refusal = state.unreadMemory?.cover(
+            unreadByteCount: unreadByteCount,
+            messageByteCount: arrived.reduce(0) { max($0, $1.byteCount) }, isPaused: isPaused)
+        guard state.refusal != nil else { return }
+        state.unread.removeAll()
+        state.unreadByteCount = 0
+        state.isEndKnown = true
+        stream.eventLoop.execute { self.stream.cancel() }
     }
 
     func flightStreamInputEnded(_ stream: FlightStream) {
@@ -197,7 +228,10 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
     // MARK: Writing
 
     /// - Parameter isGathered: leaves it to the next message, or to the end, to wake the loop.
-    func write(_ data: FlightData, isGathered: Bool = false) async throws(FlightError) {
+    func write(_ data: FlightData, in memory: ReadMemory? = nil, isGathered: Bool = false)
+        async throws(FlightError)
+    {
+        let mustFlush = try memory?.admit(messageByteCount: data.byteCount) == true
         let (error, mustDrain, mustWait) = state.withLockedValue {
             state -> (FlightError?, Bool, Bool) in
             if state.isClosed { return (state.endForWriter(), false, false) }
@@ -212,6 +246,11 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
             return (nil, mustDrain, state.unwrittenByteCount >= Self.unwrittenByteCountMax)
         }
         if let error { throw error }
+        if mustFlush {
+            try await flush()
+            memory?.noteSent()
+            return
+        }
         if mustDrain { stream.eventLoop.execute { self.drain() } }
         if mustWait { try await waitUntilWritable() }
     }
@@ -223,13 +262,39 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         finish()
     }
 
+    /// Waits until the socket has taken all written messages.
+    func flush() async throws(FlightError) {
+        state.withLockedValue { state in
+            state.isFlushing = true
+            state.isDrainScheduled = true
+        }
+        stream.eventLoop.execute {
+            self.drain()
+            self.finishFlush()
+        }
+        try await waitUntilWritable()
+    }
+
+    /// Ends the wait of `flush` if nothing is left to send. Only on the event loop.
+    func finishFlush() {
+        guard stream.pendingByteCount == 0 else { return }
+        let writer = state.withLockedValue { state -> CheckedContinuation<FlightError?, Never>? in
+            guard state.isFlushing, state.unwritten.isEmpty else { return nil }
+            state.isFlushing = false
+            return state.writer.take()
+        }
+        writer?.resume(returning: nil)
+    }
+
     private func waitUntilWritable() async throws(FlightError) {
         let error: FlightError? = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let now: FlightError?? = state.withLockedValue { state in
                     if state.isClosed { return .some(state.endForWriter()) }
                     if Task.isCancelled { return .some(.taskCancelled) }
-                    if state.unwrittenByteCount < Self.unwrittenByteCountMax { return .some(nil) }
+                    if state.unwrittenByteCount < Self.unwrittenByteCountMax, !state.isFlushing {
+                        return .some(nil)
+                    }
                     precondition(state.writer == nil, "two tasks write to one Flight stream")
                     state.writer = continuation
                     state.waitCount += 1
@@ -280,7 +345,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
             state.isDrainScheduled = false
             let end = state.isEndGiven ? nil : state.endRequested
             if end != nil { state.isEndGiven = true }
-            return (batch, end, state.writer.take())
+            return (batch, end, state.isFlushing ? nil : state.writer.take())
         }
         if let context { context.apply(to: stream) }
         stream.send(contentsOf: batch)
@@ -302,6 +367,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
             state.isClosed = true
             state.closing = error
             state.trailers = trailers
+            state.writtenMemory = nil
             if state.reader != nil || state.writer != nil { state.isEndKnown = true }
             let result: Result<FlightData?, FlightError> =
                 error.map { .failure($0) } ?? .success(nil)

@@ -186,6 +186,9 @@ extension FlightStream {
         showPendingByteCount()
         meter.written(byteCount: byteCount)
         updateWritability()
+        if isShared, role == .server, unwrittenByteCount == 0 {
+            (delegate as? FlightStreamBridge)?.finishFlush()
+        }
     }
 
     func updateWritability() {

@@ -47,7 +47,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     private static let inputByteCountMax: Int = 128 << 10
-    private static let unsentByteCountMax: Int = 512 << 10
+    private static let unsentByteCountMax: Int = 128 << 10
     /// An idle channel keeps its read buffer, and TLS keeps a buffer as large as its largest write.
     private static let readByteCount: Int = 16 << 10
     private static let encryptedReadByteCount: Int = 8 << 10
@@ -65,6 +65,8 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     /// Nil with TLS.
     private var plain: PlainSocket?
     private var queuedWriteCount: Int = 0
+    /// Counts the output of a client that is slow to read.
+    private var unsentMemory: MemoryReservation?
     private var isPauseScheduled: Bool = false
 
     /// Adds itself to the channel, on its event loop.
@@ -221,6 +223,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
             queuedWriteCount += 1
             context.writeAndFlush(wrapOutboundOut(piece)).whenComplete { _ in
                 self.queuedWriteCount -= 1
+                if self.queuedWriteCount == 0 { self.unsentMemory = nil }
                 self.update { $0.addUnsent(-count) }
             }
         }
@@ -231,11 +234,22 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
         guard !exchange(&isPauseScheduled, with: true) else { return }
         eventLoop.scheduleTask(in: Self.pauseTime) { [self] in
             isPauseScheduled = false
+            if queuedWriteCount > 0 { countUnsent() }
             update { state in
                 state.isPauseDue = true
                 state.lastWrite = .now()
             }
         }
+    }
+
+    /// Includes the buffer that the session keeps for its next output.
+    private func countUnsent() {
+        if unsentMemory == nil {
+            let owner = MemoryOwner(identity: nil, address: address)
+            unsentMemory = CallerMemory(guest.account, owner: owner).reservation(for: .result)
+        }
+        unsentMemory?.force(
+            to: state.withLockedValue { $0.unsentByteCount } + Self.unsentByteCountMax)
     }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleQuery
 internal import MarbleSQLService
@@ -77,6 +78,8 @@ struct CopyRun {
         var rowCount = 0
         _ = try await result.rows.fetch(rowCountMax: nil) { rows in
             for part in rows.parts(byteCountMax: Self.flushByteCount) {
+                let wide = try WideRow.reserve(part, from: context.session.host.memory)
+                defer { wide?.release() }
                 try encoder.write(part, to: &connection.output)
                 if connection.output.readableBytes >= Self.flushByteCount {
                     try await connection.flush()

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleSQLService
 internal import MarbleSQLSyntax
@@ -101,12 +102,15 @@ final class Portal: NamedObject {
     }
 
     /// Appends rows to the output, and waits while the client is slow to read.
-    func send(_ batch: ArrowRecordBatch, to connection: ClientConnection) async throws {
+    func send(_ batch: ArrowRecordBatch, to client: ClientState) async throws {
+        let connection = client.connection
         guard let encoder else {
             throw WireError(
                 .objectNotInPrerequisiteState,
                 "the statement was bound without a result; bind it again")
         }
+        let wide = try WideRow.reserve(batch, from: client.session.host.memory)
+        defer { wide?.release() }
         try encoder.write(batch, to: &connection.output)
         if connection.output.readableBytes >= Self.sliceByteCount { try await connection.flush() }
     }

@@ -147,7 +147,7 @@ struct PortalRun {
         if statement.plan == nil, statement.schema != nil { try await describe() }
         let isComplete = try await portal.fetch(rowCountMax: rowCountMax) { rows in
             if !exchange(&isChecked, with: true) { try await describe() }
-            try await portal.send(rows, to: client.connection)
+            try await portal.send(rows, to: client)
         }
         if !isChecked { try await describe() }
         guard isComplete else { return .suspended }

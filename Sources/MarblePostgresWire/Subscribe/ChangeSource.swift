@@ -1,11 +1,13 @@
 package import MarbleArrow
+package import MarbleFlight
 package import MarbleJSON
 package import NIOCore
 
 /// The node's change streams. Its user checks the client's permissions.
 package protocol ChangeSource: Sendable {
     /// Begins the stream of a ticket, as `docs/usage/changes.md` describes it.
-    func open(_ ticket: JSONValue, for client: SocketAddress?) async throws -> any ChangeStream
+    func open(_ ticket: JSONValue, for client: SocketAddress?, memory: CallerMemory) async throws
+        -> any ChangeStream
 }
 
 /// A change stream that advances only on demand. Releasing it ends it.

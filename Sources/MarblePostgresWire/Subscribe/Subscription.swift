@@ -43,7 +43,8 @@ final class Subscription: RowSource {
         let stream: any ChangeStream
         do {
             stream = try await context.services.changes.open(
-                statement.ticket(for: table), for: context.connection.login.address)
+                statement.ticket(for: table), for: context.connection.login.address,
+                memory: context.session.host.memory)
         } catch { throw Self.addingRemedy(to: error) }
         (self.statement, self.context, self.table) = (statement, context, table.storedName)
         self.stream = stream

@@ -1,3 +1,4 @@
+internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
@@ -57,6 +58,11 @@ struct QueryRun: Sendable {
                 about: statement.readsRows ? statement.names.tables : []) ?? []
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {
+            let byteCount = batches.reduce(0) { $0 + $1.byteCount }
+            let held =
+                byteCount < ReadMemory.stepByteCount
+                ? nil : try sql.host.memory.reserve(byteCount, for: .result)
+            defer { held?.release() }
             try await take(.schema(ResultNotices.adding(warnings, to: schema)))
             for batch in batches { try await take(.rows(batch)) }
             return
@@ -65,7 +71,7 @@ struct QueryRun: Sendable {
             var request = try SQLRequest(sql: text, parameters: ticket.parameters)
             if sql.hasExactResults { request.isStored = true }
             try await sql.bound(to: statement.names).process.read(
-                request, from: StatementSource(scope), take)
+                request, from: StatementSource(scope), isForClient: true, take)
         }
         // A filter may hide the row of a node that hasn't answered, so there is a warning too.
         let listsActivity = statement.names.tables.contains(SystemTableName.activity)

@@ -21,6 +21,9 @@ struct SQLTableScan {
     /// For the same reason, a short scan joins small batches.
     private static let joinedByteCountMax: Int = 256 << 10
 
+    /// The scan of an idle cursor holds a few messages.
+    private static let messageByteCountMax: Int = 1 << 20
+
     /// The keys outside of which the statement needs no row.
     func keys() throws -> ArrowRecordBatch? {
         guard let stream = request.selection.keys else { return nil }
@@ -95,6 +98,11 @@ struct SQLTableScan {
         }
         while let next = try scan.nextStored() {
             switch next {
+            case .batch(let batch) where batch.byteCount > Self.messageByteCountMax:
+                try await flush()
+                for part in batch.parts(byteCountMax: Self.messageByteCountMax) {
+                    try await writer.write(FlightData(batch: part))
+                }
             case .batch(let batch):
                 if pending != nil || byteCount + batch.byteCount > Self.joinedByteCountMax {
                     try await flush()

@@ -53,6 +53,9 @@ package final class SQLPortal {
     package var warn: (String) -> Void = { _ in }
     /// The statement, and the permissions that it runs with.
     var origin: (statement: ParsedStatement, access: StatementAccess)?
+    /// Provides the memory for rows that outlast their statement.
+    var host: (any SQLHost)?
+    private var heldRows: MemoryReservation?
     private let isBounded: Bool
     private var state: State
     private var decoder: FlightBatchDecoder = FlightBatchDecoder(validation: .structure)
@@ -133,6 +136,12 @@ package final class SQLPortal {
 
     private func end(with outcome: SQLOutcome) throws {
         state = .ended(outcome)
+        // The statement has had this memory until now, and may have changed rows.
+        let byteCount = pending.reduce(outcome.rows?.byteCount ?? 0) { $0 + $1.byteCount }
+        if byteCount >= ReadMemory.stepByteCount {
+            heldRows = host?.memory.reservation(for: .cursor)
+            heldRows?.force(to: byteCount)
+        }
         for warning in outcome.viewWarnings { warn(warning) }
         guard let rows = outcome.rows else { return }
         schema = rows.schema

@@ -97,7 +97,7 @@ package struct SQLSession: Sendable {
         try await track(ticket) {
             let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
             let sql = try sql.bound(to: StatementNames(written: ticket.sql))
-            try await sql.process.read(request, from: .endpoint(shards)) {
+            try await sql.process.read(request, from: .endpoint(shards), isForClient: true) {
                 let warnings =
                     FailedViewWarnings(sql, transaction: nil)?.messages(about: [shards.table]) ?? []
                 try await take(ArrowStreamPart(ResultNotices.adding(warnings, toSchemaIn: $0)))
@@ -124,6 +124,7 @@ package struct SQLSession: Sendable {
         let portal = SQLPortal(isBounded: !statement.isQuery || isByKey == true) {
             try await execute(statement, control: control, $0)
         }
+        portal.host = host
         portal.origin = (statement.parsed, StatementAccess(host))
         return portal
     }

@@ -67,6 +67,9 @@ struct WitnessProxy: Sendable {
     ) async throws {
         // It has its first message by then.
         let reader = try await atLeader { try await $0.doGet(ticket, options: $1) }
+        if let memory = writer.memory?.reservation.memory {
+            reader.meter(in: memory, backlogByteCount: 4 << 20)
+        }
         for try await part in reader { try await writer.write(part) }
     }
 }

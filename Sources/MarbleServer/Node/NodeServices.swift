@@ -133,6 +133,7 @@ final class NodeServices: Sendable {
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)
         }
+        RetainedRows.startLimiting(in: engine, account: account)
         engine.jobs.start("review of reads", every: .seconds(1), with: RetiredFiles()) { [self] in
             sql.transactions.endIdle()
             stalledReads.review(

@@ -22,6 +22,7 @@ extension FlightData {
 /// The answer to a `do_get`.
 struct FlightSink: MessageSink {
     let writer: FlightWriter<FlightData>
+    var allowance: (any ReadAllowance)?
 
     func write(_ message: StreamMessage, isFollowed: Bool) async throws {
         try await writer.write(FlightData(message), isFollowed: isFollowed)

@@ -16,6 +16,7 @@ struct FailedViewSink: MessageSink {
     }
 
     let writer: FlightWriter<FlightData>
+    let allowance: (any ReadAllowance)?
     let table: String
     let place: Place
     let database: Database

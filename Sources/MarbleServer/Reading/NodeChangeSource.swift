@@ -11,9 +11,15 @@ internal import NIOCore
 struct NodeChangeSource: ChangeSource {
     let engine: Engine
     let stalledReads: StalledReads
+    let entries: SharedEntries = SharedEntries()
 
-    func open(_ ticket: JSONValue, for client: SocketAddress?) async throws -> any ChangeStream {
-        let stream = PulledChanges(stalledReads, client: client) { sink in
+    func open(_ ticket: JSONValue, for client: SocketAddress?, memory: CallerMemory) async throws
+        -> any ChangeStream
+    {
+        // Rows are sent in small slices anyway, so larger batches would only make idle cursors expensive.
+        let read = AccountedRead(
+            memory: ReadMemory(memory, for: .subscriber, isFrugal: true), entries: entries)
+        let stream = PulledChanges(stalledReads, client: client, read: read) { sink in
             let request = try ChangesRequest(JSONObjectReader(ticket, subject: "SUBSCRIBE"))
             try await engine.history.subscribe(request, to: sink) {
                 ViewKeys.key(of: $0, in: engine.node.database.catalog)
@@ -29,8 +35,12 @@ private final class PulledChanges: ChangeStream {
     private struct Sink: MessageSink {
         let output: AsyncStream<StreamMessage>.Continuation
         let demands: AsyncStream<Void>
+        let read: AccountedRead
+
+        var allowance: (any ReadAllowance)? { read }
 
         func write(_ message: StreamMessage, isFollowed: Bool) async throws {
+            _ = try read.memory.admit(messageByteCount: message.byteCount)
             output.yield(message)
             for await _ in demands { return }
             throw CancellationError()
@@ -46,7 +56,7 @@ private final class PulledChanges: ChangeStream {
     private var decoder: FlightBatchDecoder = FlightBatchDecoder(validation: .structure)
 
     init(
-        _ stalledReads: StalledReads, client: SocketAddress?,
+        _ stalledReads: StalledReads, client: SocketAddress?, read: AccountedRead,
         _ subscribe: @escaping @Sendable (any MessageSink) async throws -> Void
     ) {
         let (messages, output) = AsyncStream.makeStream(of: StreamMessage.self)
@@ -56,7 +66,7 @@ private final class PulledChanges: ChangeStream {
         // It outlives the statement that begins it.
         task = Task.detached {
             defer { output.finish() }
-            try await subscribe(Sink(output: output, demands: demands))
+            try await subscribe(Sink(output: output, demands: demands, read: read))
         }
     }
 

@@ -18,6 +18,7 @@ final class ReadService: Sendable {
     private let callLog: CallLog
     private let planner: FlightPlanner
     private let witness: WitnessProxy
+    private let entries: SharedEntries = SharedEntries()
     let leases: LeaseForwarder
 
     init(
@@ -38,17 +39,27 @@ final class ReadService: Sendable {
         CallAccess(context.identity, router: router)
     }
 
+    private func allowance(of writer: FlightWriter<FlightData>) -> (any ReadAllowance)? {
+        writer.memory.map { AccountedRead(memory: $0, entries: entries, writer: writer) }
+    }
+
     // MARK: Rows
 
     func read(
         _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
         if let (kind, request) = try PeerRead.parse(ticket, context) {
-            return try await engine.answer(kind, request, to: FlightSink(writer: writer))
+            // The other node has admitted the read, which may also be a refresh.
+            let writer = writer.metered(by: ReadMemory(context.memory, for: .result))
+            writer.memory?.force(heldByteCount: 0)
+            return try await engine.answer(
+                kind, request, to: FlightSink(writer: writer, allowance: allowance(of: writer)))
         }
         let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
         try request.refuseTemporaryTable()
         try await access(context).check(request)
+        let purpose: MemoryPurpose = if case .changes = request { .subscriber } else { .result }
+        let writer = writer.metered(by: ReadMemory(context.memory, for: purpose))
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.readAtLeader(ticket, writer)
         }
@@ -64,7 +75,8 @@ final class ReadService: Sendable {
     ) async throws {
         func sink(for table: String, warningIn place: FailedViewSink.Place) -> FailedViewSink {
             FailedViewSink(
-                writer: writer, table: table, place: place, database: engine.node.database,
+                writer: writer, allowance: allowance(of: writer), table: table, place: place,
+                database: engine.node.database,
                 access: access(context).tables)
         }
         let backends = observations.sql.backends
@@ -95,6 +107,7 @@ final class ReadService: Sendable {
             }
         case .backup(let index):
             try context.require(.admin, for: "a backup")
+            writer.memory?.force(heldByteCount: 0)
             try await engine.history.backup(at: index, to: FlightSink(writer: writer))
         }
     }
@@ -183,7 +196,10 @@ final class ReadService: Sendable {
                 try info(SystemRequest($0), $0.descriptor, context)
             }
         }
-        try await flights.write(contentsOf: infos)
+        let memory = ReadMemory(context.memory, for: .result)
+        let byteCount = infos.reduce(0) { $0 + $1.schema.readableBytes + 512 }
+        guard memory.tryHold(batchByteCount: 0, besides: byteCount) else { throw memory.refusal() }
+        try await flights.metered(by: memory).write(contentsOf: infos)
     }
 
     /// A system flight is this node's view, so its ticket is for this node.

@@ -95,7 +95,13 @@ struct DatabaseFlightService: FlightService {
                 try await perform(action, context)
             }
             await services.reads.leases.forward(action, context)
-            for result in results { try await writer.gather(result) }
+            var output = writer
+            if results.reduce(0, { $0 + $1.body.readableBytes }) >= ReadMemory.stepByteCount {
+                output = writer.metered(
+                    by: ReadMemory(context.memory, for: .result, isFrugal: true))
+                output.memory?.force(heldByteCount: 0)
+            }
+            for result in results { try await output.gather(result) }
         } catch {
             if (error as? EngineError)?.delivery == .declined {
                 context.addResponseTrailer(Forwarding.refusedTrailer, "1")

@@ -23,6 +23,7 @@ package final class TableDirectory: Sendable {
     let pause: @Sendable (Duration) -> Void
     package let counters = StorageCounters()
     package let lookups = KeyLookups()
+    package let memtableChunks: MemtableChunks = MemtableChunks()
     private let names = Mutex(Names())
     /// Files that are damaged and not yet replaced. Marked also under the lock of `names`.
     package let damaged = DamagedFiles()

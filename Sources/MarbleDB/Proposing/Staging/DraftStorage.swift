@@ -109,6 +109,8 @@ package final class DraftStorage: Sendable {
         }
     }
 
+    func spill(_ rows: inout SpillingRows) throws(StoreError) { try rows.spill(to: directory) }
+
     /// Reserves the memory of a complete scratch table, or else spills it.
     func retain(_ rows: inout SpillingRows) throws(StoreError) -> Reservation? {
         let byteCount: Int = rows.memoryByteCount

@@ -21,7 +21,7 @@ package final class ChangeSubscription: Sendable {
     }
 
     /// So much is made into batches at a time.
-    private static let byteCountMax = 4 << 20
+    package static let byteCountMax: Int = 4 << 20
 
     /// The entry after which the changes begin.
     package let startIndex: RaftIndex
@@ -66,7 +66,9 @@ package final class ChangeSubscription: Sendable {
     /// The next changes after an entry. Nothing more is there for now if they are a window that ends at that entry.
     ///
     /// A journal takes precedence over memory, so that all nodes return the same rows.
-    package func source(after index: RaftIndex) throws(ChangeFeedError) -> Source {
+    package func source(after index: RaftIndex, byteCountMax: Int = ChangeSubscription.byteCountMax)
+        throws(ChangeFeedError) -> Source
+    {
         // In this order: the journal then has all published entries, and is still this table's if the subscription hasn't ended.
         let published: RaftIndex = feed.publishedIndex
         try checkNoRecovery(after: index)
@@ -76,7 +78,8 @@ package final class ChangeSubscription: Sendable {
             }
         }
         guard case (let journal, let segment?)? = found else {
-            let window: ChangeWindow = try window(after: index, through: published)
+            let window: ChangeWindow = try window(
+                after: index, through: published, byteCountMax: byteCountMax)
             guard selection.journalOption == nil else { throw .journalRemoved }
             return .memory(window)
         }
@@ -126,11 +129,14 @@ package final class ChangeSubscription: Sendable {
     }
 
     /// The next changes in memory after an entry, at most up to `end`.
-    package func window(after index: RaftIndex, through end: RaftIndex = .max)
+    package func window(
+        after index: RaftIndex, through end: RaftIndex = .max,
+        byteCountMax: Int = ChangeSubscription.byteCountMax
+    )
         throws(ChangeFeedError) -> ChangeWindow
     {
         let (changes, through) = try feed.changes(
-            for: id, after: index, through: end, byteCountMax: Self.byteCountMax)
+            for: id, after: index, through: end, byteCountMax: byteCountMax)
         return ChangeWindow(changes, after: index, through: through)
     }
 

@@ -5,6 +5,8 @@ import MarbleStore
 
 /// Nets the changes of a materialized view by its key, one commit at a time.
 package struct KeyedChanges {
+    private typealias Build = (rows: SpillingRows, space: SubscriberScratch.Space)
+
     private struct Commit {
         let index: RaftIndex
         /// In microseconds, if the subscriber receives it.
@@ -13,17 +15,17 @@ package struct KeyedChanges {
         /// The cutoff of a rollup's own retention. Such an entry has no other changes.
         var expiry: ArrowRecordBatch?
         /// The rows that follow the truncation.
-        var built: SpillingRows?
+        var built: Build?
     }
 
     /// What the subscriber receives.
     package let schema: ArrowSchema
     private let subscription: ChangeSubscription
-    private let storage: DraftStorage
+    private let storage: SubscriberScratch
     private var netting: ChangeNetting
     private var pending: Commit?
     /// All rows of the view, if the previous commit was a build.
-    private var built: SpillingRows?
+    private var built: Build?
     /// Whether the subscriber has applied the next commit's truncation, and so needs all of its rows.
     private var isTruncated: Bool
 
@@ -31,7 +33,8 @@ package struct KeyedChanges {
 
     /// - Parameter keyOfView: returns the names of the key's columns; nil if there is no key.
     package init(
-        _ subscription: ChangeSubscription, in database: Database, isTruncated: Bool,
+        _ subscription: ChangeSubscription, in database: Database, storage: SubscriberScratch,
+        isTruncated: Bool,
         keyOfView: (MaterializedView) -> [String]?
     ) throws(DatabaseError) {
         let (name, columns) = (subscription.table, subscription.selection.selected)
@@ -57,7 +60,7 @@ package struct KeyedChanges {
         metadata[Self.keyMetadataKey] = key.jsonText
         schema = ArrowSchema(subscription.schema.fields, metadata: metadata)
         (self.subscription, self.isTruncated) = (subscription, isTruncated)
-        storage = database.drafting
+        self.storage = storage
         netting = ChangeNetting(
             of: columns.fields, key: key.compactMap(columns.index(of:)), isOrdered: true,
             storage: storage)
@@ -92,7 +95,8 @@ package struct KeyedChanges {
             let run = rows.slice(offset: first, length: end - first)
             switch TableChange.Operation(rawValue: operation) {
             case .truncate:
-                (commit.truncation, commit.built) = (run, SpillingRows(schema: subscription.schema))
+                commit.truncation = run
+                commit.built = (SpillingRows(schema: subscription.schema), storage.makeSpace())
             case .expire: commit.expiry = run
             case .delete: try store(run, as: .delete, in: &commit)
             default: try store(run, as: .insert, in: &commit)
@@ -134,7 +138,7 @@ package struct KeyedChanges {
     /// Adds the subscribed rows that a build has replaced as deletes; false if this node or the subscriber doesn't have them.
     private mutating func removeReplacedRows(in commit: inout Commit) async throws -> Bool {
         guard !isTruncated,
-            var scan = try built?.scan(batchByteCountMax: ChangeNetting.batchByteCount)
+            var scan = try built?.rows.scan(batchByteCountMax: ChangeNetting.batchByteCount)
                 ?? subscription.replacedRows(before: commit.index)
         else { return false }
         while let batch = try scan.next() {
@@ -159,8 +163,8 @@ package struct KeyedChanges {
                     time: commit.time ?? 0, schema: netting.schema))
             try netting.spillIfFull()
             guard operation == .insert, var built = commit.built.take() else { return }
-            try built.add(rows)
-            try storage.spillIfDue(&built)
+            try built.rows.add(rows)
+            try built.space.spillIfDue(&built.rows)
             commit.built = built
         }
     }

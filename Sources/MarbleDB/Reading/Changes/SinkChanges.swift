@@ -13,7 +13,7 @@ package struct SinkChanges {
     package var liveKeys: LiveKeys?
     private let isKeyUnique: Bool
     private let subscription: ChangeSubscription
-    private let storage: DraftStorage
+    private let storage: SubscriberScratch
     private let catalog: SharedCatalog
     private var netting: ChangeNetting
     private var detector: RewriteDetector
@@ -25,6 +25,7 @@ package struct SinkChanges {
     ///   - keyOfView: returns the names of the key's columns; nil if there is no key.
     package init(
         _ held: HeldChanges, key given: [String]?, in database: Database,
+        storage: SubscriberScratch,
         keyOfView: (MaterializedView) -> [String]?
     ) throws {
         subscription = held.subscription
@@ -42,7 +43,7 @@ package struct SinkChanges {
         var metadata = subscription.schema.metadata
         metadata[Self.keyMetadataKey] = key?.jsonText
         schema = ArrowSchema(subscription.schema.fields, metadata: metadata)
-        storage = database.drafting
+        self.storage = storage
         catalog = database.catalog
         detector = RewriteDetector(after: held.priorChangeIndex, hasKey: key != nil)
         netting = ChangeNetting(

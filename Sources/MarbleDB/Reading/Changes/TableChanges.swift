@@ -227,6 +227,12 @@ package struct TableChanges: Sendable {
         changeFeed.setLimit(byteCount: byteCount)
     }
 
+    /// Sets what grants the memory by which lagging subscribers enlarge the history.
+    package func setLease(_ lease: @escaping MemoryLease) { changeFeed.setLease(lease) }
+
+    /// Returns the memory that subscribers no longer need. Call it regularly.
+    package func trimHistory() { changeFeed.trim() }
+
     /// How many subscriptions there are.
     package var subscriptionCount: Int { changeFeed.subscriberCount }
 

@@ -84,6 +84,9 @@ package struct JournalMerge: Sendable {
     /// What must be read and added before `next` can be called.
     package var demand: [JournalPosition] { cursors.filter(\.needsRows).map(\.position) }
 
+    /// The size of the rows that were added and not yet returned.
+    package var byteCount: Int { cursors.reduce(0) { $1.batches.reduce($0) { $0 + $1.byteCount } } }
+
     /// The entry up to which all rows have been returned.
     package var completeIndex: RaftIndex {
         cursors.compactMap(\.index).min().map { $0 - 1 } ?? range.end

@@ -11,6 +11,7 @@ struct ChangeNetting {
     private struct LargeCommit {
         let index: RaftIndex
         var rows: SpillingRows
+        let space: SubscriberScratch.Space
         var hasRemovals: Bool = false
         var hasWrites: Bool = false
     }
@@ -24,7 +25,7 @@ struct ChangeNetting {
     private let key: [Int]?
     private let isOrdered: Bool
     private let includesPrevious: Bool
-    private let storage: DraftStorage
+    private let storage: SubscriberScratch
     private var buffered: [ArrowRecordBatch] = []
     private var bufferedByteCount: Int = 0
     /// Its rows precede the buffered ones.
@@ -34,7 +35,7 @@ struct ChangeNetting {
     ///   passes unchanged, and its keys aren't compared.
     init(
         of values: [ArrowField], key: [Int]?, isOrdered: Bool = false,
-        includesPrevious: Bool = false, storage: DraftStorage
+        includesPrevious: Bool = false, storage: SubscriberScratch
     ) {
         schema = RowChanges.schema(of: values)
         (self.key, self.isOrdered) = (key, isOrdered)
@@ -148,7 +149,9 @@ struct ChangeNetting {
         guard let changes else { return }
         var commit =
             large.take()
-            ?? LargeCommit(index: changes.indexes.uint64(at: 0), rows: SpillingRows(schema: schema))
+            ?? LargeCommit(
+                index: changes.indexes.uint64(at: 0), rows: SpillingRows(schema: schema),
+                space: storage.makeSpace())
         precondition(
             changes.indexes.uint64(at: changes.count - 1) == commit.index,
             "only one commit can be incomplete")
@@ -156,23 +159,27 @@ struct ChangeNetting {
         if operations.contains(where: \.isRemoval) { commit.hasRemovals = true }
         if operations.contains(.insert) { commit.hasWrites = true }
         try commit.rows.add(changes.rows)
-        try storage.spillIfDue(&commit.rows)
+        try commit.space.spillIfDue(&commit.rows)
         large = commit
     }
 
     private func net(_ commit: LargeCommit, _ send: Receiver) async throws {
+        let space = storage.makeSpace()
+        defer { withExtendedLifetime((commit.space, space)) {} }
         guard isOrdered || commit.hasRemovals && commit.hasWrites else {
             var scan = try commit.rows.scan(batchByteCountMax: Self.batchByteCount)
             while let rows = try scan.next() { try await send(RowChanges(rows)) }
             return
         }
-        let sorted = try await sorted(commit.rows)
+        let sorted = try await sorted(commit.rows, in: space)
         if commit.hasRemovals { try await sweep(sorted, for: \.removals, send) }
         if commit.hasWrites { try await sweep(sorted, for: \.writes, send) }
     }
 
     /// Appends the sort key, the size of its key, and a number that distinguishes identical rows.
-    private func sorted(_ rows: SpillingRows) async throws -> SpillingRows {
+    private func sorted(_ rows: SpillingRows, in space: SubscriberScratch.Space) async throws
+        -> SpillingRows
+    {
         let extended = ArrowSchema(
             schema.fields + [
                 NullableKeys.field, ArrowField("marble:key_bytes", .int64, nullable: false),
@@ -189,7 +196,7 @@ struct ChangeNetting {
             try sorted.add(
                 ArrowRecordBatch(
                     schema: extended, columns: batch.columns + [sortKeys, keyByteCounts, numbers]))
-            try storage.spillIfDue(&sorted)
+            try space.spillIfDue(&sorted)
             try await Self.pause()
         }
         return sorted

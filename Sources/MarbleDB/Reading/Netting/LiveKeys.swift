@@ -5,7 +5,8 @@ import MarbleStore
 package struct LiveKeys {
     /// The key's columns. The keys of older changes are converted to these types.
     private let columns: ArrowSchema
-    private let storage: DraftStorage
+    private let storedSpace: SubscriberScratch.Space
+    private let recentSpace: SubscriberScratch.Space
     private var stored: SpillingRows = LiveKeys.noKeys
     /// Whether the keys that have changed recently are present. It takes precedence over `stored`.
     private var recent: [[UInt8]: Bool] = [:]
@@ -15,13 +16,17 @@ package struct LiveKeys {
     private var undone: ChangeNetting
 
     private static let recentCountMax: Int = 1 << 16
+    /// About what an entry of `recent` takes.
+    private static let recentByteCount: Int = 96
     private static let schema: ArrowSchema = ArrowSchema([
         NullableKeys.field, ArrowField("is_present", .bool, nullable: false),
     ])
     private static var noKeys: SpillingRows { SpillingRows(schema: schema, keyColumns: [0]) }
 
-    init(of fields: [ArrowField], storage: DraftStorage) {
-        (columns, self.storage) = (ArrowSchema(fields).allowingNulls, storage)
+    init(of fields: [ArrowField], storage: SubscriberScratch) {
+        columns = ArrowSchema(fields).allowingNulls
+        storedSpace = storage.makeSpace()
+        recentSpace = storage.makeSpace()
         undone = ChangeNetting(of: columns.fields, key: nil, storage: storage)
     }
 
@@ -94,7 +99,11 @@ package struct LiveKeys {
                 throw DuplicateKey(row, of: keys, key: Array(keys.columns.indices))
             }
         }
-        guard recent.count >= Self.recentCountMax else { return }
+        guard
+            recent.count >= Self.recentCountMax
+                || !recentSpace.fits(recent.count * Self.recentByteCount)
+        else { return }
+        _ = recentSpace.fits(0)
         let changed = Array(exchange(&recent, with: [:]))
         try store(
             NullableKeys.array(count: changed.count) { $1 += changed[$0].key },
@@ -104,7 +113,7 @@ package struct LiveKeys {
 
     private mutating func store(_ digests: ArrowArray, _ arePresent: ArrowArray) throws {
         try stored.add(ArrowRecordBatch(schema: Self.schema, columns: [digests, arePresent]))
-        try storage.spillIfDue(&stored)
+        try storedSpace.spillIfDue(&stored)
     }
 
     private mutating func compact() throws {

@@ -37,6 +37,22 @@ public final class TableScan: Sendable {
         try withTableErrors(table) { try scan.withLock { try $0.nextStored() } }
     }
 
+    /// Makes the batches smaller. Only before the first batch.
+    package func limitBatches(toByteCount byteCount: Int) {
+        scan.withLock { $0.limitBatches(toByteCount: byteCount) }
+    }
+
+    /// An estimate of the size of its batches, and the size of the rows that it has copied at its start.
+    package var initialByteCounts: (batch: Int, copied: Int) {
+        scan.withLock { ($0.batchByteCount, $0.copiedByteCount) }
+    }
+
+    /// The size of its largest chunk, which a large batch keeps in memory.
+    package var chunkByteCountMax: Int { scan.withLock { $0.chunkByteCountMax } }
+
+    /// About how much further memory it holds, apart from its last batch.
+    package var heldByteCount: Int { scan.withLock { $0.heldByteCount } }
+
     /// What the scan has to look at, and what it can skip.
     package var extent: ScanExtent {
         scan.withLock { $0.extent }

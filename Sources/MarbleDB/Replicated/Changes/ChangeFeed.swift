@@ -52,6 +52,20 @@ final class ChangeFeed: Sendable {
         /// The last such entry that named any shard.
         var lastRecovery: RaftIndex = 0
         var replaced: FormerViewRows = FormerViewRows()
+        /// Grants the memory beyond `byteCountMax`, which only lagging subscribers need.
+        var lease: MemoryLease = { $0 }
+        var leasedByteCount: Int = 0
+
+        var commitByteCountMax: Int { max(min(byteCountMax, 1 << 40) * 2, 128 << 20) }
+
+        /// Adjusts the lease to the changes, and returns by how much they exceed it.
+        @discardableResult
+        mutating func renewLease() -> Int {
+            let excess = max(byteCount - byteCountMax, 0)
+            let wanted = min(excess, min(byteCountMax, 1 << 40) * (ChangeFeed.unreadFactor - 1))
+            if wanted != leasedByteCount { leasedByteCount = lease(wanted) }
+            return excess - leasedByteCount
+        }
 
         func hasKeyedSubscriber(of tableID: UInt64) -> Bool {
             subscribers.values.contains { $0.tableID == tableID && $0.comparedIndex != nil }
@@ -89,6 +103,21 @@ final class ChangeFeed: Sendable {
     /// Changes how much memory the changes may take, from the next one on.
     func setLimit(byteCount: Int) {
         state.withLock { ($0.byteCountMax, $0.shrinksAt) = (byteCount, byteCount) }
+    }
+
+    func setLease(_ lease: @escaping MemoryLease) {
+        state.withLock { state in
+            state.lease = lease
+            state.leasedByteCount = 0
+        }
+    }
+
+    /// Discards the changes that subscribers have stopped waiting for, even if nothing is written. Call it regularly.
+    func trim() {
+        state.withLock { state in
+            if state.leasedByteCount > 0, state.byteCount > state.byteCountMax { shrink(&state) }
+            if state.leasedByteCount > 0 { state.renewLease() }
+        }
     }
 
     // MARK: Applying
@@ -144,8 +173,10 @@ final class ChangeFeed: Sendable {
         let needed = state.subscribers.values.lazy.filter { $0.tableID == largest }
             .map(\.index).min()
         if let needed {
-            let isTooMuch = state.byteCount / Self.unreadFactor > state.byteCountMax
-            lastRemovable = (isTooMuch ? state.histories[largest]?.indexBeforeLast : nil) ?? needed
+            let excess = state.renewLease()
+            lastRemovable = (excess > 0 ? state.histories[largest]?.indexBeforeLast : nil) ?? needed
+            // The last entries of many tables could add up without a limit.
+            if excess > state.commitByteCountMax { lastRemovable = max(lastRemovable, state.end) }
         }
         state.holds = state.holds.filter { $0.value.expiration > now() }
         let held = state.holds.values.compactMap { $0.indexes[largest] }.min()
@@ -153,21 +184,21 @@ final class ChangeFeed: Sendable {
         state.histories[largest]?.shrink(
             to: max(before / 2, before - (state.byteCount - state.byteCountMax) - step),
             keepingAfter: min(lastRemovable, held ?? .max))
-        if held != nil, state.byteCount / Self.unreadFactor > state.byteCountMax,
+        if held != nil, case let excess = state.renewLease(), excess > 0,
             let indexBeforeLast = state.histories[largest]?.indexBeforeLast
         {
             // A hold trails its subscribers. Discarding more could remove what one that keeps up is about to fetch.
-            let excess = state.byteCount - state.byteCountMax * Self.unreadFactor
             state.histories[largest]?.shrink(to: before - excess, keepingAfter: indexBeforeLast)
         }
         state.byteCount -= before - (state.histories[largest]?.byteCount ?? 0)
+        if state.leasedByteCount > 0 { state.renewLease() }
         // Looking again at each change would take long where there are many tables.
         state.shrinksAt = max(state.byteCountMax, state.byteCount + step)
     }
 
     /// The size up to which the changes of a commit in parts are kept. Reading them from their files delays other writes.
     var commitByteCountMax: Int {
-        state.withLock { max(min($0.byteCountMax, 1 << 40) * 2, 128 << 20) }
+        state.withLock { $0.commitByteCountMax }
     }
 
     /// Records an entry whose changes of a table aren't kept. Its subscribers fail instead of missing them.

@@ -78,6 +78,38 @@ package struct ChangeWindow: Sendable {
 
     package var isEmpty: Bool { changes.isEmpty }
 
+    /// About what its changes take in memory once it is complete.
+    package var byteCount: Int { changes.reduce(0) { $0 + $1.byteCount } }
+
+    /// The last entry with changes, which is the only one that can be large.
+    package var lastEntry: (index: RaftIndex, byteCount: Int) {
+        let index = changes.last?.index ?? end
+        return (index, changes.reduce(0) { $1.index == index ? $0 + $1.byteCount : $0 })
+    }
+
+    /// Divides a complete window into parts of about a size, without copying rows. Each part ends with the last entry that is
+    /// complete after it, and may have the first rows of the next one.
+    package func parts(byteCountMax: Int) -> [ChangeWindow] {
+        precondition(gap == nil, "the changes lack rows of other nodes")
+        guard byteCount > byteCountMax else { return [self] }
+        var parts: [ChangeWindow] = []
+        var pending: [TableChange] = []
+        var pendingByteCount = 0
+        var complete = start
+        for piece in changes.flatMap({ $0.pieces(byteCountMax: byteCountMax) }) {
+            if let last = pending.last, last.index < piece.index { complete = last.index }
+            if !pending.isEmpty, pendingByteCount + piece.byteCount > byteCountMax {
+                parts.append(
+                    ChangeWindow(pending, after: parts.last?.end ?? start, through: complete))
+                pending = []
+                pendingByteCount = 0
+            }
+            pending.append(piece)
+            pendingByteCount += piece.byteCount
+        }
+        return parts + [ChangeWindow(pending, after: parts.last?.end ?? start, through: end)]
+    }
+
     /// Nil if the window is complete.
     package var gap: ChangeGap? {
         let lacking = changes.lazy.filter { !$0.missingShards.isEmpty }
@@ -126,6 +158,14 @@ extension TableChange {
             byteCount: batches.reduce(TableChange.overhead(batchCount: batches.count, of: table)) {
                 $0 + $1.byteCount
             })
+    }
+
+    /// The same rows in the same order, as smaller changes.
+    fileprivate func pieces(byteCountMax: Int) -> [TableChange] {
+        guard byteCount > byteCountMax, !batches.isEmpty else { return [self] }
+        return batchesInShardOrder.flatMap { $0.parts(byteCountMax: byteCountMax) }.map {
+            TableChange(index: index, operation: operation, batches: [$0], byteCount: $0.byteCount)
+        }
     }
 
     /// The batches in an order that doesn't depend on which node supplied them. Those of one shard keep their order.

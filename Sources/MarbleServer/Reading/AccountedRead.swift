@@ -1,0 +1,79 @@
+internal import MarbleDB
+internal import MarbleEngine
+internal import MarbleFlight
+internal import NIOConcurrencyHelpers
+
+/// Gives a read of the engine its memory from the node's account.
+struct AccountedRead: ReadAllowance {
+    let memory: ReadMemory
+    let entries: SharedEntries
+    /// Nil if a write returns only after the client has taken its message.
+    var writer: FlightWriter<FlightData>?
+
+    func plan(batchByteCount: Int) -> Int { memory.plan(batchByteCount: batchByteCount) }
+
+    func tryHold(batchByteCount: Int, besides heldByteCount: Int) -> Bool {
+        memory.tryHold(batchByteCount: batchByteCount, besides: heldByteCount)
+    }
+
+    func wait() async throws { try await memory.wait() }
+
+    func refusal() -> any Error { memory.refusal() }
+
+    func rest() async throws {
+        guard memory.isEnlarged else { return }
+        try await writer?.flush()
+        memory.rest()
+    }
+
+    func share(entry index: UInt64, of table: String, byteCount: Int) async throws -> any Sendable {
+        try await entries.reserve(
+            byteCount, for: SharedEntries.Key(table: table, index: index),
+            from: memory.reservation.memory)
+    }
+
+    func makeLease() -> MemoryLease { memory.reservation.memory.makeLease() }
+}
+
+/// The large commits that subscribers are being sent. They all read the same rows, so only the first one reserves them.
+final class SharedEntries: Sendable {
+    struct Key: Hashable, Sendable {
+        let table: String
+        let index: UInt64
+    }
+
+    private struct Reference: Sendable {
+        weak var reservation: MemoryReservation?
+    }
+
+    private let references: NIOLockedValueBox<[Key: Reference]> = NIOLockedValueBox([:])
+
+    func reserve(_ byteCount: Int, for key: Key, from memory: CallerMemory) async throws
+        -> MemoryReservation
+    {
+        if let known = references.withLockedValue({ $0[key]?.reservation }) { return known }
+        // The history has accepted the commit, so it must not be too large for its subscribers.
+        let own = try await memory.wait(
+            toReserve: min(byteCount, memory.account.requestByteCountMax / 2), for: .subscriber)
+        return references.withLockedValue { references in
+            if let known = references[key]?.reservation { return known }
+            references = references.filter { $0.value.reservation != nil }
+            references[key] = Reference(reservation: own)
+            return own
+        }
+    }
+}
+
+extension CallerMemory {
+    /// A lease for subscribers. It takes at most a quarter of the account, and grows large only while memory is plentiful.
+    func makeLease() -> MemoryLease {
+        let reservation = reservation(for: .subscriber)
+        return { [account] wanted in
+            let byteCount = min(wanted, account.limitByteCount / 4)
+            if byteCount <= max(reservation.byteCount, 4 << 20) || !account.isScarce {
+                _ = reservation.tryResize(to: byteCount)
+            }
+            return reservation.byteCount
+        }
+    }
+}
