@@ -7,9 +7,11 @@ final class FlightCaller: SQLCaller {
     let resources: FlightSQLResources
     let origin: CallOrigin
     let lookup: ClientSessions.Lookup
+    let memory: StatementMemory?
 
     init(_ resources: FlightSQLResources, _ origin: CallOrigin, lookup: ClientSessions.Lookup) {
         (self.resources, self.origin, self.lookup) = (resources, origin, lookup)
+        memory = StatementMemory { [context = origin.context] in context.requestMemory }
     }
 
     var context: FlightCallContext { origin.context }

@@ -55,7 +55,11 @@ package struct FlightSQLService: SQLTransactionControl {
             // query, and don't read its result.
             let statement = try await session.prepare(ticket)
             guard statement.returnsRows else {
-                let result = runsChanges ? try await update(ticket) : -1
+                let result =
+                    runsChanges
+                    ? try await session.track(ticket) {
+                        try await execute(statement)?.rowCount ?? 0
+                    } : -1
                 return FlightInfo(
                     schema: ByteBuffer(encapsulating: ArrowSchema([])), descriptor: descriptor,
                     endpoints: [], totalRecords: result)

@@ -14,8 +14,17 @@ final class PreparedStatements: Sendable {
     private static let textByteCountMax = 16 << 10
 
     /// By the IDs that their handles begin with. A closed statement is nil.
-    private let statements: RecentValues<Substring, SQLTicket?> = RecentValues(
-        countMax: 10_000, byteCountMax: 256 << 20)
+    private let statements: RecentValues<String, SQLTicket?>
+    /// Large statements and parameters are kept apart, so that they don't evict the small ones of other clients.
+    private let largeStatements: RecentValues<String, SQLTicket?>
+
+    /// Clients may never close their statements, so these are a cache of a fixed size instead of reservations.
+    init(accountByteCount: Int) {
+        statements = RecentValues(
+            countMax: 10_000, byteCountMax: min(accountByteCount / 32, 256 << 20))
+        largeStatements = RecentValues(
+            countMax: 10_000, byteCountMax: min(accountByteCount / 8, 256 << 20))
+    }
 
     /// Keeps a statement, and returns the handle that it is known by.
     func add(_ ticket: SQLTicket) -> ByteBuffer {
@@ -28,7 +37,9 @@ final class PreparedStatements: Sendable {
 
     private func keep(_ ticket: SQLTicket?, as id: Substring) {
         let byteCount = (ticket?.sql.utf8.count ?? 0) + (ticket?.parameters?.byteCount ?? 0)
-        statements.set(ticket, for: id, byteCount: byteCount)
+        let (key, isLarge) = (String(id), byteCount > 2 * Self.textByteCountMax)
+        (isLarge ? largeStatements : statements).set(ticket, for: key, byteCount: byteCount)
+        (isLarge ? statements : largeStatements).remove(key)
     }
 
     /// The ID of a handle, and its text if it has one; nothing of what is no handle.
@@ -49,7 +60,10 @@ final class PreparedStatements: Sendable {
 
     func find(_ handle: ByteBuffer) throws(FlightError) -> SQLTicket {
         let parts = Self.parts(of: handle)
-        let statement = parts.first.flatMap(statements.use)
+        let statement = parts.first.flatMap { id -> SQLTicket?? in
+            if let small = statements.use(String(id)) { return .some(small) }
+            return largeStatements.use(String(id))
+        }
         if case let ticket?? = statement { return ticket }
         guard statement == nil, parts.count == 2 else {
             throw FlightError(

@@ -51,6 +51,8 @@ struct SQLProcessClient: Sendable {
             guard try rows.append(data) else {
                 throw FlightError.statementTooLarge(limit: "\(byteText(byteCountMax)) of rows")
             }
+            try await scope?.memory(forWeight: rows.byteCount)?.hold(
+                batchOf: rows.byteCount, weight: rows.byteCount)
         }
         return try rows.batch()
     }
@@ -78,7 +80,10 @@ struct SQLProcessClient: Sendable {
             SQLRequest(sql: search.text, change: search.change, parameters: parameters),
             from: .scope(scope)
         ) { data in
-            guard try !rows.append(data) else { return }
+            let hasRoom = try rows.append(data)
+            try await scope.memory(forWeight: rows.byteCount)?.hold(
+                batchOf: rows.byteCount, weight: rows.byteCount)
+            if hasRoom { return }
             isWhole = false
             try await takeRows()
         }

@@ -55,7 +55,7 @@ package enum StatementTree: Sendable, Equatable {
             start = tokens.first(words, from: 1) ?? 0
         }
         var rows = RowChangeReader(tokens, at: start)
-        switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
+        switch tokens.tokens.indices.contains(start) ? tokens.kind(start) : nil {
         case .word("INSERT"): self = .rows(.insert(try rows.insert()))
         case .word("UPDATE"): self = .rows(.edit(try rows.update()))
         case .word("DELETE"): self = try rows.delete()

@@ -21,7 +21,8 @@ import Testing
             case .rows(.insert(let insert)) = try change(
                 #"Insert INTO main."My ""t""" (a) values (1, ';') ;"#)
         else { return #expect(Bool(false)) }
-        #expect(insert.table == "My \"t\"" && insert.values == [[.integer(1), .text(";")]])
+        #expect(insert.table == "My \"t\"" && insert.values?.count == 1)
+        #expect(insert.values?.allSatisfy { $0 == [.integer(1), .text(";")] } == true)
         #expect(
             insert.text(into: "marble_target")
                 == #"INSERT INTO marble_target ("a") values (1, ';')"#)

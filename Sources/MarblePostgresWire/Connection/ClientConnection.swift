@@ -41,6 +41,9 @@ final class ClientConnection {
         set { stream.holdsOutput = newValue }
     }
 
+    /// Has large messages reserve their memory. The session releases it when it has answered them.
+    func chargeMessages(to memory: StatementMemory) { stream.memory = memory }
+
     /// Whether the next message has arrived, and is a `Sync`.
     var isSyncNext: Bool { stream.decoder.isSyncNext }
 

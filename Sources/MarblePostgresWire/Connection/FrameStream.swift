@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarblePostgresValues
+internal import MarbleSQLService
 internal import NIOCore
 
 /// A socket's messages, within the server's limits on memory and time. One task uses it.
@@ -8,7 +9,7 @@ final class FrameStream {
     static let stopping: WireError = WireError(
         .adminShutdown, "terminating connection because the node is stopping; use another node")
 
-    /// Larger incomplete messages count against the server's budget.
+    /// Once more of a message has arrived, the memory for all of it is reserved.
     private static let freeByteCount: Int = 64 << 10
     /// Each time that so much of a message has arrived, its timeout begins again.
     private static let progressByteCount: Int = 1 << 20
@@ -17,6 +18,8 @@ final class FrameStream {
 
     let socket: ClientSocket
     var output: ByteBuffer = ByteBuffer()
+    /// Nil until the client has logged in. The messages before that are small.
+    var memory: StatementMemory?
     var holdsOutput: Bool = false
     private(set) var decoder: FrameDecoder = FrameDecoder()
 
@@ -31,26 +34,35 @@ final class FrameStream {
 
     func next(byteCountMax: Int) async throws -> FrameDecoder.Frame {
         if output.readableBytes >= Self.outputByteCountMax { try await flush() }
-        var reserved = 0
+        var received = 0
         var timeout: Scheduled<Void>?
-        defer {
-            if reserved > 0 { socket.guest.budget.release(reserved) }
-            timeout?.cancel()
-        }
+        defer { timeout?.cancel() }
         while true {
-            if let frame = try decoder.next(byteCountMax: byteCountMax) { return frame }
+            if let frame = try decoder.next(byteCountMax: byteCountMax) {
+                // A statement must not keep the buffer of a large message while it runs.
+                if received > Self.progressByteCount { decoder.compact() }
+                return frame
+            }
             let byteCount = decoder.byteCount
             if byteCount > Self.freeByteCount {
-                guard socket.guest.budget.reserve(byteCount - reserved) else {
-                    return skipMessage()
+                if received == 0, let memory {
+                    // Decoding copies a message's strings.
+                    do {
+                        try await memory.hold(2 * decoder.expectedByteCount, for: \.message)
+                    } catch {
+                        try Task.checkCancellation()
+                        return skipMessage(because: WireError(error))
+                    }
+                    decoder.compact()
+                    decoder.makeRoom()
                 }
                 if timeout == nil
-                    || byteCount / Self.progressByteCount > reserved / Self.progressByteCount
+                    || byteCount / Self.progressByteCount > received / Self.progressByteCount
                 {
                     timeout?.cancel()
                     timeout = socket.close(in: socket.guest.configuration.messageTimeout)
                 }
-                reserved = byteCount
+                received = byteCount
             }
             try await receive()
         }
@@ -93,9 +105,7 @@ final class FrameStream {
         decoder.append(bytes)
     }
 
-    private func skipMessage() -> FrameDecoder.Frame {
-        let reason = WireError(
-            .outOfMemory, "the node is receiving too many large requests at once; try again")
+    private func skipMessage(because reason: WireError) -> FrameDecoder.Frame {
         guard let frame = decoder.skip(reason) else {
             preconditionFailure("The header of a large message has arrived.")
         }

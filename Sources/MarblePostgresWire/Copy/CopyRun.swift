@@ -136,7 +136,7 @@ struct CopyRun {
                 throw WireError(.queryCanceled, "COPY from stdin failed: \(cause)")
             // A driver sends these after `Execute`, before it knows that the statement is a `COPY`.
             case .flush, .sync: continue
-            case .invalid(let error, _): throw error
+            case .invalid(let error, _), .copyRefused(let error): throw error
             default:
                 throw WireError(.protocolViolation, "expected CopyData, CopyDone or CopyFail")
             }

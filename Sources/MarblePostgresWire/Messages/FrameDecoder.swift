@@ -23,6 +23,16 @@ struct FrameDecoder {
             ?? false
     }
 
+    /// The declared size of the message that `next` has found incomplete.
+    var expectedByteCount: Int {
+        bytes.peekMultipleIntegers(as: (UInt8, UInt32).self).map { 1 + Int($1) } ?? 0
+    }
+
+    /// Allocates that message at once, after its memory was reserved.
+    mutating func makeRoom() {
+        bytes.reserveCapacity(minimumWritableBytes: expectedByteCount - byteCount)
+    }
+
     mutating func append(_ more: ByteBuffer) {
         if byteCount == 0 { bytes = more } else { bytes.writeImmutableBuffer(more) }
         discardSkipped()

@@ -24,6 +24,8 @@ enum FrontendMessage: Sendable {
     case close(Target)
     case flush, sync
     case copyData(ByteBuffer), copyDone, copyFail(String)
+    /// Data of a `COPY` that the node had no memory for.
+    case copyRefused(WireError)
     /// A whole message with invalid or unsupported content, after which the connection can continue.
     ///
     /// `isExtended` is false for a query or function call, whose sender waits for `ReadyForQuery` without a `Sync`.

@@ -34,6 +34,8 @@ enum MessageDecoder {
         case .query, .functionCall: .invalid(error, isExtended: false)
         case .parse, .bind, .describe, .execute, .close, .flush: .invalid(error, isExtended: true)
         // These must be ignored if the COPY has already failed.
+        case .copyData where [.outOfMemory, .insufficientResources].contains(error.state):
+            .copyRefused(error)
         case .copyData, .copyDone, .copyFail: .copyFail(error.message)
         case .sync, .terminate: throw error
         }

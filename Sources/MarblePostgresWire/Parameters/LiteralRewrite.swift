@@ -14,14 +14,50 @@ struct LiteralRewrite {
     let session: SQLSession
     let transaction: String?
 
+    /// The memory of a site together with its edit and its described type.
+    private static let siteByteCount: Int = 1 << 10
+
     func rewrite(_ sql: String) async throws -> String {
-        let sites = ValueSites(sql)
+        let sites = try sites(in: sql)
         let edits = try await edits(of: sites)
         return sites.statement { edits[$0] }
     }
 
-    func rewrite(_ sites: ValueSites) async throws -> ValueSites {
-        sites.editing(try await edits(of: sites))
+    /// The sites of the parameters in the rewritten statement.
+    func parameterSites(in sql: String) async throws -> ValueSites {
+        let sites = try sites(in: sql)
+        return sites.editing(try await edits(of: sites))
+    }
+
+    /// The parameters, and the literals that may need an edit. Their memory is reserved as they are found.
+    private func sites(in sql: String) throws -> ValueSites {
+        let memory = StatementMemory.isFree(sql) ? nil : session.host.caller?.memory
+        // A statement with sites keeps these tokens while the SQL service reads its own.
+        var byteCount = 8 * sql.utf8.count
+        return try ValueSites(sql) { site in
+            var isNeeded = site.isParameter || site.cast?.isOpenNumeric == true
+            var ownByteCount = Self.siteByteCount
+            if case .list(let items) = site.value {
+                ownByteCount += TypedParameter.itemByteCount * items.count
+            }
+            if case .string(let text) = site.value {
+                ownByteCount += 4 * text.utf8.count
+                if let memory, text.utf8.first(where: { !$0.isSpace }) == UInt8(ascii: "{") {
+                    // Only one array at a time is parsed.
+                    let itemCount = TypedParameter.itemCount(inText: text.utf8)
+                    if itemCount > 1000 {
+                        try memory.holdNow(
+                            TypedParameter.itemByteCount * itemCount, for: \.parameters)
+                    }
+                    ownByteCount += 64 * itemCount
+                }
+                isNeeded = isNeeded || site.cast?.name == "bytea" || Self.dependsOnType(text)
+            }
+            guard isNeeded else { return false }
+            byteCount += ownByteCount
+            try memory?.holdNow(byteCount, for: \.rewrite)
+            return true
+        }
     }
 
     private func edits(of sites: ValueSites) async throws -> [Int: ValueSites.Edit] {

@@ -63,6 +63,30 @@ struct TypedParameter: Sendable {
 
     var isNumeric: Bool { leafKind.isNumeric }
 
+    /// The memory of an array's item while the array is converted.
+    static let itemByteCount: Int = 128
+
+    /// At least the number of items and inner arrays in an array's text.
+    static func itemCount(inText bytes: some Sequence<UInt8>) -> Int {
+        bytes.count { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "{") }
+    }
+
+    /// Estimates the memory that `column` needs.
+    func byteCount(toConvert value: ParameterValue) -> Int {
+        guard let bytes = value.bytes else { return 0 }
+        guard kind.isNested else { return 2 * bytes.readableBytes }
+        let itemCount = bytes.withUnsafeReadableBytes { Self.itemCount(inText: $0) }
+        // A binary array declares its dimensions after 12 bytes, and each item has a length of 4 bytes.
+        var binaryItemCount = isString || value.format == .text ? 0 : bytes.readableBytes / 4
+        if let (dimensionCount, _, length) = bytes.peekMultipleIntegers(
+            as: (UInt32, UInt64, UInt32).self), dimensionCount == 1
+        {
+            binaryItemCount = min(binaryItemCount, Int(length))
+        }
+        return 3 * bytes.readableBytes + (isNumeric ? 3 : 1) * Self.itemByteCount
+            * max(itemCount, binaryItemCount)
+    }
+
     func column(of value: ParameterValue, style: TextStyle) throws -> ArrowArray {
         guard let bytes = value.bytes else { return try column(.null, of: field, style: style) }
         guard hasKnownFormat || value.format == .text else {

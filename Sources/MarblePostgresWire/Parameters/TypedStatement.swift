@@ -23,7 +23,7 @@ struct TypedStatement: Sendable {
     {
         let literals = LiteralRewrite(session: session, transaction: transaction)
         let uses = try ParameterUses(
-            await literals.rewrite(ValueSites(sql)), declaredTypes: declaredTypes)
+            await literals.parameterSites(in: sql), declaredTypes: declaredTypes)
         let prepared = try await session.prepare(
             SQLTicket(sql: uses.describedText, transaction: transaction))
         let description =
@@ -40,6 +40,11 @@ struct TypedStatement: Sendable {
         for (position, parameter) in parameters { types[position] = parameter.oid }
         parameterTypes = types
         schema = CatalogRewrite.typed(uses.schema(description?.schema ?? ArrowSchema([])), of: sql)
+    }
+
+    /// Estimates the memory that `ticket` needs for a value of each parameter.
+    func byteCount(toConvert values: [ParameterValue]) -> Int {
+        parameters.reduce(0) { $0 + 256 + $1.parameter.byteCount(toConvert: values[$1.position]) }
     }
 
     func ticket(_ values: [ParameterValue], style: TextStyle, transaction: String?) throws

@@ -1,3 +1,4 @@
+internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleSQLService
 internal import NIOCore
@@ -8,6 +9,8 @@ final class ClientState {
     let services: WireServices
     let caller: WireCaller
     let interruptions: Interruptions
+    /// That of the message which is being received or answered.
+    let memory: StatementMemory
     var settings: SessionSettings {
         didSet { caller.show(CatalogPrelude(settings: settings, activity: services.activity)) }
     }
@@ -26,6 +29,11 @@ final class ClientState {
             address: connection.login.address, sessions: services.sql.resources.nameSessions)
         caller.identity = try await connection.identity()
         session = SQLSession(services.sql, caller: caller)
+        memory = StatementMemory { [share = session.host.memory] in
+            share.reservation(for: .statement)
+        }
+        caller.memory = memory
+        connection.chargeMessages(to: memory)
     }
 
     @discardableResult
@@ -49,7 +57,20 @@ final class ClientState {
     func add(_ portal: Portal, as name: String) throws {
         lastPortalNumber += 1
         portal.number = lastPortalNumber
-        try portals.add(portal, as: name)
+        if name.isEmpty { portals.remove(name) }
+        try portals.add(portal, as: name, reservation: reserve(portal, as: name))
+    }
+
+    /// Moves the memory of a new statement or portal from the current message to a reservation of its own. A small one without a
+    /// name needs none.
+    func reserve(_ object: some NamedObject, as name: String) throws -> MemoryReservation? {
+        let byteCount = object.memoryByteCount + name.utf8.count
+        if byteCount > StatementMemory.freeByteCount {
+            try memory.holdNow(byteCount, for: \.covered)
+        } else if name.isEmpty {
+            return nil
+        }
+        return try session.host.memory.reserve(byteCount, for: .connection)
     }
 
     /// Throws for a named portal if too many have unread rows.

@@ -47,6 +47,7 @@ final class MessageLoop: @unchecked Sendable {
             await withDiscardingTaskGroup { $0.addTask { await self.serve() } }
         }
         client.portals.removeAll { _ in true }
+        client.memory.release()
         await block.close()
     }
 
@@ -55,6 +56,7 @@ final class MessageLoop: @unchecked Sendable {
             do {
                 guard let message = try await next() else { return isEnded = true }
                 await answer(message)
+                client.memory.release(keeping: lookahead == nil ? nil : \.message)
                 // A task keeps the memory of its deepest call, so an idle connection waits in a new one.
                 if isIdle, !isEnded, lookahead == nil, await connection.pauses() { return }
             } catch { end(with: WireError(error)) }
@@ -123,6 +125,10 @@ final class MessageLoop: @unchecked Sendable {
         case .describe(.portal(let name)): describe(try client.portals.find(name).encoder)
         case .execute(let name, let rowCountMax):
             let portal = try client.portals.find(name)
+            if portal.byteCount > StatementMemory.freeByteCount {
+                try client.memory.holdNow(
+                    portal.memoryByteCount + portal.statement.memoryByteCount, for: \.covered)
+            }
             let completion = try await execute(
                 portal, rowCountMax: rowCountMax, isLast: isLast(portal))
             if block.hasSavedSettings { portal.lookup = nil }
@@ -143,7 +149,7 @@ final class MessageLoop: @unchecked Sendable {
             }
             try await block.endRequest()
         // They are the rest of a COPY that has failed.
-        case .copyData, .copyDone, .copyFail: isIdle = true
+        case .copyData, .copyDone, .copyFail, .copyRefused: isIdle = true
         case .invalid(let error, _): throw error
         }
     }
@@ -151,11 +157,19 @@ final class MessageLoop: @unchecked Sendable {
     private func query(_ sql: String) async throws {
         client.statements.remove("")
         client.portals.remove("")
+        let isFree = StatementMemory.isFree(sql)
+        if !isFree {
+            try await client.memory.hold(SQLScript.byteCount(toSplit: sql), for: \.message)
+        }
         let parts = SQLScript.parts(of: sql)
-        for (position, part) in (parts.isEmpty ? [.empty] : parts).enumerated() {
+        for (position, part) in (parts.isEmpty ? [""] : parts).enumerated() {
             let isLast = position + 1 >= parts.count
-            let completion = try await execute(
-                Portal(WireStatement(part, of: client)), rowCountMax: nil, isLast: isLast)
+            if !isFree {
+                client.memory.release(keeping: \.message)
+                try await client.memory.hold(text: part)
+            }
+            let portal = Portal(try WireStatement(SQLText(part), of: client))
+            let completion = try await execute(portal, rowCountMax: nil, isLast: isLast)
             // A client must not see the last statement complete if the commit fails.
             if isLast { try await block.endRequest() }
             completion.write(to: &connection.output)

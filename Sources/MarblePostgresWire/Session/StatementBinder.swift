@@ -13,17 +13,19 @@ struct StatementBinder {
     private var basis: DescriptionBasis { client.session.descriptionBasis(in: block.transaction) }
 
     func prepare(_ sql: String, as name: String, declaredTypes: [UInt32]) async throws {
+        if !StatementMemory.isFree(sql) { try await client.memory.hold(text: sql) }
         let parts = SQLScript.parts(of: sql)
         guard parts.count <= 1 else {
             throw WireError(
                 .syntaxError, "cannot insert multiple commands into a prepared statement")
         }
         let statement = try WireStatement(
-            parts.first ?? .empty, declaredTypes: declaredTypes, of: client)
+            SQLText(parts.first ?? ""), declaredTypes: declaredTypes, of: client)
         if !statement.isValidAfterFailure { try block.state.checkNotFailed() }
         (statement.query ?? statement).isSingleUse = name.isEmpty
         try await describe(statement)
-        try client.statements.add(statement, as: name)
+        try client.statements.add(
+            statement, as: name, reservation: client.reserve(statement, as: name))
     }
 
     private func describe(_ statement: WireStatement) async throws {
@@ -52,6 +54,9 @@ struct StatementBinder {
     private func plan(_ statement: WireStatement, types: [UInt32]) async throws
         -> WireStatement.Plan
     {
+        if !StatementMemory.isFree(statement.text) {
+            try await client.memory.hold(text: statement.text)
+        }
         let (basis, text) = (basis, client.rewritten(statement.text))
         let typed = try await TypedStatement(
             sql: text, declaredTypes: types, session: client.session,
@@ -115,6 +120,11 @@ struct StatementBinder {
             )
         }
         try await revalidate(statement)
+        if let byteCount = statement.plan?.typed.byteCount(toConvert: parameters),
+            byteCount > StatementMemory.freeByteCount
+        {
+            try await client.memory.hold(byteCount, for: \.parameters)
+        }
         let style = client.settings.style
         let portal = Portal(statement, parameters: parameters, formats: formats)
         portal.ticket = try statement.plan?.typed.ticket(parameters, style: style, transaction: nil)

@@ -9,6 +9,7 @@ final class WireCaller: SQLCaller {
     private struct State {
         var identity: SQLIdentity?
         var token: String?
+        var memory: StatementMemory?
         var prelude: CatalogPrelude?
     }
 
@@ -23,6 +24,11 @@ final class WireCaller: SQLCaller {
     var identity: SQLIdentity? {
         get { state.withLockedValue { $0.identity } }
         set { state.withLockedValue { $0.identity = newValue } }
+    }
+
+    var memory: StatementMemory? {
+        get { state.withLockedValue { $0.memory } }
+        set { state.withLockedValue { $0.memory = newValue } }
     }
 
     private var token: String? { state.withLockedValue { $0.token } }

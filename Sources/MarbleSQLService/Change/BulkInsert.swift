@@ -72,7 +72,9 @@ package struct BulkInsert: Sendable {
                 .require(.writer, table: table.name, for: "writing rows")
         }
         guard transaction == nil else {
-            guard scope.install(hasRowsOfStatement: hasRows) else { throw SQLTransactions.notOpen }
+            guard try scope.install(hasRowsOfStatement: hasRows) else {
+                throw SQLTransactions.notOpen
+            }
             return
         }
         try await sql.showingOwnNames {

@@ -138,7 +138,7 @@ struct ChangeRun: Sendable {
             let scope = try await sql.scope(in: transaction)
             do {
                 let result = try await attempt(scope)
-                if scope.install(hasRowsOfStatement: !isIngestion && result.rowCount != 0) {
+                if try scope.install(hasRowsOfStatement: !isIngestion && result.rowCount != 0) {
                     return result
                 }
             } catch { throw await scope.diagnose(error) }

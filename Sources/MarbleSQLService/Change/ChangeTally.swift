@@ -8,8 +8,11 @@ struct ChangeTally {
     private var returned: [ArrowRecordBatch] = []
     private var byteCount: Int = 0
     private let byteCountMax: Int
+    private let memory: StatementMemory?
 
-    init(_ host: any SQLHost) { byteCountMax = host.statementByteCountMax }
+    init(_ host: any SQLHost) {
+        (byteCountMax, memory) = (host.statementByteCountMax, host.caller?.memory)
+    }
 
     mutating func add(_ part: SQLChangeResult) throws(FlightError) {
         rowCount = part.rowCount.map { $0 + (rowCount ?? 0) }
@@ -21,7 +24,11 @@ struct ChangeTally {
         }
         returned.append(rows)
         byteCount += rows.byteCount
-        guard byteCount > byteCountMax else { return }
+        guard byteCount > byteCountMax else {
+            // The parts are concatenated at the end.
+            try memory?.holdNow(2 * byteCount, for: \.returnedRows)
+            return
+        }
         throw FlightError(
             .resourceExhausted,
             "RETURNING would return more than \(byteText(byteCountMax)), the limit for one statement; nothing was changed. Return fewer columns, or omit the clause"

@@ -65,13 +65,17 @@ struct RowChangeRun {
     ) async throws -> SQLChangeResult {
         scope.bufferWrites()
         var (rowCount, returned): (Int64, [ArrowRecordBatch]) = (0, [])
+        var returnedByteCount = 0
         for start in stride(from: 0, to: runCount, by: size) {
             try Task.checkCancellation()
             let group = parameters?.slice(offset: start, length: min(size, runCount - start))
             let part = try await body(
                 RowChangeRun(sql: sql, plan: plan, parameters: group, scope: scope))
             rowCount += part.rowCount ?? 0
-            if let rows = part.rows { returned.append(rows) }
+            guard let rows = part.rows else { continue }
+            returned.append(rows)
+            returnedByteCount += rows.byteCount
+            try sql.host.caller?.memory?.holdNow(2 * returnedByteCount, for: \.returnedRows)
         }
         return SQLChangeResult(
             rowCount: rowCount, rows: returned.isEmpty ? nil : try .concatenate(returned))

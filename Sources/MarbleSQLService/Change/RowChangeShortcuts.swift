@@ -15,8 +15,11 @@ struct RowChangeShortcuts {
     func match() async throws -> (ArrowRecordBatch, SQLRowSearch.Write)? {
         switch run.plan.method {
         case .insert(let insert, let conflicts):
-            guard conflicts == nil,
-                let rows = insert.rows(for: table, run.parameters)
+            guard conflicts == nil else { return nil }
+            let byteCount = insert.rowByteCount(for: table, run.parameters)
+            try await run.scope.memory(forWeight: byteCount)?.hold(
+                batchOf: byteCount, weight: byteCount)
+            guard let rows = insert.rows(for: table, run.parameters)
             else { return nil }
             return (
                 rows,
@@ -39,7 +42,11 @@ struct RowChangeShortcuts {
         guard !point.assignments.isEmpty else { return keys }
         // Two runs may have the same key, and the second must then see the first.
         guard !point.readsRow || keys.rowCount <= 1 else { return nil }
-        let (rows, found) = try await run.scope.rows(withKeys: keys, of: table)
+        let stored =
+            keys.rowCount <= 1
+            ? try await run.scope.rows(withKeys: keys, of: table)
+            : try await table.rows(withKeys: keys, in: run.scope, byteCountMax: .max)
+        guard let (rows, found) = stored else { return nil }
         return point.updated(rows, found: found, of: table, run.parameters)
     }
 

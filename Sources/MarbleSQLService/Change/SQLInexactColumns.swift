@@ -119,9 +119,11 @@ extension DatabaseState.TableOutline {
     func rows(withKeys keys: ArrowRecordBatch, in scope: StatementScope, byteCountMax: Int)
         async throws -> ReplacedRows?
     {
-        let stepRowCount: Int = 4096
+        // The first steps are short, because the size of the rows is unknown.
+        var stepRowCount: Int = 128
+        var start: Int = 0
         var (batches, found, byteCount): ([ArrowRecordBatch], [Int], Int) = ([], [], 0)
-        for start in stride(from: 0, to: keys.rowCount, by: stepRowCount) {
+        while start < keys.rowCount {
             let step: ReplacedRows = try await scope.rows(
                 withKeys: keys.take(rows: start..<min(start + stepRowCount, keys.rowCount)),
                 of: self)
@@ -129,6 +131,11 @@ extension DatabaseState.TableOutline {
             found += step.found.map { start + $0 }
             byteCount += step.rows.byteCount
             guard byteCount <= byteCountMax else { return nil }
+            try await scope.memory(forWeight: byteCount)?.hold(
+                batchOf: byteCount, weight: byteCount)
+            start += stepRowCount
+            let rowByteCount = step.rows.byteCount / max(step.rows.rowCount, 1) + 1
+            stepRowCount = min(8 * stepRowCount, 4096, (4 << 20) / rowByteCount + 1)
         }
         return (batches.isEmpty ? .empty(schema) : try .concatenate(batches), found)
     }

@@ -17,6 +17,8 @@ struct StatementNames: Sendable {
     /// Whether DuckDB may evaluate the defaults of a table.
     var isInsert: Bool = false
 
+    var viewByteCount: Int { views.reduce(0) { $0 + $1.query.utf8.count } }
+
     /// The client's line that an error is about, if that is known.
     func excerpt(for error: FlightError) -> String? {
         guard let place = (error.cause as? SQLDiagnosis)?.place,

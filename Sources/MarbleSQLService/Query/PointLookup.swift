@@ -30,7 +30,9 @@ package final class PointLookup: Sendable {
             query.request(for: table, ticket.parameters, isStored: true) != nil
         else { return nil }
         let lookup = PointLookup(query, of: table, in: sql.host.database, catalogVersion: version)
-        cache.remember(lookup, of: ticket.sql, for: sql.host.access, catalogVersion: version)
+        cache.remember(
+            lookup, byteCount: 256 * (query.columns?.count ?? table.schema.fields.count),
+            of: ticket.sql, for: sql.host.access, catalogVersion: version)
         return lookup
     }
 

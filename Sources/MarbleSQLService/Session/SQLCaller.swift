@@ -11,6 +11,8 @@ package protocol SQLCaller: AnyObject, Sendable {
     var identity: SQLIdentity? { get }
     var address: SocketAddress? { get }
     var prelude: (any SQLPrelude)? { get }
+    /// Nil if its statements reserve no memory.
+    var memory: StatementMemory? { get }
     /// Nil until the client needs temporary objects, a default schema or a setting.
     var session: NameSession? { get }
     /// Whether the client relies on a session that has ended or is on another node.
@@ -31,6 +33,7 @@ package protocol SQLCaller: AnyObject, Sendable {
 
 extension SQLCaller {
     package var prelude: (any SQLPrelude)? { nil }
+    package var memory: StatementMemory? { nil }
     package var user: String? { identity?.name }
     package var hasExactResults: Bool { false }
 }

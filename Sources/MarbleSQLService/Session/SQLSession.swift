@@ -1,3 +1,4 @@
+internal import MarbleArrow
 package import MarbleDB
 internal import MarbleFlight
 package import MarbleSQLProcess
@@ -22,7 +23,20 @@ package struct SQLSession: Sendable {
 
     package func prepare(_ ticket: SQLTicket) async throws -> PreparedStatement {
         let parsed = try await sql.guardingRetries(of: ticket.transaction) {
-            try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+            if !StatementMemory.isFree(ticket.sql) {
+                try await caller.memory?.hold(text: ticket.sql)
+            }
+            // Parameters and views are copied into the request to the SQL process.
+            if let byteCount = ticket.parameters?.byteCount,
+                byteCount > StatementMemory.freeByteCount
+            {
+                try await caller.memory?.hold(3 * byteCount, for: \.parameters)
+            }
+            let parsed = try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+            if !parsed.names.views.isEmpty {
+                try caller.memory?.holdNow(3 * parsed.names.viewByteCount, for: \.views)
+            }
+            return parsed
         }
         return PreparedStatement(ticket: ticket, parsed: parsed)
     }
@@ -163,7 +177,8 @@ package struct SQLSession: Sendable {
         _ mode: SQLTransactionMode, owners: [SQLClient] = [],
         _ ownership: SQLTransactions.Ownership = .named
     ) throws -> String {
-        try sql.resources.transactions.begin(mode, by: caller, owners: owners, ownership)
+        try sql.resources.transactions.begin(
+            mode, by: caller, memory: host.memory, owners: owners, ownership)
     }
 
     /// Runs a step of a transaction. If a part of the transaction may have taken effect, no error invites a retry.

@@ -179,12 +179,33 @@ extension SQLInsert {
         // Of names that differ in case, DuckDB knows which is meant.
         let positions = names.map { table.schema.index(of: $0) }
         guard Set(positions).count == names.count, !positions.contains(nil),
-            values.allSatisfy({ $0.count == names.count }),
-            !isReplacing || names.count == fields.count, values.joined().takes(parameters)
+            values.width == names.count,
+            !isReplacing || names.count == fields.count,
+            values.parameterUses.count == parameters?.columns.count ?? 0,
+            values.parameterUses.keys.allSatisfy({ $0 < values.parameterUses.count })
         else { return nil }
         var sources = [Int?](repeating: nil, count: fields.count)
         for (source, position) in positions.enumerated() { sources[position ?? 0] = source }
-        return table.schema.rows(of: values, at: sources, parameters)
+        return table.schema.rows(of: values.allSatisfy, at: sources, parameters)
+    }
+
+    /// Estimates the size of those rows, which omitted columns and repeated parameters make larger than the statement.
+    func rowByteCount(for table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?) -> Int
+    {
+        guard let values else { return 0 }
+        let runCount = parameters?.rowCount ?? 1
+        var byteCount = runCount * values.textByteCount
+        for (position, column) in (parameters?.columns ?? []).enumerated()
+        where column.type.byteWidth == nil {
+            byteCount += (values.parameterUses[position] ?? 0) * column.byteCount
+        }
+        guard runCount * values.count > 1 else { return byteCount }
+        let width = table.schema.fields.reduce(0) { sum, field in
+            sum
+                + (field.type.byteWidth ?? (field.type.isText ? 4 : field.type.nullByteCount)
+                    + (field.defaultExpression?.utf8.count ?? 0))
+        }
+        return byteCount + runCount * values.count * width
     }
 }
 
@@ -193,7 +214,8 @@ extension ArrowSchema {
     ///
     /// - Parameter sources: each column's position in a list, or nil for its default. Without them, a list has all columns.
     fileprivate func rows(
-        of lists: [[SQLLiteral]], at sources: [Int?]? = nil, _ parameters: ArrowRecordBatch?
+        of allLists: (([SQLLiteral]) -> Bool) -> Bool, at sources: [Int?]? = nil,
+        _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
         let sources = sources ?? Array(fields.indices)
         let columns = fields.map(LiteralColumn.init)
@@ -204,16 +226,18 @@ extension ArrowSchema {
         }
         var rows = ArrowRecordBatchBuilder(schema: self)
         for row in 0..<(parameters?.rowCount ?? 1) {
-            for list in lists {
+            let isConverted = allLists { list in
                 for (column, source) in sources.enumerated() {
                     let value: ArrowValue? =
                         if let source {
                             columns[column].value(list[source], row, of: parameters)
                         } else { defaults[column] }
-                    guard let value else { return nil }
+                    guard let value else { return false }
                     rows.columns[column].append(value)
                 }
+                return true
             }
+            guard isConverted else { return nil }
         }
         return try? rows.makeBatch()
     }
@@ -241,7 +265,7 @@ extension SQLPointChange {
             values.first { $0.column == key }?.value
         }
         guard literals.count == values.count,
-            let keys = table.schema.select(positions).rows(of: [literals], parameters),
+            let keys = table.schema.select(positions).rows(of: { $0(literals) }, parameters),
             // In SQL, 0.0 and -0.0 are equal.
             keys.columns.allSatisfy({ $0.nullCount == 0 && $0.type != .float64 })
         else { return nil }
@@ -261,7 +285,7 @@ extension SQLPointChange {
         let positions = assignments.compactMap { table.schema.index(of: $0.column) }
         guard positions.count == assignments.count, Set(positions).count == positions.count,
             let operands = table.schema.select(positions).rows(
-                of: [assignments.map(\.value)], parameters),
+                of: { $0(assignments.map(\.value)) }, parameters),
             let values = try? operands.take(rows: found)
         else { return nil }
         var columns = rows.columns

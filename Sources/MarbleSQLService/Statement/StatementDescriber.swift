@@ -49,7 +49,9 @@ struct StatementDescriber: Sendable {
         let found = try await describe(statement, ticket, in: nil)
         if !hasResult || ticket.parameters == nil {
             cache.remember(
-                found, of: ticket.sql, for: host.access, catalogVersion: version)
+                found,
+                byteCount: 256 * (found.schema.fields.count + found.parameterSchema.fields.count),
+                of: ticket.sql, for: host.access, catalogVersion: version)
         }
         return found
     }
@@ -82,6 +84,13 @@ struct StatementDescriber: Sendable {
         var description = StatementDescription()
         guard case .rows(let rows) = change else { return description }
         let plan = try RowChangePlan(rows, of: scope?.table(rows.table) ?? sql.table(rows.table))
+        // DuckDB needs hundreds of bytes for each literal, and would find no parameter.
+        if case .insert(let insert, nil) = plan.method, insert.conflict == nil,
+            insert.returning == nil,
+            let values = insert.values, values.isLong, values.parameterUses.isEmpty
+        {
+            return description
+        }
         let search = try plan.search(isDescribed: true)
         do {
             let request = try SQLRequest(sql: search.text, change: search.change)

@@ -45,7 +45,15 @@ struct StatementParser: Sendable {
         let cache: StatementCache<ParsedStatement> = sql.resources.statements
         if let known = cache.find(text, for: host.access, catalogVersion: version) { return known }
         let statement: ParsedStatement = try resolve(text, in: nil, catalogVersion: version)
-        cache.remember(statement, of: text, for: host.access, catalogVersion: version)
+        // A query keeps no tokens.
+        let factor =
+            statement.change == .query && statement.explained == nil
+            ? 4 : StatementMemory.shortTextFactor
+        let byteCount =
+            factor * statement.text.utf8.count + statement.names.viewByteCount + 64
+            * statement.names.tables.count
+        cache.remember(
+            statement, byteCount: byteCount, of: text, for: host.access, catalogVersion: version)
         return statement
     }
 

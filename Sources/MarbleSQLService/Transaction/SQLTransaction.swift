@@ -50,17 +50,38 @@ package final class SQLTransaction: Sendable {
         var temporaryInputs: TemporaryInputs = TemporaryInputs()
         var marker: Marker = .missing
         var forbidsWrites: Bool = false
+        var reservedByteCount: Int = 0
+
+        var memoryByteCount: Int {
+            (transaction?.memoryByteCount ?? 0) + (reads?.memoryByteCount ?? 0)
+                + savepoints.byteCount
+        }
     }
 
     package let name: String
     let mode: SQLTransactionMode
     private let database: Database
+    /// It lasts as long as this object, and so also covers the commit.
+    private let reservation: MemoryReservation
     private let state = NIOLockedValueBox(State())
 
-    init(name: String, mode: SQLTransactionMode, _ database: Database) {
+    init(name: String, mode: SQLTransactionMode, _ database: Database, _ memory: CallerMemory) {
         self.name = name
         self.mode = mode
         self.database = database
+        reservation = memory.reservation(for: .transaction)
+    }
+
+    /// What it has reserved for its changes, reads and savepoints.
+    var memoryByteCount: Int { state.withLockedValue { $0.reservedByteCount } }
+
+    /// Adjusts the reservation in steps, so that most small statements don't use the account.
+    private func reserve(adding byteCount: Int = 0, _ state: inout State) throws(FlightError) {
+        let step = 16 << 10
+        let wanted = (state.memoryByteCount + byteCount) / step * step
+        guard wanted != state.reservedByteCount else { return }
+        try reservation.resize(to: wanted)
+        state.reservedByteCount = wanted
     }
 
     /// Whether the commit validates reads. A read-only transaction is serializable at its snapshot without that.
@@ -173,9 +194,16 @@ package final class SQLTransaction: Sendable {
 
     /// Makes a statement's changes the transaction's. False if a concurrent statement has changed the transaction since the copy
     /// was made; the statement must then run again.
-    func install(_ copy: Copy, hasPermanentTarget: Bool, hasRowsOfStatement: Bool) -> Bool {
-        state.withLockedValue { state in
+    func install(_ copy: Copy, hasPermanentTarget: Bool, hasRowsOfStatement: Bool) throws -> Bool {
+        try state.withLockedValue { state in
             guard state.version == copy.version, !state.isClosed else { return false }
+            let growth =
+                copy.transaction.memoryByteCount - (state.transaction?.memoryByteCount ?? 0)
+            let hasFreedRows =
+                growth < copy.transaction.byteCount - (state.transaction?.byteCount ?? 0)
+            try reserve(
+                adding: growth + (hasFreedRows ? state.savepoints.retainableByteCount : 0), &state)
+            if hasFreedRows { state.savepoints.noteFreedRows() }
             state.transaction = copy.transaction
             state.version += 1
             state.changeCount += 1
@@ -209,13 +237,16 @@ package final class SQLTransaction: Sendable {
     func perform(_ change: SQLSavepointChange) throws -> Bool {
         try state.withLockedValue { state in
             guard !state.isClosed else { throw SQLTransactions.notOpen }
+            // Removed savepoints and undone changes return their memory.
+            defer { try? reserve(&state) }
             switch change.action {
             case .define:
-                try state.savepoints.add(
-                    Savepoints.Savepoint(
-                        name: change.name, transaction: state.transaction,
-                        forbidsWrites: state.forbidsWrites, changeCount: state.changeCount,
-                        definitionCount: state.definitionCount))
+                let savepoint = Savepoints.Savepoint(
+                    name: change.name, transaction: state.transaction,
+                    forbidsWrites: state.forbidsWrites, changeCount: state.changeCount,
+                    definitionCount: state.definitionCount)
+                try reserve(adding: savepoint.byteCount, &state)
+                try state.savepoints.add(savepoint)
             case .release: try state.savepoints.release(change.name)
             case .rollBack:
                 var saved = try state.savepoints.rollBack(to: change.name)
@@ -290,6 +321,11 @@ package final class SQLTransaction: Sendable {
     func record(_ reads: ReadSet) {
         state.withLockedValue { state in
             if state.reads == nil { state.reads = reads } else { state.reads?.formUnion(reads) }
+            // Without memory, whole tables count as read. That can cause more conflicts, but no wrong commit.
+            do { try reserve(&state) } catch {
+                state.reads = state.reads?.widened
+                try? reserve(&state)
+            }
         }
     }
 

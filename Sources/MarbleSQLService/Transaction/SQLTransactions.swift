@@ -76,7 +76,8 @@ package final class SQLTransactions: Sendable {
 
     /// Begins a transaction, and returns the name that it is known by.
     func begin(
-        _ mode: SQLTransactionMode, by caller: any SQLCaller, owners: [SQLClient],
+        _ mode: SQLTransactionMode, by caller: any SQLCaller, memory: CallerMemory,
+        owners: [SQLClient],
         _ ownership: Ownership
     ) throws(FlightError) -> String {
         let now = ContinuousClock.now
@@ -103,7 +104,7 @@ package final class SQLTransactions: Sendable {
                 return (ended, "\(Self.countMax) transactions are open")
             }
             entries[name] = Entry(
-                transaction: SQLTransaction(name: name, mode: mode, database),
+                transaction: SQLTransaction(name: name, mode: mode, database, memory),
                 address: caller.address,
                 user: identity?.name, isOfReader: isOfReader, owners: owners, ownership: ownership,
                 begin: now, lastUse: now)

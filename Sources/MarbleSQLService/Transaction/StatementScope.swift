@@ -25,6 +25,8 @@ final class StatementScope: StatementAttempt, Sendable {
         /// Whether that write may become a draft because of the estimated size of its previous values.
         var draftsByEstimate: Bool = false
         var isDraftedByEstimate: Bool = false
+        /// The `ChangeMemory.weight` of the rows that were written.
+        var writtenWeight: Int = 0
     }
 
     private let host: any SQLHost
@@ -223,7 +225,11 @@ final class StatementScope: StatementAttempt, Sendable {
     func draftThreshold(deletingKeys: Bool) -> Int? {
         database.drafting.thresholdByteCount.map {
             deletingKeys && !state.withLockedValue({ $0.buffersWrites })
-                ? max($0, host.statementByteCountMax - (32 << 10)) : $0
+                ? max(
+                    $0,
+                    min(
+                        host.statementByteCountMax - (32 << 10),
+                        host.database.storage.memoryLimit / 6)) : $0
         }
     }
 
@@ -246,6 +252,11 @@ final class StatementScope: StatementAttempt, Sendable {
         return value
     }
 
+    /// Nil if rows of this `ChangeMemory.weight` need no reservation.
+    func memory(forWeight weight: Int) -> ChangeMemory? {
+        ChangeMemory.isFree(weight: weight) ? nil : ChangeMemory(host, in: parent?.transaction)
+    }
+
     /// Adds rows to the write set.
     ///
     /// - Parameter dropsLateRows: whether an upsert obeys the table's version column, unlike an update.
@@ -255,6 +266,12 @@ final class StatementScope: StatementAttempt, Sendable {
         dropsLateRows: Bool = false
     ) async throws -> Int? {
         guard rows.rowCount > 0 else { return 0 }
+        let weight = state.withLockedValue { state in
+            state.writtenWeight += ChangeMemory.weight(of: rows)
+            return state.writtenWeight
+        }
+        // Whatever has produced the batch has reserved its memory.
+        try await memory(forWeight: weight)?.hold(batchOf: 0, weight: weight)
         if rows.rowCount > 1,
             let threshold = draftThreshold(
                 deletingKeys: operation == .delete && rows.rowCount <= host.statementRowCountMax),
@@ -341,14 +358,15 @@ final class StatementScope: StatementAttempt, Sendable {
     /// Hands the statement's writes to its transaction. False if the statement must run again.
     ///
     /// - Parameter hasRowsOfStatement: whether it has changed at least one row, and isn't an ingestion.
-    func install(hasRowsOfStatement: Bool) -> Bool {
+    func install(hasRowsOfStatement: Bool) throws -> Bool {
         guard let parent, let transaction = state.withLockedValue({ $0.transaction }) else {
             return false
         }
         var copy = parent.copy
         copy.transaction = transaction
         let targets: [String] = state.withLockedValue { Array($0.plannedIDs.keys) }
-        return parent.transaction.install(
+        host.caller?.memory?.releaseRows()
+        return try parent.transaction.install(
             copy,
             hasPermanentTarget: targets.isEmpty || !targets.allSatisfy(QualifiedName.isTemporary),
             hasRowsOfStatement: hasRowsOfStatement)

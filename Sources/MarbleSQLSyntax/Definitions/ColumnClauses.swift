@@ -14,7 +14,7 @@ struct ColumnClauses {
     /// - Parameter depth: the nesting of the definitions; deeper tokens belong to types and expressions.
     func check(_ range: Range<Int>, depth: Int) throws(SQLError) {
         for position in range where tokens.tokens[position].depth == depth {
-            guard case .word(let word) = tokens.tokens[position].kind,
+            guard case .word(let word) = tokens.kind(position),
                 let refusal = Self.refusals[word]
             else { continue }
             throw .unsupported(refusal.name, refusal.remedy)

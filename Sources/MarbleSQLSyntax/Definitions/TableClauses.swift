@@ -117,7 +117,7 @@ struct TableClauses {
     }
 
     private func isNumber(_ position: Int) -> Bool {
-        guard case .word(let word) = tokens.tokens[position].kind else { return false }
+        guard case .word(let word) = tokens.kind(position) else { return false }
         return word.utf8.first.map("0123456789".utf8.contains) == true
     }
 

@@ -117,7 +117,7 @@ struct TableReferences {
     /// Reads at least one token, and returns the position of the next.
     private mutating func read(_ position: Int) -> Int {
         let expected: Place? = level.expected.take()
-        let kind: SQLTokens.Kind = tokens.tokens[position].kind
+        let kind: SQLTokens.Kind = tokens.kind(position)
         if case .symbol(let symbol) = kind {
             read(symbol, at: position, isSource: expected == .source || expected == .aliasedSource)
             return position + 1
@@ -263,7 +263,7 @@ struct TableReferences {
         guard place != .bare, place != .aliasedSource else { return false }
         // Nothing can refer to the table in `DELETE FROM t`.
         guard position < tokens.tokens.count else { return place == .source }
-        switch tokens.tokens[position].kind {
+        switch tokens.kind(position) {
         case .symbol: return true
         case .name, .text: return false
         case .word(let word):

@@ -225,7 +225,7 @@ package struct ParameterSites {
     private func parameter(at position: Int) -> (name: String?, tokens: Range<Int>)? {
         if text.isSymbol(position, "?") {
             guard let number = text.name(position + 1).flatMap({ UInt32($0) }),
-                text.tokens[position + 1].kind == .word("\(number)")
+                text.kind(position + 1) == .word("\(number)")
             else { return (nil, position..<position + 1) }
             return ("\(number)", position..<position + 2)
         }

@@ -98,7 +98,8 @@ struct CatalogRewriter {
         readsOwnCatalog = found.calls.contains { $0.function.hasPrefix("duckdb_") }
         tableCalls = Set(found.calls.map { $0.source.lowerBound - 1 })
         readsTables =
-            !found.references.isEmpty || tokens.tokens.contains { $0.kind == .word("FROM") }
+            !found.references.isEmpty
+            || tokens.tokens.indices.contains { tokens.isWord($0, "FROM") }
         for reference in found.references {
             let (range, own) = (reference.range, name(reference.range.upperBound - 1))
             tables.formUnion(range)
@@ -121,7 +122,7 @@ struct CatalogRewriter {
     }
 
     private mutating func read(_ position: Int) {
-        if tokens.tokens[position].kind == .text, readsOnlyCatalog { return readPattern(position) }
+        if tokens.isText(position), readsOnlyCatalog { return readPattern(position) }
         guard case let own = name(position), !own.isEmpty else { return }
         let isQualified =
             tokens.isSymbol(position - 1, ".") && Self.schemas.contains(name(position - 2))

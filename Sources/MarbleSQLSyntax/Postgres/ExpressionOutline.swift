@@ -52,7 +52,7 @@ struct ExpressionOutline {
             let isOfType = tokens.isCast(last - 4) && labels[last - 2] != last - 2
             return (starts[last - 2], isOfType ? labels[last - 2] : isName ? last : nil)
         }
-        let isEscaped = tokens.tokens[last].kind == .text && tokens.isWord(last - 1, "E")
+        let isEscaped = tokens.isText(last) && tokens.isWord(last - 1, "E")
         return (isEscaped ? last - 1 : last, isName ? last : nil)
     }
 

@@ -34,8 +34,8 @@ package struct LikePatterns {
         guard !text.isUnbalanced else { return }
         var cases: [Int] = []
         var operations: [Range<Int>] = []
-        for (position, token) in text.tokens.enumerated() {
-            switch token.kind {
+        for position in text.tokens.indices {
+            switch text.kind(position) {
             case .word("CASE") where !text.isLabel(position): cases.append(position)
             case .word("END") where !text.isLabel(position):
                 if let start = cases.popLast() { caseEnds[start] = position }
@@ -96,7 +96,7 @@ package struct LikePatterns {
     }
 
     private func addsNoBackslash(_ position: Int) -> Bool {
-        switch text.tokens[position].kind {
+        switch text.kind(position) {
         case .text: text.string(position)?.utf8.contains(0x5C) == false
         case .symbol(let symbol): "(),|:".contains(symbol)
         case .word("TEXT"), .word("VARCHAR"): text.isCast(position - 2)
@@ -111,7 +111,7 @@ package struct LikePatterns {
     private func followsOperand(_ position: Int) -> Bool {
         guard position > 0, !text.isWord(position - 1, "SELECT") || text.isLabel(position - 1)
         else { return false }
-        guard case .symbol(let symbol) = text.tokens[position - 1].kind else { return true }
+        guard case .symbol(let symbol) = text.kind(position - 1) else { return true }
         return ")]}".contains(symbol)
     }
 
@@ -119,7 +119,7 @@ package struct LikePatterns {
     private func symbols(at start: Int) -> Range<Int> {
         var end: Int = start
         while end < text.tokens.count, end == start || text.isAdjacent(end),
-            case .symbol(let symbol) = text.tokens[end].kind, "+-*/<>=~!@#%^&|.".contains(symbol)
+            case .symbol(let symbol) = text.kind(end), "+-*/<>=~!@#%^&|.".contains(symbol)
         {
             end += 1
         }
@@ -150,12 +150,12 @@ package struct LikePatterns {
     /// The position after a name, literal, `CASE` or parenthesis, and after its arguments and subscripts.
     private func endOfOperand(at start: Int) -> Int? {
         guard start < text.tokens.count else { return nil }
-        if case .symbol = text.tokens[start].kind, text.closing(start) == nil { return nil }
+        if case .symbol = text.kind(start), text.closing(start) == nil { return nil }
         var end: Int = (caseEnds[start] ?? text.closing(start) ?? start) + 1
         while end < text.tokens.count {
             if let close = text.closing(end) {
                 end = close + 1
-            } else if text.tokens[end].kind == .text
+            } else if text.isText(end)
                 || text.isWord(end, "FILTER") && text.isSymbol(end + 1, "(")
             {
                 end += 1

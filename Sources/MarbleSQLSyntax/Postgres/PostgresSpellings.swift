@@ -14,7 +14,7 @@ enum PostgresSpellings {
         guard !text.isUnbalanced else { return text }
         var replacements: [SQLTokens.Replacement] = []
         for position in text.tokens.indices {
-            guard text.word(position) == "E", text.isAdjacent(position + 1),
+            guard text.isSpelled(position, "E"), text.isAdjacent(position + 1),
                 case let literal = text.text(position + 1..<position + 2),
                 literal.utf8.first == 0x27,
                 let new = unescaped(literal)?.sqlText

@@ -23,6 +23,8 @@ package struct ValueSite {
     package var use: ParameterSite?
     /// The column of the result that is nothing but this parameter and its cast.
     package var column: Int?
+
+    package var isParameter: Bool { if case .parameter = value { true } else { false } }
 }
 
 /// Finds the values in a statement, so that those in PostgreSQL's spellings can be replaced.
@@ -33,29 +35,41 @@ package struct ValueSites {
         case cast(String)
     }
 
-    private let text: SQLTokens
+    private var text: SQLTokens
+    /// The result for a statement without sites, whose tokens are then released.
+    private var unedited: String?
+    /// The selected sites.
     package private(set) var all: [ValueSite] = []
 
-    package init(_ sql: String) {
-        let written: SQLTokens = PostgresSpellings.wideningInsertCasts(
-            in: PostgresSpellings.replacingEscapes(in: SQLTokens(sql)))
-        self.init(respelled: LikePatterns(TypeDefaults.wideningFloats(in: written)).escaped)
+    /// - Parameter selects: is called for each parameter, string, and value with a cast, and returns whether to keep its site.
+    ///   A site takes far more memory than its text.
+    package init(_ sql: String, selects: (ValueSite) throws -> Bool) rethrows {
+        var text = PostgresSpellings.replacingEscapes(in: SQLTokens(sql))
+        text = PostgresSpellings.wideningInsertCasts(in: text)
+        text = TypeDefaults.wideningFloats(in: text)
+        text = LikePatterns(text).escaped
+        try self.init(respelled: text, selects: selects)
     }
 
-    private init(respelled: SQLTokens) {
+    private init(respelled: SQLTokens, selects: (ValueSite) throws -> Bool) rethrows {
         text = respelled
         guard !text.isUnbalanced else { return }
         var position = 0
         while position < text.tokens.count {
             if let (value, range) = value(at: position) {
-                all.append(ValueSite(value: value, tokens: range, cast: cast(of: range)))
+                let site = ValueSite(value: value, tokens: range, cast: cast(of: range))
+                if site.cast != nil || text.isText(position), try selects(site) { all.append(site) }
                 position = range.upperBound
             } else {
-                if let list = list(at: position) { all.append(list) }
+                if let list = list(at: position), try selects(list) { all.append(list) }
                 position += 1
             }
         }
-        guard all.contains(where: { if case .parameter = $0.value { true } else { false } }) else {
+        if all.isEmpty {
+            unedited = statement { _ in nil }
+            text = SQLTokens(text, text.tokens.indices.prefix(1))
+        }
+        guard all.contains(where: \.isParameter) else {
             return
         }
         let uses = Dictionary(
@@ -85,15 +99,17 @@ package struct ValueSites {
 
     /// The statement for DuckDB, with edits of its sites, given by their indices.
     package func statement(editing edit: (Int) -> Edit?) -> String {
+        if let unedited { return unedited }
         var sql = edited(by: edit)
         if TypeDefaults.mayHaveNumerics(text) { sql = TypeDefaults.wideningNumerics(in: sql) }
         return PostgresSpellings.mayHaveAliases(text)
             ? PostgresSpellings.replacingAliases(in: sql) : sql
     }
 
-    /// The sites after some edits, with the client's names of types.
+    /// The sites of the parameters after some edits, with the client's names of types.
     package func editing(_ edits: [Int: Edit]) -> ValueSites {
-        edits.isEmpty ? self : ValueSites(respelled: SQLTokens(edited { edits[$0] }))
+        edits.isEmpty
+            ? self : ValueSites(respelled: SQLTokens(edited { edits[$0] })) { $0.isParameter }
     }
 
     private func edited(by edit: (Int) -> Edit?) -> String {
@@ -131,7 +147,7 @@ package struct ValueSites {
     }
 
     private func value(at start: Int) -> (ValueSite.Value, Range<Int>)? {
-        if text.tokens[start].kind == .text {
+        if text.isText(start) {
             let range = start..<start + 1
             if let name = text.parameter(start) { return Int(name).map { (.parameter($0), range) } }
             return text.anyString(range).map { (.string($0), range) }

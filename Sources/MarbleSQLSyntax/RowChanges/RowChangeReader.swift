@@ -116,11 +116,11 @@ struct RowChangeReader {
         let columns = try takeColumns()
         let overrides = skip("OVERRIDING", "SYSTEM", "VALUE")
         guard position < end else { throw .syntax("expected VALUES or a query in INSERT") }
-        var literals = SQLLiteralReader(tokens, position..<end)
         return SQLInsert(
             prefix: prefix, table: table, alias: alias, columns: columns, isByName: isByName,
             overridesIdentity: overrides, source: tokens[position..<end],
-            values: start == 0 && !isByName ? literals.takeRows() : nil, isReplacing: isReplacing,
+            values: start == 0 && !isByName ? SQLLiteralRows(tokens[position..<end]) : nil,
+            isReplacing: isReplacing,
             isIgnoring: isIgnoring, conflict: conflict, returning: returning)
     }
 
@@ -283,7 +283,7 @@ struct RowChangeReader {
     }
 
     private func isSymbol(_ symbol: Character, at position: Int) -> Bool {
-        tokens.tokens[position].kind == .symbol(symbol) && tokens.tokens[position].depth == 0
+        tokens.isSymbol(position, symbol) && tokens.tokens[position].depth == 0
     }
 
     private func assignment(_ column: Int, _ value: Range<Int>) -> Assignment {

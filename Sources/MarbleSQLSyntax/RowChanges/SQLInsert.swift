@@ -12,7 +12,7 @@ package struct SQLInsert: Sendable, Equatable {
     /// `VALUES …`, `DEFAULT VALUES` or a query.
     var source: SQLText
     /// The rows, if they are nothing but literals.
-    package var values: [[SQLLiteral]]?
+    package var values: SQLLiteralRows?
     /// Whether rows may take the place of those with their keys.
     package var isReplacing: Bool
     /// Whether rows whose keys exist are left out.

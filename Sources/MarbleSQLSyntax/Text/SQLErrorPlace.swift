@@ -30,12 +30,17 @@ package struct SQLErrorPlace: Error, Codable {
     package func excerpt(of written: String) -> String? {
         let bytes = Array(written.utf8)
         guard let start = origin(in: bytes) else { return nil }
-        let lines = String(decoding: bytes[..<start], as: UTF8.self).split(
-            omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        let head = lines.last ?? ""
-        let tail = String(decoding: bytes[start...], as: UTF8.self).prefix { !$0.isNewline }
+        let preceding = String(decoding: bytes[..<start], as: UTF8.self)
+        let head =
+            preceding.suffix(Self.reach + 1).split(
+                omittingEmptySubsequences: false, whereSeparator: \.isNewline
+            ).last ?? ""
+        let line = preceding.count(where: \.isNewline) + 1
+        let tail = String(decoding: bytes[start...], as: UTF8.self).prefix(Self.reach + 1).prefix {
+            !$0.isNewline
+        }
         let left =
-            "LINE \(lines.count): \(head.count > Self.reach ? "..." : "")\(head.suffix(Self.reach))"
+            "LINE \(line): \(head.count > Self.reach ? "..." : "")\(head.suffix(Self.reach))"
         let marked = String(decoding: tail.utf8.prefix(length), as: UTF8.self)
         return "\(left)\(tail.prefix(Self.reach))\(tail.count > Self.reach ? "..." : "")\n"
             + Self.underline(left, with: " ") + Self.underline(marked, with: "^")

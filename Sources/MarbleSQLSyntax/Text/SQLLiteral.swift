@@ -26,6 +26,8 @@ struct SQLLiteralReader {
         end = range?.upperBound ?? tokens.tokens.count
     }
 
+    /// Wider rows are left to DuckDB.
+    private static let rowWidthMax: Int = 1 << 16
     /// Words that are no names, though they stand where one may.
     private static let keywords: Set = [
         "ALL", "AND", "ANY", "AS", "CASE", "CAST", "CURRENT_DATE", "CURRENT_TIMESTAMP", "DISTINCT",
@@ -34,7 +36,7 @@ struct SQLLiteralReader {
 
     var isAtEnd: Bool { position == end && !tokens.isUnbalanced }
 
-    private var kind: SQLTokens.Kind? { position < end ? tokens.tokens[position].kind : nil }
+    private var kind: SQLTokens.Kind? { position < end ? tokens.kind(position) : nil }
 
     /// Continues with a later part of the statement.
     mutating func move(to part: SQLText) {
@@ -43,8 +45,7 @@ struct SQLLiteralReader {
 
     /// Steps over a word or a symbol.
     mutating func take(_ text: String) -> Bool {
-        guard let kind, kind == .word(text) || text.count == 1 && kind == .symbol(Character(text))
-        else { return false }
+        guard position < end, tokens.isSpelled(position, text) else { return false }
         position += 1
         return true
     }
@@ -110,8 +111,8 @@ struct SQLLiteralReader {
 
     /// The number of a parameter such as `$1` or `?1`.
     private mutating func takeParameterNumber() -> Int? {
-        let length = kind == .symbol("?") ? 2 : 1
-        guard kind == .text || length == 2, position + length <= end,
+        let length = tokens.isSymbol(position, "?") ? 2 : 1
+        guard tokens.isText(position) || length == 2, position + length <= end,
             length == 2 || tokens.parameter(position) != nil,
             let number = Int(tokens.text(position..<position + length).dropFirst()), number > 0
         else { return nil }
@@ -134,20 +135,14 @@ struct SQLLiteralReader {
         return isAtEnd ? values : nil
     }
 
-    /// The rows behind `VALUES`, if each value is a literal.
-    mutating func takeRows() -> [[SQLLiteral]]? {
-        guard take("VALUES") else { return nil }
-        var rows: [[SQLLiteral]] = []
+    /// One row of `VALUES`, if each value is a literal.
+    mutating func takeRow() -> [SQLLiteral]? {
+        guard take("(") else { return nil }
+        var row: [SQLLiteral] = []
         repeat {
-            guard take("(") else { return nil }
-            var row: [SQLLiteral] = []
-            repeat {
-                guard let value = takeLiteral() else { return nil }
-                row.append(value)
-            } while take(",")
-            guard take(")") else { return nil }
-            rows.append(row)
+            guard row.count < Self.rowWidthMax, let value = takeLiteral() else { return nil }
+            row.append(value)
         } while take(",")
-        return isAtEnd ? rows : nil
+        return take(")") ? row : nil
     }
 }

@@ -5,8 +5,6 @@ package struct SQLText: Sendable, Equatable, CustomStringConvertible {
     /// Nil for the whole statement, including the comments around it.
     private let part: Range<Int>?
 
-    package static let empty: SQLText = SQLText("")
-
     /// Tokenizes a text.
     package init(_ sql: String) { self.init(SQLTokens(sql)) }
 
@@ -58,7 +56,8 @@ package struct SQLText: Sendable, Equatable, CustomStringConvertible {
     /// Tokenizes a stored expression. Nil if it could end the parentheses or the statement around it.
     package init?(expression: String) {
         let tokens = SQLTokens(expression, keepsEnd: true)
-        guard !tokens.isUnbalanced, !tokens.tokens.contains(where: { $0.kind == .symbol(";") })
+        guard !tokens.isUnbalanced,
+            !tokens.tokens.indices.contains(where: { tokens.isSymbol($0, ";") })
         else { return nil }
         self = tokens[tokens.tokens.indices]
     }

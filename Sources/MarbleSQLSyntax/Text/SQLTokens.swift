@@ -12,19 +12,29 @@ struct SQLTokens {
         case symbol(Character)
     }
 
+    /// A long statement has millions of these, so a token stores only offsets. Its first byte determines its kind.
     struct Token {
-        var kind: Kind
+        fileprivate let start: UInt32
+        /// The byte count; or, negated, the position of the token that closes this one.
+        fileprivate var extent: Int32
+        fileprivate let level: UInt32
+
         /// Where it stands among the text's bytes.
-        var range: Range<Int>
+        var range: Range<Int> { Int(start)..<Int(start) + max(Int(extent), 1) }
         /// In how many parentheses, brackets and braces.
-        var depth: Int
+        var depth: Int { Int(level) }
         /// For one that opens: the position of the token that closes it.
-        var closing: Int?
+        var closing: Int? { extent < 0 ? -Int(extent) : nil }
     }
 
     typealias Replacement = (range: Range<Int>, text: String)
 
+    /// The tokens of a longer text are counted first, because a growing array briefly needs twice its memory.
+    private static let uncountedByteCountMax: Int = 64 << 10
+
     private var bytes: [UInt8] = []
+    /// The same bytes if they were read from one string, which then needn't be copied again.
+    private var original: String?
     private(set) var tokens: [Token] = []
     /// The positions of the parentheses that are open.
     private var open: [Int] = []
@@ -35,13 +45,15 @@ struct SQLTokens {
 
     /// - Parameter keepsEnd: whether to keep semicolons at the beginning and the end, which a single statement doesn't need.
     init(_ sql: String, keepsEnd: Bool = false) {
+        original = sql
         read(sql, keepsStart: keepsEnd)
-        while !keepsEnd, tokens.last?.kind == .symbol(";") { tokens.removeLast() }
+        while !keepsEnd, isSymbol(tokens.count - 1, ";") { tokens.removeLast() }
     }
 
     /// Ranges of another text's tokens, separated by spaces, without reading them again.
     init(_ whole: SQLTokens, joining ranges: [Range<Int>]) {
         isMalformed = whole.isUnbalanced
+        tokens.reserveCapacity(ranges.reduce(0) { $0 + $1.count })
         for range in ranges where !range.isEmpty {
             if !bytes.isEmpty { bytes.append(UInt8(ascii: " ")) }
             copy(range, of: whole, in: whole.span(range))
@@ -56,6 +68,9 @@ struct SQLTokens {
     func replacing(_ replacements: [Replacement]) -> SQLTokens {
         guard !replacements.isEmpty else { return self }
         var result = SQLTokens(self, joining: [])
+        let addedCount = replacements.reduce(0) { $0 + $1.text.utf8.count }
+        result.bytes.reserveCapacity(bytes.count + addedCount)
+        result.tokens.reserveCapacity(tokens.count + min(addedCount, 16 * replacements.count))
         var (position, offset) = (0, 0)
         for (range, text) in replacements.sorted(by: { $0.range.lowerBound < $1.range.lowerBound })
         {
@@ -77,30 +92,63 @@ struct SQLTokens {
 
     /// The whole text, with other texts in place of some ranges of tokens. The ranges ascend, and none is empty.
     func text(replacing replacements: [Replacement]) -> String {
+        if replacements.isEmpty { return original ?? String(decoding: bytes, as: UTF8.self) }
         var text: [UInt8] = []
+        text.reserveCapacity(replacements.reduce(bytes.count) { $0 + $1.text.utf8.count })
         var start: Int = 0
         for (range, replacement) in replacements {
             text += bytes[start..<tokens[range.lowerBound].range.lowerBound]
             text += replacement.utf8
             start = tokens[range.upperBound - 1].range.upperBound
         }
-        return String(decoding: text + bytes[start...], as: UTF8.self)
+        text += bytes[start...]
+        return String(decoding: text, as: UTF8.self)
     }
 
+    func kind(_ position: Int) -> Kind {
+        if let word = word(position) { return .word(word) }
+        if isText(position) { return .text }
+        return name(position).map(Kind.name)
+            ?? .symbol(Character(Unicode.Scalar(firstByte(position))))
+    }
+
+    /// Zero if there is no such token.
+    private func firstByte(_ position: Int) -> UInt8 {
+        position >= 0 && position < tokens.count ? bytes[Int(tokens[position].start)] : 0
+    }
+
+    /// Whether a token is a string or a parameter with a dollar sign.
+    func isText(_ position: Int) -> Bool {
+        firstByte(position) == UInt8(ascii: "'") || firstByte(position) == UInt8(ascii: "$")
+    }
+
+    @inline(__always)
     func isSymbol(_ position: Int, _ symbol: Character) -> Bool {
-        tokens.indices.contains(position) && tokens[position].kind == .symbol(symbol)
+        firstByte(position) == symbol.utf8.first
+    }
+
+    private func isAnyWord(_ position: Int) -> Bool {
+        let byte = firstByte(position)
+        return (byte | 0x20) &- 0x61 < 26 || byte &- 0x30 < 10 || byte == 0x5F || byte >= 0x80
     }
 
     /// The unquoted word at a position, in capitals; nil for any other token.
     func word(_ position: Int) -> String? {
-        guard tokens.indices.contains(position), case .word(let word) = tokens[position].kind else {
-            return nil
+        guard isAnyWord(position) else { return nil }
+        let range = tokens[position].range
+        return String(unsafeUninitializedCapacity: range.count) { capitals in
+            for offset in range { capitals[offset - range.lowerBound] = bytes[offset].capital }
+            return range.count
         }
-        return word
+    }
+
+    /// Whether a token is a word, which is given in capitals, or a symbol.
+    func isSpelled(_ position: Int, _ text: String) -> Bool {
+        position >= 0 && position < tokens.count && bytes.spells(text, in: tokens[position].range)
     }
 
     func isWord(_ position: Int, _ words: String...) -> Bool {
-        word(position).map(words.contains) ?? false
+        isAnyWord(position) && words.contains { isSpelled(position, $0) }
     }
 
     func areWords(_ position: Int, _ words: [String]) -> Bool {
@@ -116,26 +164,23 @@ struct SQLTokens {
 
     /// The identifier at a position, without quotes; nil for any other token.
     func name(_ position: Int) -> String? {
-        guard tokens.indices.contains(position) else { return nil }
-        return switch tokens[position].kind {
-        case .word: text(position..<position + 1)
-        case .name(let quoted): quoted
-        case .text, .symbol: nil
+        if isAnyWord(position) {
+            return String(decoding: bytes[tokens[position].range], as: UTF8.self)
         }
+        return firstByte(position) == UInt8(ascii: "\"")
+            ? String(unquoting: bytes[tokens[position].range]) : nil
     }
 
     /// The content of the plain string literal at a position; nil for any other token.
     func string(_ position: Int) -> String? {
-        guard tokens.indices.contains(position), tokens[position].kind == .text, !isUnbalanced,
-            !hasEscapePrefix(position),
-            bytes[tokens[position].range.lowerBound] == UInt8(ascii: "'")
+        guard firstByte(position) == UInt8(ascii: "'"), !isUnbalanced, !hasEscapePrefix(position)
         else { return nil }
         return String(unquoting: bytes[tokens[position].range])
     }
 
     /// The content of a range that is one string literal: plain, between dollar tags, or after `E` without backslashes.
     func anyString(_ range: Range<Int>) -> String? {
-        guard let last = range.last, tokens[last].kind == .text, !isUnbalanced else { return nil }
+        guard let last = range.last, isText(last), !isUnbalanced else { return nil }
         let literal: ArraySlice<UInt8> = bytes[tokens[last].range]
         guard literal.first == UInt8(ascii: "$") else {
             guard range.count == 2, hasEscapePrefix(last),
@@ -160,7 +205,7 @@ struct SQLTokens {
     /// What follows the dollar sign of a parameter; nil for any other token.
     func parameter(_ position: Int) -> String? {
         let own = bytes[tokens[position].range]
-        guard tokens[position].kind == .text, own.count > 1,
+        guard isText(position), own.count > 1,
             own.lastIndex(of: UInt8(ascii: "$")) == own.startIndex
         else { return nil }
         return String(decoding: own.dropFirst(), as: UTF8.self)
@@ -185,7 +230,7 @@ struct SQLTokens {
         var items: [Range<Int>] = []
         var start = range.lowerBound
         for position in range
-        where tokens[position].kind == .symbol(",") && tokens[position].depth == depth {
+        where isSymbol(position, ",") && tokens[position].depth == depth {
             items.append(start..<position)
             start = position + 1
         }
@@ -243,11 +288,12 @@ struct SQLTokens {
     /// The first of the keywords, from a position on, that is outside all parentheses.
     func first(_ words: [String], from start: Int = 0) -> Int? {
         tokens.indices.dropFirst(start).first { position in
-            guard tokens[position].depth == 0, case .word(let word) = tokens[position].kind,
+            guard tokens[position].depth == 0, isAnyWord(position),
+                words.contains(where: { isSpelled(position, $0) }),
                 !isLabel(position)
             else { return false }
             // `IS DISTINCT FROM` is an operator.
-            return words.contains(word) && !(word == "FROM" && isWord(position - 1, "DISTINCT"))
+            return !(isWord(position, "FROM") && isWord(position - 1, "DISTINCT"))
         }
     }
 
@@ -270,23 +316,22 @@ struct SQLTokens {
     /// Appends a text and its tokens.
     private mutating func read(_ text: String, keepsStart: Bool) {
         let (new, offset) = (Array(text.utf8), bytes.count)
-        bytes += new
         var lexer = SQLLexer(new, dialect: .statement)
+        if bytes.capacity > 0 {
+            bytes += new
+        } else {
+            bytes = new
+            let isLong = new.count > Self.uncountedByteCountMax
+            tokens.reserveCapacity(
+                isLong ? sequence(state: lexer) { $0.next() }.count { _ in true } : new.count / 3)
+        }
         while let lexeme = lexer.next() {
             // DuckDB reports an unterminated dollar quote.
             if !lexeme.isWellFormed, lexeme.kind != .dollar { isMalformed = true }
-            let kind: Kind
-            switch lexeme.kind {
-            case .comment: continue
-            case .string, .dollar: kind = .text
-            case .quotedName: kind = .name(String(unquoting: new[lexeme.range]))
-            case .word, .number:
-                let capitals = new[lexeme.range].map { (0x61...0x7A).contains($0) ? $0 - 0x20 : $0 }
-                kind = .word(String(decoding: capitals, as: UTF8.self))
-            case .symbol: kind = .symbol(Character(UnicodeScalar(new[lexeme.range.lowerBound])))
-            }
-            guard keepsStart || !tokens.isEmpty || kind != .symbol(";") else { continue }
-            append(kind, at: lexeme.range, movedBy: offset)
+            guard lexeme.kind != .comment,
+                keepsStart || !tokens.isEmpty || new[lexeme.range.lowerBound] != UInt8(ascii: ";")
+            else { continue }
+            append(lexeme.range, movedBy: offset)
         }
     }
 
@@ -294,22 +339,38 @@ struct SQLTokens {
     private mutating func copy(_ range: Range<Int>, of other: SQLTokens, in span: Range<Int>) {
         let offset = bytes.count - span.lowerBound
         bytes += other.bytes[span]
-        for token in other.tokens[range] { append(token.kind, at: token.range, movedBy: offset) }
+        for token in other.tokens[range] { append(token.range, movedBy: offset) }
     }
 
-    private mutating func append(_ kind: Kind, at range: Range<Int>, movedBy offset: Int) {
+    private mutating func append(_ range: Range<Int>, movedBy offset: Int) {
         let range = range.lowerBound + offset..<range.upperBound + offset
+        // No message is this long, but a rewrite could be.
+        guard range.upperBound <= Int32.max else { return isMalformed = true }
         var depth = open.count
         switch Unicode.Scalar(bytes[range.lowerBound]) {
         case "(", "[", "{": open.append(tokens.count)
         case ")", "]", "}":
             if let opening = open.popLast() {
-                (tokens[opening].closing, depth) = (tokens.count, depth - 1)
+                (tokens[opening].extent, depth) = (-Int32(tokens.count), depth - 1)
             } else {
                 isMalformed = true
             }
         default: break
         }
-        tokens.append(Token(kind: kind, range: range, depth: depth))
+        tokens.append(
+            Token(start: UInt32(range.lowerBound), extent: Int32(range.count), level: UInt32(depth))
+        )
     }
+}
+
+extension [UInt8] {
+    /// Whether a range has a text in any case.
+    func spells(_ capitals: String, in range: Range<Int>) -> Bool {
+        capitals.utf8.count == range.count
+            && zip(capitals.utf8, range).allSatisfy { $0 == self[$1].capital }
+    }
+}
+
+extension UInt8 {
+    fileprivate var capital: UInt8 { self &- 0x61 < 26 ? self - 0x20 : self }
 }

@@ -55,7 +55,9 @@ final class ReadService: Sendable {
             return try await engine.answer(
                 kind, request, to: FlightSink(writer: writer, allowance: allowance(of: writer)))
         }
-        let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
+        let request =
+            try await RequestAdmission(ticket.bytes, context)?.request(subject: "the ticket")
+            ?? FlightRequest(json: ticket.bytes, subject: "the ticket")
         try request.refuseTemporaryTable()
         try await access(context).check(request)
         let purpose: MemoryPurpose = if case .changes = request { .subscriber } else { .result }
@@ -134,7 +136,9 @@ final class ReadService: Sendable {
     func info(
         _ descriptor: FlightDescriptor, isForSchema: Bool, _ context: FlightCallContext
     ) async throws -> FlightInfo {
-        let request = try FlightRequest(descriptor)
+        let request =
+            try await RequestAdmission(descriptor, context)?.request(subject: "the command")
+            ?? FlightRequest(descriptor)
         try request.refuseTemporaryTable()
         try await access(context).check(request)
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {

@@ -65,7 +65,8 @@ package final class DraftStorage: Sendable {
     /// The size of the batches in which large changes are processed.
     package var partByteCount: Int { entryByteCountMax / 4 }
 
-    private var memoryByteCountMax: Int {
+    /// The drafts of a transaction spill at this size.
+    package var memoryByteCountMax: Int {
         min(entryByteCountMax * 4, storage.budget.draftByteCountMax)
     }
 

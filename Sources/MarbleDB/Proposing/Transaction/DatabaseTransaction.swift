@@ -46,6 +46,8 @@ package struct DatabaseTransaction: Sendable {
         var deletedKeys: [ArrowRecordBatch] = []
         /// The size of these rows.
         var byteCount: Int = 0
+        /// An estimate of the memory that their batches and the indexes of their keys take besides.
+        var overheadByteCount: Int = 0
         /// See `DraftStorage.previousByteCount`.
         var previousByteCount: Int = 0
         /// Has all changes instead, once they are large.
@@ -100,6 +102,20 @@ package struct DatabaseTransaction: Sendable {
     /// Whether there is nothing to write.
     package var isEmpty: Bool { changes.isEmpty && positions.isEmpty }
 
+    /// An estimate of the memory of its changes and reads. It includes the copy that a commit makes of rows outside drafts.
+    package var memoryByteCount: Int {
+        changes.values.reduce(reads.memoryByteCount) {
+            $0 + 2 * $1.byteCount + $1.overheadByteCount + ($1.draft?.rows.memoryByteCount ?? 0)
+        }
+    }
+
+    /// An estimate of what a copy no longer shares once the transaction has changed: the lists of its tables' chunks.
+    package var copyByteCount: Int {
+        changes.reduce(0) {
+            $0 + 96 * ((state.tables[$1.key]?.capture.chunkCount ?? 0) + $1.value.deletedKeys.count)
+        }
+    }
+
     /// Converts a write of at least one row, and looks up its keys in the remote shards if its outcome depends on them. The result
     /// is valid until the transaction's next write.
     package func prepare(_ write: TableWrite) async throws -> PreparedWrite {
@@ -133,6 +149,8 @@ package struct DatabaseTransaction: Sendable {
         if let draft = changes[table.name]?.draft { return try apply(prepared, to: draft) }
         var changes = changes[table.name] ?? Changes()
         changes.byteCount += batch.byteCount
+        changes.overheadByteCount +=
+            256 * (1 + batch.columns.count) + (table.isKeyed ? 16 * batch.rowCount : 0)
         changes.previousByteCount += database.drafting.previousByteCount(
             of: write.isDelete ? .delete : write.change == .insert ? .insert : .upsert,
             rowCount: batch.rowCount, in: table.name)

@@ -29,6 +29,7 @@ package struct ReadSet: Sendable {
         /// Batches with the key columns, in key order. For a table without a primary key, the rows that are deleted.
         var keys: [ArrowRecordBatch] = []
         var keyByteCount = 0
+        var conditionByteCount: Int = 0
 
         /// The staging tables whose keys count as read; empty while the keys of a draft aren't staged, so that all keys count.
         var stagedKeys: [UInt64]?
@@ -57,6 +58,10 @@ package struct ReadSet: Sendable {
         mutating func add(_ condition: Condition) {
             guard !isWhole else { return }
             conditions.append(condition)
+            conditionByteCount += condition.text.utf8.count + 64 * (1 + condition.parameters.count)
+            for case .text(let text) in condition.parameters {
+                conditionByteCount += text.utf8.count
+            }
             if conditions.count > ReadSet.conditionCountMax { widen() }
         }
     }
@@ -95,6 +100,13 @@ package struct ReadSet: Sendable {
 
     /// The names of the tables whose rows matter, sorted.
     package var tablesWithRows: [String] { tables.filter(\.value.hasRows).keys.sorted() }
+
+    /// An estimate of its memory.
+    package var memoryByteCount: Int {
+        tables.values.reduce(0) {
+            $0 + $1.keyByteCount + 512 * $1.keys.count + $1.conditionByteCount
+        }
+    }
 
     /// The same tables, with every row read.
     package var widened: ReadSet {
