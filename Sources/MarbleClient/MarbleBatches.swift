@@ -48,6 +48,10 @@ public struct MarbleBatches: AsyncSequence, Sendable {
         fileprivate var schema: ArrowSchema?
         fileprivate var index: UInt64 = 0
         private var notices: NoticeReporter
+        private var hasRows: Bool = false
+
+        /// For how long a read that a busy node has refused is repeated.
+        private static let patience: Duration = .seconds(30)
 
         init(read: MarbleBatches) {
             self.read = read
@@ -61,6 +65,28 @@ public struct MarbleBatches: AsyncSequence, Sendable {
 
         /// Returns the next batch, running on the given actor.
         public mutating func next(
+            isolation actor: isolated (any Actor)?
+        ) async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
+            var busySince: ContinuousClock.Instant?
+            while true {
+                do throws(MarbleDatabaseError) {
+                    let batch = try await receive(isolation: actor)
+                    hasRows = true
+                    return batch
+                } catch {
+                    let since = busySince ?? .now
+                    busySince = since
+                    let waited = ContinuousClock.now - since
+                    guard error.reason == .overloaded, !hasRows, !read.isWrite,
+                        waited < Self.patience, !Task.isCancelled
+                    else { throw error }
+                    streams = nil
+                    try? await Task.sleep(for: Swift.min(waited + .milliseconds(50), .seconds(1)))
+                }
+            }
+        }
+
+        private mutating func receive(
             isolation actor: isolated (any Actor)?
         ) async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
             do throws(FlightError) {
