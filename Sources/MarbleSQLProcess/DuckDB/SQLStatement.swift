@@ -19,8 +19,9 @@ final class SQLStatement {
     /// The text to which the offsets of errors refer.
     private let sql: String
     /// Empty for a statement without a client's parameters.
-    private(set) var text: SQLText = .empty
-    private(set) lazy var sites: ParameterSites = ParameterSites(parameterCount > 0 ? text : .empty)
+    private(set) var text: SQLText = SQLText("")
+    private(set) lazy var sites: ParameterSites = ParameterSites(
+        parameterCount > 0 ? text : SQLText(""))
     private let parsed: ParsedSQL
     /// Nil if the statement runs without being prepared.
     private var handle: duckdb_prepared_statement?

@@ -43,7 +43,7 @@ final class SQLQuery: @unchecked Sendable {
             $0.numberingParameters()
         }
         numbers = renumbered.allSatisfy(\.numbers.isEmpty) ? nil : renumbered.map(\.numbers)
-        (sql, result) = (renumbered.first?.text ?? sql, renumbered.last?.text ?? .empty)
+        (sql, result) = (renumbered.first?.text ?? sql, renumbered.last?.text ?? SQLText(""))
         self.change = change
         existing = inputs.existing
         readsEnums = inputs.hasEnums
