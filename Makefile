@@ -7,7 +7,7 @@ RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
 RELEASE_TO_TEST := $(if $(MARBLE_BIN),@:,$(RELEASE))
 # A variable of the environment must not narrow the tests unnoticed.
 SELECTED_AREA := $(if $(findstring command,$(origin AREA)),$(AREA))
-.PHONY: help demo build build-all test test-all test-unit test-e2e pipelines test-partitioned test-rdma package package-build test-install test-wheel test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
+.PHONY: help demo build build-all test test-all test-unit test-e2e pipelines overload test-partitioned test-rdma package package-build test-install test-wheel test-package release-check upgrade simulate mutants model sanitize fuzz chaos bench figures docs reference format clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -42,6 +42,9 @@ test-e2e: ## run the end-to-end tests that ARGS selects
 
 pipelines: ## run the model test of pipelines with fresh seeds
 	@SEED=$(or $(SEED),$$(date +%s)) COUNT=$(or $(COUNT),100) Scripts/test.sh e2e pipelines -m slow --numprocesses 3 $(ARGS)
+
+overload: ## run greedy clients against nodes with a memory limit, with fresh seeds
+	@SEED=$(or $(SEED),$$(date +%s)) COUNT=$(or $(COUNT),12) Scripts/test.sh e2e overload/test_overload.py -m slow $(ARGS)
 
 TABLE_TESTS := $(patsubst %,test_%.py,tables writing reading streams changes types backups archived_log restarts sql_transactions) \
 	cluster/test_leader_changes.py

@@ -30,7 +30,7 @@ LONGEST = [
         *("distributed_reads", "retention", "distributed_feeds", "import_export", "witness", "workload"),
         *("ingest_postgres_schema", "membership", "operations", "python_alembic", "sql_parameter_values", "backups"),
         *("assessment", "zones", "object_stores", "partitions_sql", "archive_gaps", "generated_values"),
-        *("sql_constraints", "wan", "swift_documentation", "multipath", "sql_indexes", "durable_changes"),
+        *("sql_constraints", "wan", "swift_documentation", "multipath", "sql_indexes", "durable_changes", "overload"),
     )
 ]
 
