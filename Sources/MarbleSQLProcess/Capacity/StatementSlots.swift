@@ -5,7 +5,7 @@ struct StatementSlots: Sendable {
         case ordinary
         /// For steps that read no rows of tables, such as parsing and catalog queries.
         case brief
-        /// For administrators' queries of system tables and the catalog.
+        /// For the brief steps of administrators.
         case operators
     }
 

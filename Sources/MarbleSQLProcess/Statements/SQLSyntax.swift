@@ -20,7 +20,10 @@ struct SQLSyntax: Sendable {
 
     /// These take the names of tables as values.
     private static let indirectFunctions: Set = ["query_table", "histogram", "histogram_values"]
-    private static let generators: Set<String> = ["range", "repeat", "repeat_row"]
+    /// The functions whose work follows a number, instead of the size of their input.
+    private static let unboundedFunctions: Set<String> = [
+        "list_resize", "lpad", "pg_sleep", "range", "repeat", "repeat_row", "rpad", "sleep_ms",
+    ]
 
     private init() {}
 
@@ -37,9 +40,9 @@ struct SQLSyntax: Sendable {
         tables = Set(names.map(\.exact)).map(\.text)
         readsAnyTable = all.contains(where: Self.mayReadAnyTable)
         isUnbounded = all.contains {
-            $0.nodeTypes.contains("RECURSIVE_CTE_NODE") || $0.functions.contains("pg_sleep")
-                || $0.functions.contains("sleep_ms") || $0.functions.contains("range")
-                || $0.tableFunctions.contains(where: Self.generators.contains)
+            $0.nodeTypes.contains("RECURSIVE_CTE_NODE")
+                || !$0.functions.isDisjoint(with: Self.unboundedFunctions)
+                || $0.tableFunctions.contains(where: Self.unboundedFunctions.contains)
         }
         generatesSeries = all.contains {
             $0.tableFunctions.contains("generate_series")

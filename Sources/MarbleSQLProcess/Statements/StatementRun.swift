@@ -222,8 +222,6 @@ final class StatementRun {
             if tables.contains(where: { $0.rowCount >= Self.bufferedRowCountMin }) {
                 step.byteCount += 2 << 20 + service.memory.bufferByteCount
             }
-        } else if step.lane == .operators, !inspects {
-            step.lane = .brief
         }
     }
 

@@ -279,14 +279,15 @@ extension NodeSetting {
                 standard: "a quarter of machine or container memory",
                 text: "The memory limit shared by all SQL statements.",
                 details:
-                    "At least \(128 << 20). A quarter is reserved for statements on tables of up to 500,000 rows, a sixteenth for materialized views, and the rest for larger tables",
+                    "At least \(128 << 20). A quarter is reserved for statements on tables of up to 500,000 rows, and the rest for larger tables. Refreshes of materialized views have [up to the same amount again](../operations/deployment.md#memory)",
                 canChange: true)
         case .sqlSpillByteCountMax:
             Declaration(
                 kind: .number(0...Int.max), placeholder: "BYTES",
                 standard: "four times `sql_memory_bytes`",
                 text: "The disk space that large joins and sorts may spill to.",
-                details: "Spill files are stored in `data_dir` while the statement runs",
+                details:
+                    "Spill files are stored in `data_dir` while the statement runs. The limit applies to each SQL process",
                 canChange: true)
         case .sqlStatementCountMax:
             Declaration(
@@ -294,6 +295,8 @@ extension NodeSetting {
                 standard: "\(NodeSQL().statementCountMax)",
                 text:
                     "The maximum number of concurrent SQL statements, each with one thread; further statements are queued.",
+                details:
+                    "One user or host gets seven eighths. Refreshes and catalog queries have [their own slots](../internals/sql-processes.md#slots)",
                 canChange: true)
         case .sqlStatementTimeout:
             Declaration(

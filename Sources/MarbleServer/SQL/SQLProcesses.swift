@@ -15,6 +15,8 @@ final class SQLProcesses: SQLProcessCalling {
         let start: Task<SQLProcess, any Error>
         /// Nil until a call has awaited the start.
         var process: SQLProcess?
+        /// The largest overhead of any of its oversized statements. Its calls still need it after the process has exited.
+        let largestByteCount: NIOLockedValueBox<Int> = NIOLockedValueBox(0)
     }
 
     private struct State {
@@ -42,6 +44,10 @@ final class SQLProcesses: SQLProcessCalling {
     private static let stopTimeMax: Duration = .seconds(3)
     /// The process for oversized statements ends after an idle time of one to two such intervals.
     private static let idleInterval: Duration = .seconds(5)
+    private static let displacement: FlightError = FlightError(
+        .resourceExhausted,
+        "the SQL process for long statements ran out of memory, probably because of a longer statement; try again",
+        reason: .overloaded)
 
     private let state: NIOLockedValueBox<State>
     private let spillDirectory: String
@@ -75,6 +81,9 @@ final class SQLProcesses: SQLProcessCalling {
         -> Result
     {
         let (call, entry) = try begin(work)
+        if entry.role == .oversized {
+            entry.largestByteCount.withLockedValue { $0 = max($0, work.overheadByteCount) }
+        }
         let process =
             if let known = entry.process { known } else { try await awaitStart(of: entry) }
         do {
@@ -87,9 +96,15 @@ final class SQLProcesses: SQLProcessCalling {
             if status?.reason == .sqlEngineFailed { update { $0.fail(entry.id) } }
             if let status, let loss = await process.loss(causing: status) {
                 update { $0.fail(entry.id) }
-                throw loss
+                let isBystander =
+                    work.overheadByteCount < entry.largestByteCount.withLockedValue { $0 }
+                throw isBystander && loss.reason == .outOfMemory ? Self.displacement : loss
             }
-            if await process.confirmsEnd(of: call, within: Self.stopTimeMax) {
+            var hasEnded = status?.isAnswer == true && !Task.isCancelled
+            if !hasEnded {
+                hasEnded = await process.confirmsEnd(of: call, within: Self.stopTimeMax)
+            }
+            if hasEnded {
                 update { $0.finish(call.id) }
             } else {
                 abandon(call, in: process, entry)
