@@ -7,10 +7,7 @@ package struct RunningRefresh: Sendable {
     package let id: Int
     package let view: MaterializedView
     package let startedAt: CommitTime
-    /// Whether it computes the view from all rows.
-    package let isBuild: Bool
     package let isWaiting: Bool
-    package let examinedRowCount: Int
 }
 
 /// Lists the refreshes of all rounds on a node, and has them wait as its `SlotQueue` decides.
@@ -37,8 +34,7 @@ final class RefreshSlots: Sendable {
         return refreshers.sorted { $0.key < $1.key }.map { id, refresher in
             RunningRefresh(
                 id: id, view: refresher.view, startedAt: refresher.started,
-                isBuild: refresher.isBuild, isWaiting: queue.start(of: id) == nil,
-                examinedRowCount: refresher.examinedRowCount)
+                isWaiting: queue.start(of: id) == nil)
         }
     }
 
@@ -75,6 +71,7 @@ final class RefreshSlots: Sendable {
     /// Returns true if a quicker refresh has taken the slot, so that this one must stop.
     func offer(_ id: Int) -> Bool {
         state.withLock { state in
+            admit(&state)
             guard let next = state.queue.displace(id, at: node.runtime.now) else { return false }
             state.waiters.removeValue(forKey: next)?.finish()
             return true

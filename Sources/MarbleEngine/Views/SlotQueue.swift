@@ -11,6 +11,13 @@ struct SlotQueue: Sendable {
 
         var isKnownSlow: Bool { expectedDuration > RefreshRound.patience }
 
+        /// Whether quick views can wait for its end, even if it is slow.
+        var isBrief: Bool { expectedDuration <= RefreshRound.patience * 4 }
+
+        func isMuchSlower(than other: Entry, at now: Instant) -> Bool {
+            now - since > RefreshRound.patience + other.expectedDuration * 2
+        }
+
         func isSlow(at now: Instant) -> Bool { isKnownSlow || now - since > RefreshRound.patience }
     }
 
@@ -41,11 +48,14 @@ struct SlotQueue: Sendable {
         running[position].isCommitting = true
     }
 
-    /// Gives a free slot to the next evaluation, and returns its ID. Slow views leave one slot to the others.
+    /// Gives a free slot to the next evaluation, and returns its ID. Slow views leave one slot to much quicker ones.
     mutating func admit(at now: Instant) -> Int? {
         guard running.count < slotCount, !waiting.isEmpty else { return nil }
         let admitsSlow = running.count { $0.isSlow(at: now) } < slotCount - 1
-        return waiting.firstIndex { admitsSlow || !$0.isKnownSlow }.map { run($0, at: now) }
+        return waiting.firstIndex { next in
+            admitsSlow || !next.isKnownSlow
+                || next.isBrief && running.allSatisfy { $0.isMuchSlower(than: next, at: now) }
+        }.map { run($0, at: now) }
     }
 
     /// Passes an evaluation's slot to one that only much slower ones keep waiting, and returns the ID of that one.
@@ -56,11 +66,15 @@ struct SlotQueue: Sendable {
             waiting[$0].expectedDuration < waiting[$1].expectedDuration
         }
         guard let quickest, case let next = waiting[quickest] else { return nil }
-        let obstacles = running.filter { !next.isKnownSlow || $0.isSlow(at: now) }
-        let limit = RefreshRound.patience + next.expectedDuration * 2
-        guard obstacles.count >= slotCount - 1, obstacles.allSatisfy({ now - $0.since > limit }),
-            obstacles.dropFirst().last(where: { !$0.isCommitting })?.id == id
+        let obstacles = running.filter { next.isBrief || $0.isSlow(at: now) }
+        guard obstacles.count >= slotCount - 1,
+            obstacles.allSatisfy({ $0.isMuchSlower(than: next, at: now) }),
+            let victim = obstacles.dropFirst().last(where: { !$0.isCommitting }), victim.id == id
         else { return nil }
+        // Each attempt gets twice the time of the last one, so that a view isn't displaced forever.
+        if victim.isBrief || !next.isBrief, now - victim.since < victim.expectedDuration * 2 {
+            return nil
+        }
         running.removeAll { $0.id == id }
         return run(quickest, at: now)
     }

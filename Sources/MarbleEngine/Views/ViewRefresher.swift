@@ -84,12 +84,6 @@ final class ViewRefresher: Sendable {
             || catalog.views[id: view.id]?.revision != view.revision
     }
 
-    /// Whether the view is computed from all rows, as far as is known.
-    var isBuild: Bool {
-        running.withLockedValue { $0.refresh.map { $0.changes == nil } }
-            ?? (!view.isIncremental || progress.position.index == 0)
-    }
-
     /// Whether an operator has asked for the refresh to stop. Its round notices that at the next tick.
     var isCancelled: Bool { cancellation.withLockedValue { $0 } }
 

@@ -10,6 +10,7 @@ struct ViewPause: Sendable {
     /// Changes a view together with its unfinished replacement, which may be published meanwhile.
     func set(_ name: String, isPaused: Bool, ifExists: Bool) async throws {
         while true {
+            try Task.checkCancellation()
             let found: MaterializedView
             do { found = try sql.materializedView(name) } catch {
                 guard ifExists, error.reason == .objectNotFound else { throw error }

@@ -22,6 +22,12 @@ import Testing
         #expect(admitted == [1, 2, 3, 6])
     }
 
+    @Test mutating func `a brief view uses the last slot beside much slower ones`() {
+        _ = add(1...3, expecting: 60) + add(4...4, expecting: 2)
+        let admitted = [5, 6].map { queue.admit(at: start + .seconds($0)) }
+        #expect(admitted == [nil, 4])
+    }
+
     @Test(arguments: [0, 5])
     mutating func `the youngest gives way to a much quicker view`(seconds: Int) {
         _ = add(1...4, expecting: 0) + add(5...5, expecting: 60) + add(6...6, expecting: seconds)

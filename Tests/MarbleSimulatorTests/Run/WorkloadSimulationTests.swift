@@ -13,7 +13,7 @@ import Testing
             "upserts that keep identities", "counters advanced", "retried updates",
             "commits with reserved reads", "commits with reserved tables",
             "statements with lost answers", "views that rejoined their group", "clock steps",
-            "compared update of view with a clock",
+            "compared update of view with a clock", "paused views", "resumed views",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
