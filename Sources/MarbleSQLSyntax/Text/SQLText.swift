@@ -5,8 +5,6 @@ package struct SQLText: Sendable, Equatable, CustomStringConvertible {
     /// Nil for the whole statement, including the comments around it.
     private let part: Range<Int>?
 
-    package static let empty: SQLText = SQLText("")
-
     /// Tokenizes a text.
     package init(_ sql: String) { self.init(SQLTokens(sql)) }
 
