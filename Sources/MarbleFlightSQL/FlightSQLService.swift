@@ -351,7 +351,8 @@ package struct FlightSQLService: SQLTransactionControl {
                 let byteCountMax = min(
                     session.host.statementByteCountMax, PreparedStatements.parameterByteCountMax)
                 try prepared.bind(
-                    try await parameters(messages, byteCountMax: byteCountMax), to: handle)
+                    try await parameters(messages, byteCountMax: byteCountMax), to: handle,
+                    in: session.host.memory)
                 result.bytes(1, handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? transactions.transaction(of: caller)

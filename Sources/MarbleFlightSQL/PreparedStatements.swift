@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleSQLService
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The statements that clients have prepared.
@@ -17,6 +18,28 @@ final class PreparedStatements: Sendable {
     private let statements: RecentValues<String, SQLTicket?>
     /// Large statements and parameters are kept apart, so that they don't evict the small ones of other clients.
     private let largeStatements: RecentValues<String, SQLTicket?>
+
+    /// The large statements that were just bound. They hold reservations, and can't be evicted before their next use.
+    private let pending: NIOLockedValueBox<[String: Pending]> = NIOLockedValueBox([:])
+
+    private final class Pending: Sendable {
+        let ticket: SQLTicket
+        private let reservation: MemoryReservation
+        private let expiry: Task<Void, any Error>
+
+        init(
+            _ ticket: SQLTicket, _ reservation: MemoryReservation,
+            expire: @escaping @Sendable () -> Void
+        ) {
+            (self.ticket, self.reservation) = (ticket, reservation)
+            expiry = Task.detached {
+                try await Task.sleep(for: .seconds(30))
+                expire()
+            }
+        }
+
+        deinit { expiry.cancel() }
+    }
 
     /// Clients may never close their statements, so these are a cache of a fixed size instead of reservations.
     init(accountByteCount: Int) {
@@ -36,6 +59,7 @@ final class PreparedStatements: Sendable {
     }
 
     private func keep(_ ticket: SQLTicket?, as id: Substring) {
+        pending.withLockedValue { if !$0.isEmpty { $0[String(id)] = nil } }
         let byteCount = (ticket?.sql.utf8.count ?? 0) + (ticket?.parameters?.byteCount ?? 0)
         let (key, isLarge) = (String(id), byteCount > 2 * Self.textByteCountMax)
         (isLarge ? largeStatements : statements).set(ticket, for: key, byteCount: byteCount)
@@ -52,17 +76,31 @@ final class PreparedStatements: Sendable {
         if let id = Self.parts(of: handle).first { keep(nil, as: id) }
     }
 
-    func bind(_ parameters: ArrowRecordBatch?, to handle: ByteBuffer) throws(FlightError) {
+    func bind(_ parameters: ArrowRecordBatch?, to handle: ByteBuffer, in memory: CallerMemory)
+        throws(FlightError)
+    {
         var ticket = try find(handle)
         ticket.parameters = parameters
-        keep(ticket, as: Self.parts(of: handle)[0])
+        let (id, byteCount) = (Self.parts(of: handle)[0], parameters?.byteCount ?? 0)
+        guard byteCount > Self.textByteCountMax else { return keep(ticket, as: id) }
+        let reservation = try memory.reserve(byteCount + ticket.sql.utf8.count, for: .parameters)
+        keep(ticket, as: id)
+        let key = String(id)
+        let entry = Pending(ticket, reservation) { [pending] in
+            pending.withLockedValue { $0[key] = nil }
+        }
+        pending.withLockedValue { $0[key] = entry }
     }
 
     func find(_ handle: ByteBuffer) throws(FlightError) -> SQLTicket {
         let parts = Self.parts(of: handle)
         let statement = parts.first.flatMap { id -> SQLTicket?? in
-            if let small = statements.use(String(id)) { return .some(small) }
-            return largeStatements.use(String(id))
+            let key = String(id)
+            if let bound = pending.withLockedValue({ $0.removeValue(forKey: key) }) {
+                return .some(bound.ticket)
+            }
+            if let small = statements.use(key) { return .some(small) }
+            return largeStatements.use(key)
         }
         if case let ticket?? = statement { return ticket }
         guard statement == nil, parts.count == 2 else {
