@@ -102,6 +102,8 @@ package final class StatementMemory: Sendable {
         }
     }
 
+    var rowByteCount: Int { state.withLockedValue { $0.parts.rows } }
+
     /// Hands the written rows over to the reservation of their transaction.
     func releaseRows() { shrink { $0.parts.rows = 0 } }
 

@@ -76,11 +76,21 @@ package final class SQLTransaction: Sendable {
     var memoryByteCount: Int { state.withLockedValue { $0.reservedByteCount } }
 
     /// Adjusts the reservation in steps, so that most small statements don't use the account.
-    private func reserve(adding byteCount: Int = 0, _ state: inout State) throws(FlightError) {
+    ///
+    /// - Parameter transferred: how much a statement is about to release. Growth up to that size needs no free memory.
+    private func reserve(adding byteCount: Int = 0, transferred: Int = 0, _ state: inout State)
+        throws(FlightError)
+    {
         let step = 16 << 10
         let wanted = (state.memoryByteCount + byteCount) / step * step
         guard wanted != state.reservedByteCount else { return }
-        try reservation.resize(to: wanted)
+        if wanted - state.reservedByteCount <= transferred,
+            wanted <= reservation.memory.account.requestByteCountMax
+        {
+            reservation.force(to: wanted)
+        } else {
+            try reservation.resize(to: wanted)
+        }
         state.reservedByteCount = wanted
     }
 
@@ -194,7 +204,11 @@ package final class SQLTransaction: Sendable {
 
     /// Makes a statement's changes the transaction's. False if a concurrent statement has changed the transaction since the copy
     /// was made; the statement must then run again.
-    func install(_ copy: Copy, hasPermanentTarget: Bool, hasRowsOfStatement: Bool) throws -> Bool {
+    ///
+    /// - Parameter reservedByteCount: what the statement has reserved for its rows.
+    func install(
+        _ copy: Copy, reservedByteCount: Int, hasPermanentTarget: Bool, hasRowsOfStatement: Bool
+    ) throws -> Bool {
         try state.withLockedValue { state in
             guard state.version == copy.version, !state.isClosed else { return false }
             let growth =
@@ -202,7 +216,8 @@ package final class SQLTransaction: Sendable {
             let hasFreedRows =
                 growth < copy.transaction.byteCount - (state.transaction?.byteCount ?? 0)
             try reserve(
-                adding: growth + (hasFreedRows ? state.savepoints.retainableByteCount : 0), &state)
+                adding: growth + (hasFreedRows ? state.savepoints.retainableByteCount : 0),
+                transferred: reservedByteCount, &state)
             if hasFreedRows { state.savepoints.noteFreedRows() }
             state.transaction = copy.transaction
             state.version += 1

@@ -365,9 +365,10 @@ final class StatementScope: StatementAttempt, Sendable {
         var copy = parent.copy
         copy.transaction = transaction
         let targets: [String] = state.withLockedValue { Array($0.plannedIDs.keys) }
-        host.caller?.memory?.releaseRows()
+        let memory = host.caller?.memory
+        defer { memory?.releaseRows() }
         return try parent.transaction.install(
-            copy,
+            copy, reservedByteCount: memory?.rowByteCount ?? 0,
             hasPermanentTarget: targets.isEmpty || !targets.allSatisfy(QualifiedName.isTemporary),
             hasRowsOfStatement: hasRowsOfStatement)
     }
