@@ -38,10 +38,10 @@ def process_usage(pids: list[int]) -> dict[str, float]:
         # The samples' process IDs reveal a process that has exited.
         with suppress(FileNotFoundError, ProcessLookupError, KeyError):
             status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-            usage[MEMORY] += round(sum(int(status[key].split()[0]) for key in ("RssAnon", "VmSwap")) / 1024, 2)
+            usage[MEMORY] += sum(int(status[key].split()[0]) for key in ("RssAnon", "VmSwap")) / 1024
             usage["threads"] += int(status["Threads"])
             usage["descriptors"] += len(os.listdir(f"/proc/{pid}/fd"))
-    return usage
+    return {measure: round(value, 2) for measure, value in usage.items()}
 
 
 def disk_usage(directory: Path) -> dict[str, float]:

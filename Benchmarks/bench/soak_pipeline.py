@@ -27,7 +27,8 @@ ROLLUP_SECONDS = 300
 BUCKET_SECONDS = 10
 #: How long expiry and the delivery of changes may lag.
 PATIENCE_SECONDS = 60
-INTERVAL = "refresh_interval = '2 seconds'"
+#: With fewer refreshes, DuckDB's eviction queue would still be filling in the second hour.
+INTERVAL = "refresh_interval = '1 second'"
 DEFINITIONS = (
     "create table events (taken timestamptz, device bigint, value bigint, note varchar)"
     f" with (retention = '{EVENT_SECONDS} seconds', retention_column = 'taken')",
