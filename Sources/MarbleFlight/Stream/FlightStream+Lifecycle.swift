@@ -45,6 +45,12 @@ extension FlightStream {
         }
     }
 
+    /// Ends a server's call from any thread. It is reset soon afterward if the status waits behind unread messages.
+    package func stop(with error: FlightError) {
+        eventLoop.execute { self.fail(error) }
+        eventLoop.scheduleTask(in: .seconds(1)) { self.abort(error) }
+    }
+
     private func deadlineExpired() {
         let error = FlightError(
             .deadlineExceeded,

@@ -21,7 +21,8 @@ final class SessionBackend: Backend {
     }
 
     /// A client that doesn't read its last messages is disconnected after this time.
-    private static let closingTime: Duration = .seconds(3)
+    /// It is longer than a statement waits for DuckDB to stop.
+    private static let closingTime: Duration = .milliseconds(4500)
 
     let interruptions: Interruptions = Interruptions()
     private let socket: ClientSocket

@@ -18,6 +18,10 @@ struct StreamBackend: Backend {
         return activity
     }
 
-    /// A status would wait behind the rows that the client hasn't read, so the call is reset.
-    func receive(_ signal: BackendSignal) { stream.cancel() }
+    func receive(_ signal: BackendSignal) {
+        let outcome = kind == .write ? "; unacknowledged rows may or may not have been written" : ""
+        stream.stop(
+            with: FlightError(
+                .cancelled, "the call was cancelled with \(signal.function)\(outcome)"))
+    }
 }

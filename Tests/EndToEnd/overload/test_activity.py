@@ -154,10 +154,41 @@ def test_flight_streams_are_listed_and_stopped(operator, node, table):
         results.read()
         stop = "select kind, pg_terminate_backend(pid, 30000) from marble.activity where relation = %s order by kind"
         assert rows(operator, stop, table) == [("subscription", True), ("write", True)]
-        for end in changes.read_all, writer.close:
-            with pytest.raises((flight.FlightCancelledError, pa.ArrowCancelled)):
+        for end in lambda: list(changes), writer.close:
+            with pytest.raises(flight.FlightCancelledError, match="pg_terminate_backend"):
                 end()
     assert rows(operator, f"from {table}") == [(1,)]
+
+
+@pytest.mark.slow
+def test_work_whose_client_does_not_read_is_terminated(operator, node, login, table):
+    operator.execute(f"create table {table} as select sha256(range::text) as digest from range(1000000)")
+    session = login(node)
+    session.pgconn.send_query(f"from {table}".encode())
+    with connected(node) as client:
+        tickets = [{"table": table}, {"sql": f"from {table}"}]
+        readers = [client.do_get(flight.Ticket(json.dumps(each)), TIMEOUT) for each in tickets]
+        stop = "select pg_terminate_backend(pid, 30000) from marble.activity where relation = %s or sql = %s"
+        listed(operator, "pid", "pid = %s and state = 'active'", session.info.backend_pid)
+        assert rows(operator, stop, table, f"from {table}") == [(True,)] * 3
+        for reader in readers:
+            with pytest.raises((flight.FlightCancelledError, pa.ArrowCancelled)):
+                list(reader)
+
+
+@pytest.mark.slow
+def test_a_cancelled_ingestion_fails(operator, node, table):
+    operator.execute(f"create table {table} (id bigint)")
+
+    def batches():
+        yield from ROW.to_batches()
+        [(pid,)] = listed(operator, "pid", "kind = 'write' and relation = %s", table)
+        assert rows(operator, "select state from marble.activity where kind = 'transaction'") == [("active",)]
+        terminate(operator, pid)
+
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor, pytest.raises(adbc.Error, match="pg_terminate_backend"):
+        cursor.adbc_ingest(table, pa.RecordBatchReader.from_batches(ROW.schema, batches()), mode="append")
+    assert rows(operator, f"from {table}") == []
 
 
 def test_a_refresh_is_listed_and_cancelled(operator, node, background, table):
