@@ -11,7 +11,7 @@ struct ChangeMemory {
     private static let sharedByteCountMin: Int = 256 << 10
     private static let batchByteCountMax: Int = 2 << 20
     /// Netting holds so many batches besides its scratch tables.
-    private static let nettedBatchCount: Int = 4
+    private static let nettedBatchCount: Int = 2
 
     /// The size of the parts in which a window is sent.
     func partByteCount(of window: ChangeWindow) -> Int {

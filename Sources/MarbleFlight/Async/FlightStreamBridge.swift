@@ -206,10 +206,26 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         guard state.unreadMemory != nil, state.refusal == nil else { return }
         let unreadByteCount = state.unreadByteCount
         let isPaused = state.isReadingPaused
-        state.refusal = state.unreadMemory?.cover(
+        let refusal = state.unreadMemory?.cover(
             unreadByteCount: unreadByteCount,
-            messageByteCount: arrived.reduce(0) { max($0, $1.byteCount) }, isPaused: isPaused)
-        guard state.refusal != nil else { return }
+            messageByteCount: arrived.reduce(0) { max($0, $1.byteCount) }, isPaused: isPaused
+        ) { [weak self] error in
+            guard let self else { return }
+            stream.eventLoop.execute { self.refuseAfterWait(error) }
+        }
+        if let refusal { refuse(refusal, &state) }
+    }
+
+    private func refuseAfterWait(_ error: FlightError) {
+        let reader = state.withLockedValue { state in
+            refuse(error, &state)
+            return state.reader.take()
+        }
+        reader?.resume(returning: .failure(error))
+    }
+
+    private func refuse(_ error: FlightError, _ state: inout State) {
+        state.refusal = error
         state.unread.removeAll()
         state.unreadByteCount = 0
         state.isEndKnown = true
@@ -231,7 +247,8 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
     func write(_ data: FlightData, in memory: ReadMemory? = nil, isGathered: Bool = false)
         async throws(FlightError)
     {
-        let mustFlush = try memory?.admit(messageByteCount: data.byteCount) == true
+        let admission = try memory?.admit(messageByteCount: data.byteCount) ?? .queue
+        if admission == .wait { try await memory?.wait() }
         let (error, mustDrain, mustWait) = state.withLockedValue {
             state -> (FlightError?, Bool, Bool) in
             if state.isClosed { return (state.endForWriter(), false, false) }
@@ -246,7 +263,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
             return (nil, mustDrain, state.unwrittenByteCount >= Self.unwrittenByteCountMax)
         }
         if let error { throw error }
-        if mustFlush {
+        if admission != .queue {
             try await flush()
             memory?.noteSent()
             return

@@ -5,6 +5,16 @@ import NIOConcurrencyHelpers
 /// A read normally stays several batches ahead of its client. If memory is scarce, it becomes frugal: its batches are small, and it
 /// produces the next one only after the last was sent. One task uses it at a time.
 package final class ReadMemory: Sendable {
+    /// What the writer of a message must do.
+    package enum Admission: Sendable {
+        /// It may queue the message, and continue.
+        case queue
+        /// It must wait until the message is sent.
+        case flush
+        /// It must call `wait`, and then continue as for `flush`.
+        case wait
+    }
+
     private struct State {
         var isFrugal: Bool
         /// Set once the request has taken effect, and so can't be refused.
@@ -29,6 +39,8 @@ package final class ReadMemory: Sendable {
     package static let smallByteCount: Int = 128 << 10
     /// Reservations change in steps of this size, and a result that needs less has none.
     package static let stepByteCount: Int = 32 << 10
+    /// A read may exceed its reservation by so much while it waits for more.
+    private static let waitingByteCountMax: Int = 1280 << 10
     /// Only very wide rows make a batch larger.
     private static let wideByteCount: Int = 4 << 20
     /// What a stream and its bridge accept before a writer waits.
@@ -50,7 +62,7 @@ package final class ReadMemory: Sendable {
         return state.withLockedValue { state in
             var planned = state
             planned.batchByteCount = max(state.batchByteCount, batchByteCount)
-            if !state.isFrugal, !reservation.memory.account.isScarce, resize(&planned) {
+            if !state.isFrugal, reservation.memory.account.allowsReadAhead, resize(&planned) {
                 state = planned
                 return batchByteCount
             }
@@ -89,15 +101,19 @@ package final class ReadMemory: Sendable {
         }
     }
 
-    /// Covers a message, and returns whether its writer must wait until it is sent.
-    package func admit(messageByteCount: Int) throws(FlightError) -> Bool {
-        let mustWait: Bool? = state.withLockedValue { state in
+    /// Covers a message that has been produced.
+    package func admit(messageByteCount: Int) throws(FlightError) -> Admission {
+        let admission: Admission? = state.withLockedValue { state in
             state.unsentByteCount += messageByteCount
-            guard cover(messageByteCount, &state) else { return nil }
+            guard cover(messageByteCount, &state) else {
+                return target(of: state) - state.reservedByteCount <= Self.waitingByteCountMax
+                    ? .wait : nil
+            }
             return state.awaitsEachBatch && state.unsentByteCount >= Self.stepByteCount
+                ? .flush : .queue
         }
-        guard let mustWait else { throw refusal() }
-        return mustWait
+        guard let admission else { throw refusal() }
+        return admission
     }
 
     /// Notes that all messages have left the node.
@@ -143,5 +159,17 @@ package final class ReadMemory: Sendable {
         }
         state.reservedByteCount = byteCount
         return true
+    }
+}
+
+extension MemoryAccount {
+    /// Whether readers may take more memory than they need. A client that stalls keeps it, so most of the account stays free.
+    package var allowsReadAhead: Bool {
+        !isScarce
+            && state.withLockedValue { state in
+                let used = state.ledger.usedByPurpose
+                return used[MemoryPurpose.result.position] + used[MemoryPurpose.subscriber.position]
+                    < state.ledger.limit / 5
+            }
     }
 }

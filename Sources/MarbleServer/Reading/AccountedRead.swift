@@ -32,7 +32,7 @@ struct AccountedRead: ReadAllowance {
             from: memory.reservation.memory)
     }
 
-    func makeLease() -> MemoryLease { memory.reservation.memory.makeLease() }
+    func makeLease() -> MemoryLease { memory.reservation.memory.makeLease { $0.allowsReadAhead } }
 }
 
 /// The large commits that subscribers are being sent. They all read the same rows, so only the first one reserves them.
@@ -46,16 +46,35 @@ final class SharedEntries: Sendable {
         weak var reservation: MemoryReservation?
     }
 
+    /// A wait has several parts, because another subscriber may reserve the commit meanwhile.
+    private static let attemptCountMax: Int = 5
+
     private let references: NIOLockedValueBox<[Key: Reference]> = NIOLockedValueBox([:])
 
     func reserve(_ byteCount: Int, for key: Key, from memory: CallerMemory) async throws
         -> MemoryReservation
     {
-        if let known = references.withLockedValue({ $0[key]?.reservation }) { return known }
         // The history has accepted the commit, so it must not be too large for its subscribers.
-        let own = try await memory.wait(
-            toReserve: min(byteCount, memory.account.requestByteCountMax / 2), for: .subscriber)
-        return references.withLockedValue { references in
+        let byteCount = min(byteCount, memory.account.requestByteCountMax / 2)
+        var attemptCount = 0
+        while true {
+            if let known = references.withLockedValue({ $0[key]?.reservation }) { return known }
+            attemptCount += 1
+            do throws(FlightError) {
+                let own = try await memory.wait(
+                    toReserve: byteCount, for: .subscriber,
+                    patience: MemoryAccount.patience / Self.attemptCountMax)
+                return share(own, for: key)
+            } catch {
+                guard error.reason == .overloaded, attemptCount < Self.attemptCountMax else {
+                    throw error
+                }
+            }
+        }
+    }
+
+    private func share(_ own: MemoryReservation, for key: Key) -> MemoryReservation {
+        references.withLockedValue { references in
             if let known = references[key]?.reservation { return known }
             references = references.filter { $0.value.reservation != nil }
             references[key] = Reference(reservation: own)
@@ -65,12 +84,12 @@ final class SharedEntries: Sendable {
 }
 
 extension CallerMemory {
-    /// A lease for subscribers. It takes at most a quarter of the account, and grows large only while memory is plentiful.
-    func makeLease() -> MemoryLease {
+    /// A lease for subscribers. It takes at most a quarter of the account, and grows large only while `mayGrow` is true.
+    func makeLease(mayGrow: @escaping @Sendable (MemoryAccount) -> Bool) -> MemoryLease {
         let reservation = reservation(for: .subscriber)
         return { [account] wanted in
             let byteCount = min(wanted, account.limitByteCount / 4)
-            if byteCount <= max(reservation.byteCount, 4 << 20) || !account.isScarce {
+            if byteCount <= max(reservation.byteCount, 4 << 20) || mayGrow(account) {
                 _ = reservation.tryResize(to: byteCount)
             }
             return reservation.byteCount

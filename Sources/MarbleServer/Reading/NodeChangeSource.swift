@@ -40,7 +40,9 @@ private final class PulledChanges: ChangeStream {
         var allowance: (any ReadAllowance)? { read }
 
         func write(_ message: StreamMessage, isFollowed: Bool) async throws {
-            _ = try read.memory.admit(messageByteCount: message.byteCount)
+            if try read.memory.admit(messageByteCount: message.byteCount) == .wait {
+                try await read.wait()
+            }
             output.yield(message)
             for await _ in demands { return }
             throw CancellationError()

@@ -8,7 +8,7 @@ enum RetainedRows {
         let node = engine.node
         // The history serves all callers, so it uses the share of none of them.
         let memory = CallerMemory(account, owner: MemoryOwner(identity: nil, address: nil))
-        node.database.changes.setLease(memory.makeLease())
+        node.database.changes.setLease(memory.makeLease { !$0.isScarce })
         let worker = node.runtime.makeWorker(name: "marble-spill")
         engine.jobs.start(
             "review of retained rows", every: MemtableSpiller.interval,

@@ -99,7 +99,13 @@ struct DatabaseFlightService: FlightService {
             if results.reduce(0, { $0 + $1.body.readableBytes }) >= ReadMemory.stepByteCount {
                 output = writer.metered(
                     by: ReadMemory(context.memory, for: .result, isFrugal: true))
-                output.memory?.force(heldByteCount: 0)
+                // Only a listing may be refused now, because any other action may have taken effect.
+                let listings: [ServerAction] = [
+                    .tables, .positions, .materializedViews, .sources, .sinks,
+                ]
+                if !listings.contains(where: { $0.rawValue == action.type }) {
+                    output.memory?.force(heldByteCount: 0)
+                }
             }
             for result in results { try await output.gather(result) }
         } catch {
