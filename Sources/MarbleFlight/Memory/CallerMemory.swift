@@ -1,3 +1,5 @@
+import NIOConcurrencyHelpers
+
 /// A ``MemoryAccount`` as one caller uses it.
 package struct CallerMemory: Sendable {
     package let account: MemoryAccount
@@ -9,6 +11,11 @@ package struct CallerMemory: Sendable {
 
     /// The same caller, whose small requests may use the operators' reserve.
     package var asOperator: CallerMemory { CallerMemory(account, owner: owner.asOperator) }
+
+    /// What the caller has reserved.
+    package var byteCount: Int {
+        account.state.withLockedValue { $0.ledger.usedByOwner[owner.key]?.byteCount ?? 0 }
+    }
 
     /// Returns an empty reservation, without taking a lock.
     package func reservation(for purpose: MemoryPurpose) -> MemoryReservation {

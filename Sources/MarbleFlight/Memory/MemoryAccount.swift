@@ -4,8 +4,8 @@ import NIOConcurrencyHelpers
 /// The memory that a node's clients may cause it to use (`docs/internals/memory.md`).
 ///
 /// Reserve before allocating. A refusal is `RESOURCE_EXHAUSTED`, with the reason `overloaded` if a retry can help, and
-/// `out_of_memory` if it can't. Clients repeat a request after `overloaded`, so use ``FlightError/afterPartialEffect(_:)`` if
-/// part of it has taken effect.
+/// `out_of_memory` if it can't. Clients repeat a request after `overloaded`, so one that has partly taken effect must
+/// replace that error.
 package final class MemoryAccount: Sendable {
     /// The figures of one purpose.
     package struct Usage: Sendable {
@@ -122,14 +122,5 @@ package final class MemoryAccount: Sendable {
             .resourceExhausted,
             "the \(purpose.rawValue) would need \((byteCount - 1) >> 20 + 1) MiB of memory, and one request may use \(byteCountMax >> 20) MiB; split the request, or raise memory_budget_bytes",
             reason: .outOfMemory)
-    }
-}
-
-extension FlightError {
-    /// The error for a request that has partly taken effect, which clients must not repeat by themselves.
-    ///
-    /// - Parameter effect: a clause that says what has happened, such as "the earlier batches were written".
-    package func afterPartialEffect(_ effect: String) -> FlightError {
-        reason == .overloaded ? FlightError(code, "\(effect), but \(message)") : self
     }
 }

@@ -113,8 +113,7 @@ struct CopyRun {
         -> Int
     {
         var rowCount = 0
-        var memory = CopyMemory(context.session.host.memory)
-        defer { memory.release() }
+        var memory = try insert.memory(batchByteCount: CopyDecoder.batchByteCount)
         func write(_ batch: CopyRows.Batch) async throws {
             do { try await insert.write(batch.rows) } catch let refused as BulkInsert.RefusedRow {
                 throw decoder.locating(refused.cause, line: batch.lines[refused.row])
@@ -125,8 +124,8 @@ struct CopyRun {
             try Task.checkCancellation()
             switch message {
             case .copyData(var data):
-                if memory.receive(data.readableBytes, into: decoder) {
-                    try await memory.reserve(for: decoder)
+                if memory.receive(data.readableBytes, buffered: decoder.byteCount) {
+                    try await memory.reserve()
                 }
                 while let batch = try decoder.read(&data) { try await write(batch) }
             case .copyDone:

@@ -46,6 +46,13 @@ package struct BulkInsert: Sendable {
 
     package var schema: ArrowSchema { table.schema }
 
+    /// The memory for an input that is decoded in batches of this size.
+    package func memory(batchByteCount: Int) throws -> BulkMemory {
+        BulkMemory(
+            sql.host.memory, rows: ChangeMemory(sql.host, in: try transaction.map(sql.transaction)),
+            batchByteCount: batchByteCount)
+    }
+
     /// The columns that the rows lack get their defaults. After an error, the statement must not be finished.
     package func write(_ rows: ArrowRecordBatch) async throws {
         // This also keeps the transaction from expiring.

@@ -6,7 +6,7 @@ struct ChangeMemory: Sendable {
     /// Rows exist as they were found, as the table stores them, and as a command.
     private static let copyCount: Int = 3
 
-    private let memory: StatementMemory
+    let memory: StatementMemory
     /// Larger changes are processed in parts, and spill to the disk.
     private let streamingByteCount: Int
 
@@ -26,11 +26,15 @@ struct ChangeMemory: Sendable {
 
     static func isFree(weight: Int) -> Bool { copyCount * weight <= StatementMemory.freeByteCount }
 
+    func byteCount(forWeight weight: Int) -> Int {
+        min(Self.copyCount * weight, streamingByteCount)
+    }
+
     /// - Parameters:
     ///   - byteCount: the size of the rows that are in memory as one batch.
     ///   - weight: that of all rows so far.
     func hold(batchOf byteCount: Int, weight: Int) async throws {
         try await memory.hold(
-            max(2 * byteCount, min(Self.copyCount * weight, streamingByteCount)), for: \.rows)
+            max(2 * byteCount, self.byteCount(forWeight: weight)), for: \.rows)
     }
 }

@@ -22,7 +22,7 @@ extension FlightError {
     }
 
     /// The error of a statement that has partly taken effect, so that clients must not repeat it.
-    func afterEffect(_ effect: String) -> FlightError {
+    package func afterEffect(_ effect: String) -> FlightError {
         if isTemporary {
             return FlightError(
                 .unavailable, "\(effect), but the statement then failed: \(message)",

@@ -207,7 +207,7 @@ struct NodeSQLHost: SQLHost {
         } catch
             where hasSent && !StagingTable.isName(table) && status(of: error).reason == .overloaded
         {
-            throw status(of: error).afterPartialEffect("some batches may have been written")
+            throw status(of: error).afterEffect("some batches may have been written")
         } catch let error as EngineError {
             throw FlightError(error)
         }
