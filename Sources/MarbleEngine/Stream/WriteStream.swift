@@ -73,6 +73,8 @@ package final class WriteStream: @unchecked Sendable {
 
     package func receive(_ messages: [StreamMessage]) {
         for message in messages { append(message) }
+        // A change of the reservation would cancel its wait for room.
+        if sink == nil, memory?.lacksRoom == false { chargeMemory(for: SinkLoad()) }
         proceed()
     }
 

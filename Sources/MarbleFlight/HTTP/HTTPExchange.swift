@@ -152,12 +152,14 @@ final class HTTPExchange {
             bodyMemory ?? hostMemory(account).reservation(for: isUpload ? .upload : .statement)
         bodyMemory = reservation
         var cost = Self.bodyCopyCount * byteCount
-        // A large request reserves all that it will need. Otherwise many of them would fill the account, and none could finish.
+        // A large request soon reserves all that it will need. Otherwise many of them would fill the account, and none could finish.
         if cost > MemoryLedger.smallByteCountMax {
             let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
             cost =
                 min(max(declared, byteCount), routes.bodyByteCountMax(of: route))
                 * (isUpload ? Self.uploadCopyCount : Self.bodyCopyCount)
+            // A length that is merely declared must not take the account.
+            cost = min(cost, 16 * byteCount)
         }
         try reservation.resize(to: min(cost, account.requestByteCountMax))
     }

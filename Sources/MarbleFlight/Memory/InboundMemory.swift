@@ -19,7 +19,7 @@ final class InboundMemory {
         let purpose: MemoryPurpose = isUpload || isOfPeer ? .upload : .statement
         arriving = memory.reservation(for: purpose)
         delivered = memory.reservation(for: purpose)
-        upload = isUpload ? UploadReservation(delivered) : nil
+        upload = isUpload ? UploadReservation(delivered, arriving: arriving) : nil
         costMax = isOfPeer ? memory.account.requestByteCountMax : .max
     }
 
@@ -50,6 +50,7 @@ final class InboundMemory {
         guard isPaid, !isWaiting else { return }
         isPaid = byteCount > Self.freeByteCount
         arriving.transfer(keeping: isPaid ? cost(of: byteCount) : 0, to: delivered)
+        upload?.noteGrowth()
     }
 
     /// Gives up the undelivered messages, and any wait for them.

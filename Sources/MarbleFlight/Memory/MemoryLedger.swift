@@ -41,10 +41,12 @@ struct MemoryLedger: Sendable {
     /// A sum of reservations.
     struct Total: Sendable, Equatable {
         private(set) var byteCount: Int = 0
+        private(set) var lastingByteCount: Int = 0
         private var largeByteCount: Int = 0
 
         mutating func record(_ request: Request) {
             byteCount += request.growth
+            if request.purpose.isLasting { lastingByteCount += request.growth }
             if request.held > smallByteCountMax { largeByteCount -= request.held }
             if request.wanted > smallByteCountMax { largeByteCount += request.wanted }
             precondition(byteCount >= 0, "more memory was released than reserved")
@@ -124,7 +126,7 @@ struct MemoryLedger: Sendable {
                 continue
             }
             if let lane = fullLane(for: request) {
-                blocked.append(lane)
+                if !dependsOnIdleClients(request) { blocked.append(lane) }
             } else {
                 record(request)
                 tickets.append(ticket)
@@ -147,6 +149,15 @@ struct MemoryLedger: Sendable {
     private func precedes(_ waiter: Request, _ request: Request) -> Bool {
         Lane(waiter, isShared: true) == Lane(request, isShared: true)
             && (waiter.owner.key == request.owner.key || fullLane(for: waiter)?.owner == nil)
+            && !dependsOnIdleClients(waiter)
+    }
+
+    /// Whether a request can't fit before some lasting reservations end. That may never happen, so others can overtake it.
+    private func dependsOnIdleClients(_ request: Request) -> Bool {
+        let own = usedByOwner[request.owner.key]?.lastingByteCount ?? 0
+        return own + request.growth > (Self.callerCeiling + request.headroom) * unit
+            || used.lastingByteCount + request.growth > (Self.totalCeiling + request.headroom)
+                * unit
     }
 
     /// Nil if the request fits. A caller that has used up its share delays only its own requests.

@@ -18,7 +18,7 @@ package struct MemoryOwner: Sendable, Equatable {
 
     init(key: Key) { self.key = key }
 
-    /// A client is known by its authenticated name, or else by its host. So is a peer that forwards a client's work.
+    /// A client is known by its authenticated name, or else by its host.
     package init(identity: FlightIdentity?, address: SocketAddress?) {
         if let identity {
             key = .user(identity.name)
@@ -38,6 +38,28 @@ package struct MemoryOwner: Sendable, Equatable {
                     $0.loadUnaligned(fromByteOffset: 16, as: UInt64.self))
             }
         case .unixDomainSocket, nil: key = .local
+        }
+    }
+
+    /// The text by which another node knows the same client; nil unless it has a name or a host.
+    package var header: String? {
+        switch key {
+        case .user(let name): "user \(Base64.encode(Array(name.utf8), isPadded: true))"
+        case .host(let high, let low): "host \(high) \(low)"
+        case .local, .node: nil
+        }
+    }
+
+    package init?(header: String) {
+        let words = header.split(separator: " ")
+        if words.count == 2, words[0] == "user", let name = Base64.decode(String(words[1])) {
+            key = .user(String(decoding: name, as: UTF8.self))
+        } else if words.count == 3, words[0] == "host", let high = UInt64(words[1]),
+            let low = UInt64(words[2])
+        {
+            key = .host(high, low)
+        } else {
+            return nil
         }
     }
 

@@ -99,6 +99,23 @@ package final class MemoryReservation: @unchecked Sendable {
         }
     }
 
+    /// Moves the memory to another caller of the same account. If that caller has no room, it is released instead.
+    func reassigned(to caller: CallerMemory) throws(FlightError) -> MemoryReservation {
+        guard caller.owner != memory.owner else { return self }
+        let other = caller.reservation(for: purpose)
+        let refused: Int? = change { state in
+            state.ledger.record(request(0))
+            let byteCount = exchange(&held, with: 0)
+            guard state.ledger.attempt(other.request(byteCount)) == .granted else {
+                return byteCount
+            }
+            other.held = byteCount
+            return nil
+        }
+        if let refused { throw memory.account.refusal(of: refused, for: purpose) }
+        return other
+    }
+
     /// Waits without a task. `completion` runs once, on any thread, and possibly before this method returns.
     package func wait(
         toHold byteCount: Int, patience: Duration,

@@ -10,8 +10,20 @@ package final class UploadReservation: Sendable {
 
     private let reservation: MemoryReservation
     private let overdrawn: Atomic<Bool> = Atomic(false)
+    /// Whether the reservation is known to be empty, so that small writes needn't take the account's lock.
+    private let isEmpty: Atomic<Bool> = Atomic(true)
+    private let arriving: MemoryReservation?
 
-    package init(_ reservation: MemoryReservation) { self.reservation = reservation }
+    /// - Parameters:
+    ///   - reservation: an empty one.
+    ///   - arriving: holds the stream's next message.
+    package init(_ reservation: MemoryReservation, arriving: MemoryReservation? = nil) {
+        (self.reservation, self.arriving) = (reservation, arriving)
+    }
+
+    package var owner: MemoryOwner { reservation.memory.owner }
+
+    func noteGrowth() { isEmpty.store(false, ordering: .relaxed) }
 
     /// Rows exist as a message, a log entry and the log's write buffer.
     static func cost(of byteCount: Int) -> Int {
@@ -31,20 +43,30 @@ package final class UploadReservation: Sendable {
     @discardableResult
     package func hold(_ byteCount: Int) -> Bool {
         let cost = byteCount > InboundMemory.freeByteCount ? Self.cost(of: byteCount) : 0
+        if isEmpty.exchange(cost == 0, ordering: .relaxed), cost == 0 { return true }
         let fits = reservation.tryResize(to: cost)
         if !fits { reservation.force(to: cost) }
         overdrawn.store(!fits, ordering: .relaxed)
         return fits
     }
 
-    /// Reserves memory for rows now, up to `batchByteCountMax`.
+    /// Reserves memory for rows now.
     package func reserve(_ byteCount: Int) -> Bool {
-        reservation.tryResize(to: Self.cost(of: min(byteCount, batchByteCountMax)))
+        guard reservation.tryResize(to: requiredCost(of: byteCount)) else { return false }
+        hold(byteCount)
+        return true
     }
 
     /// Like `reserve`, but waits for the memory.
     package func wait(toHold byteCount: Int) async throws {
-        try await reservation.wait(
-            toHold: Self.cost(of: min(byteCount, batchByteCountMax)), patience: Self.patience)
+        try await reservation.wait(toHold: requiredCost(of: byteCount), patience: Self.patience)
+        hold(byteCount)
+    }
+
+    /// The part of the cost that must be free. A stream must not wait for the memory of its own next messages.
+    private func requiredCost(of byteCount: Int) -> Int {
+        let byteCountMax = reservation.memory.account.requestByteCountMax
+        let own = max(arriving?.byteCount ?? 0, byteCountMax / 4)
+        return min(Self.cost(of: byteCount), max(byteCountMax - own, reservation.byteCount))
     }
 }

@@ -289,7 +289,7 @@ public final class FlightServer: Sendable {
             detector.guest = ConnectionDiversion(preface: guest.preface) { [self] channel in
                 try guest.accept(
                     GuestConnection(
-                        channel, of: pipeline, reserved: reserved, budget: budget,
+                        channel, of: pipeline, reserved: reserved,
                         authentication: authentication))
             }
         }

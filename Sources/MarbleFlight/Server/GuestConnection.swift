@@ -24,7 +24,6 @@ package struct GuestProtocol: Sendable {
 /// A connection of a ``GuestProtocol``, and what it needs of its server.
 package final class GuestConnection: Sendable {
     package let channel: any Channel
-    package let budget: BufferBudget
     /// Nil if the server doesn't authenticate clients.
     package let authentication: ServerAuthentication?
     private let server: ServerPipeline
@@ -32,12 +31,11 @@ package final class GuestConnection: Sendable {
 
     init(
         _ channel: any Channel, of server: ServerPipeline, reserved: ReservedConnection?,
-        budget: BufferBudget, authentication: ServerAuthentication?
+        authentication: ServerAuthentication?
     ) {
         self.channel = channel
         self.server = server
         self.reserved = reserved
-        self.budget = budget
         self.authentication = authentication
     }
 

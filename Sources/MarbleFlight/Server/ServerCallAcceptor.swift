@@ -192,7 +192,7 @@ final class ServerCallAcceptor: Sendable {
         }
         let context = FlightCallContext(call)
         stream.context = context
-        if let prepaid = stream.prepaid { context.adopt(prepaid) }
+        stream.adoptPrepaid()
         let bridge = FlightStreamBridge(stream: stream, context: context)
         stream.delegate = bridge
         let runner = ServerCallRunner(service: service, bridge: bridge, context: context)

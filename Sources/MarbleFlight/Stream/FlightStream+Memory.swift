@@ -11,7 +11,7 @@ extension FlightStream {
     package var memory: CallerMemory {
         CallerMemory(
             limits.memory?.account ?? .unlimited,
-            owner: MemoryOwner(identity: identity, address: remoteAddress))
+            owner: forwardedOwner ?? MemoryOwner(identity: identity, address: remoteAddress))
     }
 
     /// The memory of a `do_put`'s delivered messages, which their receiver must keep up to date. On the event loop.
@@ -34,9 +34,17 @@ extension FlightStream {
     /// Tells a call that its transport has reserved the whole request.
     func prepay(with reservation: MemoryReservation) {
         prepaid = reservation
-        context?.adopt(reservation)
         assembler.grant(.max)
         assembler.leaveBudget()
+        adoptPrepaid()
+    }
+
+    /// Charges a prepaid request to its caller, once that is known.
+    func adoptPrepaid() {
+        guard let context, let reservation = prepaid.take() else { return }
+        do throws(FlightError) { context.adopt(try reservation.reassigned(to: memory)) } catch {
+            fail(error)
+        }
     }
 
     /// Gives the assembler the credit that it lacks, if that is possible now.

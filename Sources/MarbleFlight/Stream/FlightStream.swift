@@ -157,6 +157,8 @@ public final class FlightStream: @unchecked Sendable {
     var unread: MemoryReservation?
     var prepaid: MemoryReservation?
     var isInputDiscarded: Bool = false
+    /// The client for whom a peer makes the call. Set it before the first message.
+    package var forwardedOwner: MemoryOwner?
 
     init(
         method: FlightMethod, builtIn: BuiltInMethod? = nil, role: Role, eventLoop: any EventLoop,

@@ -259,7 +259,8 @@ package struct IngestRun: Sendable {
             var decoder = UploadDecoder(sql.host.memory.reservation(for: .transaction))
             try await produce { data in
                 let rows: ArrowRecordBatch? = try await decoder.decode(
-                    data, byteCountMax: sql.host.statementByteCountMax, keptByteCount: 0)
+                    data, byteCountMax: sql.host.statementByteCountMax,
+                    keptByteCount: data.byteCount)
                 if let rows { try await write(rows) }
             }
         }

@@ -32,6 +32,8 @@ struct UploadDecoder {
         isolation: isolated (any Actor)? = #isolation
     ) async throws -> ArrowRecordBatch? {
         var held: Int = keptByteCount + dictionaryByteCount
+        // The message is in memory already.
+        if held > Self.freeByteCount { reservation.force(to: held) }
         var limit: Int = 4096
         let hadSchema: Bool = schema != nil
         var decoded: ArrowRecordBatch?

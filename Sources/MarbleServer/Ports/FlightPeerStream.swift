@@ -19,6 +19,9 @@ extension FlightPeers {
     ) throws(EngineError) -> any PeerStream {
         var options: FlightCallOptions = options()
         request.addHeaders(to: &options.metadata)
+        // It precedes a client's header of the same name, which the leader then ignores.
+        let owner: String? = (origin.reservation as? UploadReservation)?.owner.header
+        options.metadata.add(Forwarding.ownerHeader, owner ?? "node")
         if let call = (origin as? PutStream)?.stream {
             for entry in call.metadata.entries where !Self.unforwardedHeaders.contains(entry.name) {
                 options.metadata.add(entry.name, entry.value)

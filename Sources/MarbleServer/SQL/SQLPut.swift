@@ -15,7 +15,6 @@ private struct FlightPutMessages: AsyncSequence, Sendable {
         fileprivate let put: SQLPut
 
         mutating func next() async throws -> FlightData? {
-            put.processed()
             let message = try await iterator.next()
             // A stream whose task is cancelled ends without an error.
             try Task.checkCancellation()
@@ -41,8 +40,8 @@ final class SQLPut: @unchecked Sendable {
 
     private let waitingByteCountMax: Int
     private let memory: UploadReservation?
-    /// The size of the messages that the task hasn't finished with, and that of its current one.
-    private let held: Mutex<(all: Int, current: Int)> = Mutex((0, 0))
+    /// The size of the messages that the task hasn't taken. It reserves the others itself.
+    private let held: Mutex<Int> = Mutex(0)
     private let stream: FlightStream
     private let input: AsyncThrowingStream<FlightData, any Error>.Continuation
     private var task: Task<Void, Never>?
@@ -75,11 +74,7 @@ final class SQLPut: @unchecked Sendable {
     }
 
     func received(_ messages: inout [FlightData]) {
-        let byteCount: Int = messages.reduce(0) { $0 + $1.queuedByteCount }
-        held.withLock { held in
-            held.all += byteCount
-            memory?.hold(held.all)
-        }
+        charge(messages.reduce(0) { $0 + $1.queuedByteCount })
         for message in messages {
             waitingByteCount.add(message.queuedByteCount, ordering: .sequentiallyConsistent)
             input.yield(message)
@@ -90,16 +85,15 @@ final class SQLPut: @unchecked Sendable {
         stream.pauseReading()
     }
 
-    /// The task has finished with its current message. What it keeps of it, it has reserved itself.
-    fileprivate func processed() {
+    private func charge(_ byteCount: Int) {
         held.withLock { held in
-            held = (held.all - held.current, 0)
-            memory?.hold(held.all)
+            held += byteCount
+            memory?.hold(held)
         }
     }
 
     fileprivate func taken(_ byteCount: Int) {
-        held.withLock { $0.current = byteCount }
+        charge(-byteCount)
         let (before, after) = waitingByteCount.subtract(
             byteCount, ordering: .sequentiallyConsistent)
         let threshold = waitingByteCountMax / 2

@@ -15,6 +15,8 @@ enum Forwarding {
     static let seedHeader = "marble-seed"
     /// The header with the time zone of the SQL session whose rows a stream has, for the table's defaults and checks.
     static let timeZoneHeader = "marble-time-zone"
+    /// The header with the client whose share of the memory account a stream uses.
+    static let ownerHeader: String = "marble-owner"
 }
 
 extension StreamRequest {

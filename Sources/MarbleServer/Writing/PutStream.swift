@@ -42,6 +42,11 @@ final class PutStream: InputRefusalDelegate, @unchecked Sendable {
 
     init(_ call: FlightCall, services: NodeServices) {
         (self.call, self.services, stream) = (call, services, call.stream)
+        if call.metadata.first(Forwarding.header) != nil {
+            stream.forwardedOwner = call.metadata.first(Forwarding.ownerHeader).flatMap {
+                MemoryOwner(header: $0)
+            }
+        }
     }
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
