@@ -147,10 +147,18 @@ final class StatementRun {
                     step.lane == .ordinary
                         ? hasOpenResults || service.calls.isMinority(call.caller)
                         : service.calls.count > 1
-                else { throw error }
+                else { throw advising(error) }
                 isDisplaced = true
             }
         }
+    }
+
+    /// Adds that a retry can help, if the statement has had to share its memory.
+    private func advising(_ error: FlightError) -> FlightError {
+        guard error.reason == .outOfMemory, service.calls.count > 1 else { return error }
+        var error = error
+        error.message += ". Other statements were running, so a retry may succeed"
+        return error
     }
 
     /// The instance of DuckDB for the current step, unless it reads many rows.
