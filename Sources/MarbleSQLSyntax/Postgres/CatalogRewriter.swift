@@ -129,7 +129,7 @@ struct CatalogRewriter {
         let first = isQualified ? position - 2 : position
         let isInCast =
             tokens.isWord(first - 1, "AS")
-            && outline.openings[position + (tokens.isSymbol(position + 1, "[") ? 3 : 1)]
+            && outline.opening(of: position + (tokens.isSymbol(position + 1, "[") ? 3 : 1))
                 .map { tokens.isWord($0 - 1, "CAST") } == true
         let isType = first > 2 && tokens.isCast(first - 2) || isInCast
         let isCall = tokens.isSymbol(position + 1, "(")
@@ -212,7 +212,7 @@ struct CatalogRewriter {
         guard Self.objectTypes.contains(own) else { return }
         guard !tokens.isSymbol(end, "[") else { return replace(range, by: "UINTEGER") }
         let last = isInCast ? end : end - 1
-        let start = outline.starts[last]
+        let start = outline.start(at: last)
         let isSequence = !isInCast && tokens.isWord(start - 2, "NEXTVAL")
         guard isSequence || start >= queryStart else { return }
         replace(range.lowerBound - (isInCast ? 1 : 2)..<end, by: "")
@@ -227,7 +227,7 @@ struct CatalogRewriter {
     /// Whether an operand is used as text. An object is then represented by its name instead of its OID.
     private func isShown(endingAt last: Int) -> Bool {
         outline.items[last]?.isCompared == false || isCastToText(last)
-            || tokens.isSymbol(last + 1, "|") || tokens.isSymbol(outline.starts[last] - 1, "|")
+            || tokens.isSymbol(last + 1, "|") || tokens.isSymbol(outline.start(at: last) - 1, "|")
     }
 
     private func isCastToText(_ last: Int) -> Bool {
@@ -237,7 +237,7 @@ struct CatalogRewriter {
     }
 
     private mutating func readColumn(_ position: Int) {
-        let (own, start) = (name(position), outline.starts[position])
+        let (own, start) = (name(position), outline.start(at: position))
         if tokens.isWord(position - 1, "AS") {
             if readsOnlyCatalog, tokens.word(position) != nil {
                 replace(position..<position + 1, by: own)
@@ -266,9 +266,9 @@ struct CatalogRewriter {
     }
 
     private mutating func readPattern(_ literal: Int) {
-        let isLowered = tokens.isWord(outline.starts[literal] - 2, "LOWER")
+        let isLowered = tokens.isWord(outline.start(at: literal) - 2, "LOWER")
         let position = literal + (isLowered && tokens.isSymbol(literal + 1, ")") ? 1 : 0)
-        let start = outline.starts[position]
+        let start = outline.start(at: position)
         let last = position + (tokens.isCast(position + 1) && name(position + 3) != "" ? 3 : 0)
         guard !tokens.isSymbol(last + 1, "|"), !tokens.isSymbol(last + 1, ".") else { return }
         // This is how psql searches for a name, which it has converted to lowercase.
@@ -281,7 +281,7 @@ struct CatalogRewriter {
 
     /// Gives a column the name that it has in PostgreSQL, instead of the rewritten text.
     private mutating func label(itemEndingAt last: Int) {
-        guard let item = outline.items[last], !item.hasAlias, let label = outline.labels[last],
+        guard let item = outline.items[last], !item.hasAlias, let label = outline.label(at: last),
             edits[last] != nil || edits[item.range.lowerBound] != nil
                 || readsOnlyCatalog && label != last
         else { return }

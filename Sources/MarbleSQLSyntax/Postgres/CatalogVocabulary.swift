@@ -30,13 +30,16 @@ package struct CatalogVocabulary: Sendable {
     package func rewrite(
         _ sql: String, database: String, objects: some SQLOwnObjects, isPublicMain: () -> Bool
     ) -> String {
-        guard triggers.mayOccur(in: sql, or: database), case let written = SQLTokens(sql),
-            !written.isUnbalanced
+        guard triggers.mayOccur(in: sql, or: database), case var tokens = SQLTokens(sql),
+            !tokens.isUnbalanced
         else { return sql }
-        let aliases = SchemaAliases(
-            DefinitionSpellings.replaced(in: written, objects: objects), database: database,
-            objects: objects, isPublicMain: isPublicMain())
-        var rewriter = CatalogRewriter(aliases.resolved, vocabulary: self, objects: objects)
+        // Each step releases the tokens of the previous one.
+        tokens = DefinitionSpellings.replaced(in: tokens, objects: objects)
+        tokens =
+            SchemaAliases(
+                tokens, database: database, objects: objects, isPublicMain: isPublicMain()
+            ).resolved
+        var rewriter = CatalogRewriter(tokens, vocabulary: self, objects: objects)
         return rewriter.rewrite()
     }
 

@@ -42,7 +42,9 @@ enum PostgresSpellings {
 
     static func mayHaveAliases(_ text: SQLTokens) -> Bool {
         text.isWord(0, "CREATE", "ALTER")
-            || text.tokens.indices.contains { aliases[typeName(at: $0, in: text)] != nil }
+            || text.tokens.indices.contains {
+                text.isIdentifier($0) && aliases[typeName(at: $0, in: text)] != nil
+            }
     }
 
     static func replacingAliases(in sql: String) -> String {

@@ -53,7 +53,7 @@ package enum TypeDefaults {
 
     private static func has(_ names: Set<String>, _ text: SQLTokens) -> Bool {
         text.tokens.indices.contains {
-            names.contains(PostgresSpellings.typeName(at: $0, in: text))
+            text.isIdentifier($0) && names.contains(PostgresSpellings.typeName(at: $0, in: text))
         }
     }
 

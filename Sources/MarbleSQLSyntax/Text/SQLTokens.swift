@@ -127,6 +127,12 @@ struct SQLTokens {
         firstByte(position) == symbol.utf8.first
     }
 
+    /// Whether a token is a keyword or an identifier, and not a number. It is faster than reading the name.
+    func isIdentifier(_ position: Int) -> Bool {
+        firstByte(position) == UInt8(ascii: "\"")
+            || firstByte(position) > UInt8(ascii: "9") && isAnyWord(position)
+    }
+
     private func isAnyWord(_ position: Int) -> Bool {
         let byte = firstByte(position)
         return (byte | 0x20) &- 0x61 < 26 || byte &- 0x30 < 10 || byte == 0x5F || byte >= 0x80
@@ -365,9 +371,15 @@ struct SQLTokens {
 
 extension [UInt8] {
     /// Whether a range has a text in any case.
+    @inline(__always)
     func spells(_ capitals: String, in range: Range<Int>) -> Bool {
-        capitals.utf8.count == range.count
-            && zip(capitals.utf8, range).allSatisfy { $0 == self[$1].capital }
+        guard capitals.utf8.count == range.count else { return false }
+        var offset = range.lowerBound
+        for byte in capitals.utf8 {
+            guard byte == self[offset].capital else { return false }
+            offset += 1
+        }
+        return true
     }
 }
 
