@@ -1,0 +1,190 @@
+"""Statements, parameters and transactions reserve their memory, and return it."""
+
+import contextlib
+import json
+import random
+import re
+from pathlib import Path
+
+import psycopg
+import pyarrow as pa
+import pytest
+from pyarrow import flight
+from rig.cluster import Cluster
+from rig.memory_limits import limited
+from rig.monitoring import metrics_of, value
+from rig.processes import wait_until
+
+from .client import Client, Outcome
+
+MIB = 1 << 20
+pytestmark = pytest.mark.cluster(size=1, flags=["--memory-budget-bytes", str(512 * MIB)])
+
+PROTOCOLS = {
+    "simple": lambda client, sql: client.postgres().execute(sql),
+    "extended": lambda client, sql: client.postgres().execute(sql, prepare=True),
+    "ticket": lambda client, sql: client.get(sql=sql).read_all(),
+    "flight_sql": lambda client, sql: client.flight_sql().execute(sql),
+    "http": lambda client, sql: client.http_sql(sql).read(),
+}
+#: The beginning of a statement, the part that is repeated, and its end.
+SHAPES = [
+    ("select 1 in (", "1,", "1)"),
+    ("select ", "1,", "1"),
+    ("select 1 from ", "t,", "t"),
+    ("select 1 in (from ", "t,", "t)"),
+    ("select ", "(", ""),
+    ("select 1 in (", "$1,", "1)"),
+    ("select 1 in (", "'{}',", "1)"),
+    ("select 1 in (", "1::numeric,", "1)"),
+    ("select '{", "1,", "1}'::int[]"),
+    ("from query('from ", "t,", "t')"),
+    ("insert into t values ", "(1),", "(1)"),
+    ("insert into public.t values ", "(1),", "(1)"),
+    ("update t set ", "a=1,", "a=1"),
+    ("select", "\n", "missing"),
+    ("", "x;", ""),
+]
+
+
+@pytest.fixture
+def client(cluster):
+    with Client(cluster.nodes[0], "user") as client:
+        yield client
+    for purpose in "statement", "transaction":
+        wait_until(lambda purpose=purpose: reserved(client, purpose) < MIB, 30, f"the memory of each {purpose} is returned")
+
+
+def reserved(client, purpose):
+    return value(metrics_of(client.node), "memory_reserved_bytes", pool="clients", purpose=purpose)
+
+
+def peak_bytes(node):
+    """Of the node without its SQL processes."""
+    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+
+
+@contextlib.contextmanager
+def too_large(client):
+    with pytest.raises(Exception, match="memory_budget_bytes") as refusal:
+        yield
+    assert client.outcome_of(refusal.value) == Outcome.TOO_LARGE
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_a_dense_statement_is_refused_before_it_is_parsed(client, protocol):
+    with too_large(client):
+        PROTOCOLS[protocol](client, "commit " + "t," * 450_000)
+
+
+def test_an_array_parameter_is_refused_by_its_items_and_the_connection_continues(client):
+    session = client.postgres()
+    with too_large(client):
+        session.execute("select len(%s::int[])", ["{" + "1," * 2_000_000 + "1}"])
+    assert session.execute("select len(%s::int[])", [[1] * 10_000]).fetchone() == (10_000,)
+
+
+def test_a_ticket_is_refused_by_its_values(client):
+    ticket = flight.Ticket(json.dumps({"table": "t", "where": "a = ?", "params": [1] * 500_000}))
+    with pytest.raises(pa.ArrowException, match="memory_budget_bytes"):
+        client.flight().do_get(ticket)
+
+
+def test_a_repeated_parameter_counts_for_each_row(client, table):
+    client.postgres().execute(f"create table {table} (body varchar)")
+    with too_large(client):
+        client.get(sql=f"insert into {table} values " + ",".join(["($1)"] * 200), params=["x" * MIB])
+
+
+@pytest.mark.quick_cases("simple")
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_a_long_list_of_rows_is_stored_as_written(client, table, protocol):
+    session, draw = client.postgres(), random.Random(1)
+    session.execute(f"create table {table} (id int, label varchar)")
+    rows = [(key, draw.choice([None, "", "it's; (", "é"])) for key in range(-2000, 2000)]
+    spell = psycopg.ClientCursor(session).mogrify
+    PROTOCOLS[protocol](client, f"insert into {table} values {','.join(spell('(%s,%s)', row) for row in rows)};")
+    assert session.execute(f"from {table} order by id").fetchall() == rows
+
+
+def test_a_transaction_holds_the_memory_of_its_rows_until_they_are_undone(client, table):
+    session = client.postgres()
+    session.execute(f"create table {table} (body varchar)")
+    insert = f"insert into {table} select repeat('x', 1024) from range(2048)"
+    session.execute(f"begin; {insert}; savepoint half")
+    half = reserved(client, "transaction")
+    assert half >= 2 * MIB
+    session.execute(insert)
+    assert reserved(client, "transaction") >= half + 2 * MIB
+    session.execute("rollback to half")
+    assert reserved(client, "transaction") == half
+
+
+def test_a_prepared_statement_holds_memory_until_it_is_closed(client):
+    session = client.postgres()
+    session.execute(f"prepare long as show /*{'x' * MIB}*/ timezone")
+    held = reserved(client, "connection")
+    session.execute("deallocate long")
+    assert reserved(client, "connection") <= held - MIB
+
+
+@pytest.mark.slow
+def test_a_message_beyond_the_account_is_skipped(client):
+    session = client.postgres()
+    with too_large(client):
+        session.execute("select octet_length(%b)", [bytes(120 * MIB)])
+    assert session.execute("select 1").fetchone() == (1,)
+
+
+@pytest.mark.slow
+def test_savepoints_count_the_rows_that_they_keep_from_spilling(client, table):
+    session = client.postgres()
+    session.execute(f"create table {table} (body varchar)")
+    session.execute("begin")
+    with pytest.raises(psycopg.OperationalError, match="memory"):
+        session.execute(f"insert into {table} select repeat('x', 1024) from range(8192); savepoint step;" * 60)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "name"), [("simple", "items"), ("extended", "public.items"), ("ticket", "items")])
+def test_a_long_insert_needs_at_most_15_times_its_text(make_cluster, protocol, name):
+    node = make_cluster(size=1, flags=["--memory-budget-bytes", str(1024 * MIB)]).nodes[0]
+    sql = f"insert into {name} values " + ",".join(f"({key},'abc{key}')" for key in range(1_500_000))
+    with Client(node, "user") as client:
+        client.postgres().execute("create table items (id bigint, label varchar)")
+        before = peak_bytes(node)
+        PROTOCOLS[protocol](client, sql)
+    assert peak_bytes(node) - before <= 15 * len(sql)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(len(SHAPES)))
+def test_the_longest_accepted_statement_of_any_shape_stays_within_the_account(tmp_path, seed):
+    (head, part, tail), draw = SHAPES[seed], random.Random(seed)
+    with limited(Cluster(tmp_path, 1)) as watch, Client(watch.cluster.nodes[0], "user") as client:
+        session = client.postgres()
+        session.execute("create table t (a int)")
+        session.execute("set statement_timeout = '5s'")
+        before, size = peak_bytes(client.node), 24 * MIB
+        while True:
+            try:
+                session.execute(head + part * (size // len(part)) + tail)
+            except psycopg.Error as error:
+                if "memory_budget_bytes" in str(error):
+                    size = int(size * draw.uniform(0.5, 0.8))
+                    continue
+            break
+        assert peak_bytes(client.node) - before <= 320 * MIB
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", ["primary key", ""])
+def test_a_merge_of_wide_rows_stays_within_the_smallest_budget(tmp_path, key):
+    with limited(Cluster(tmp_path, 1)) as watch, Client(watch.cluster.nodes[0], "user") as client:
+        session = client.postgres()
+        session.execute(f"create table t (id int {key}, version int, body varchar)")
+        for start in range(0, 4000, 100):
+            session.execute(f"insert into t select i, 0, repeat(md5(i::text), 4096) from range({start}, {start + 100}) r(i)")
+        merge = "merge into t using range(4000) r(i) on id = i when matched then update set version = 1"
+        assert session.execute(merge).rowcount == 4000
+        assert watch.peaks[client.node] <= 512 * MIB
