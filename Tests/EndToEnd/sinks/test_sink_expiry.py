@@ -222,6 +222,19 @@ def test_expiry_waits_for_a_failed_view_until_its_repair(cluster, table, repair)
 
 
 @SLOW
+def test_expiry_waits_for_a_paused_view(cluster, table):
+    (node,) = cluster.nodes
+    create_source(node, table)
+    archive = Archive(node, create_chain(node, table, table, ["", RARELY]), appends=True)
+    sql(node, f"alter materialized view {table}_0 pause")
+    sql(node, f"insert into {table} values (1, {OLD}, '1'), (2, {OLD}, '2')")
+    wait_held_back(cluster, table)
+    sql(node, f"alter materialized view {table}_0 resume")
+    wait_expired(node, table)
+    assert archive.ids() == [1, 2]
+
+
+@SLOW
 def test_a_wait_is_reported_survives_a_restart_and_ends_with_its_sink(make_cluster):
     (node,) = make_cluster(size=1).nodes
     create_source(node, "t")

@@ -60,6 +60,8 @@ def test_a_running_sink_is_degraded_until_the_repair(cluster, table, destination
         repair(node, table)
         assert health(node, sink.name) == ("following", [])
         sink.wait_until(lambda: len(destination.rows()) == 2, "the sink catches up")
+        sql(node, f"alter materialized view {table}_parsed pause")
+        assert health(node, sink.name) == ("degraded", ["paused_view"])
 
 
 @pytest.mark.parametrize(

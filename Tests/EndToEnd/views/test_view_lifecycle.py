@@ -68,6 +68,7 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
     status = db.status()
     assert status.pop("position") >= index and status.pop("rows_examined") > 0
     assert status.pop("plan_version") in (1, 2)
+    assert status.pop("refreshed_at") and status.pop("refresh_seconds") > 0 and status.pop("stored_bytes") > 0
     assert status == {
         "view": db.stored("v"),
         "state": "current",

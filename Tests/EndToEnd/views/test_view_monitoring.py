@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from rig.client import act, read_system
 from rig.commands import try_marble
-from rig.grants import SharedCluster
+from rig.grants import DENIED, SharedCluster
 from rig.monitoring import lines
 from rig.processes import wait_until
 
@@ -80,7 +80,7 @@ def test_every_node_reports_a_view_and_its_progress(cluster, root):
     assert row["node"] in (1, 2, 3)
     for node in cluster.nodes:
         assert statuses(node) == [row]
-        assert series(node, "views") == {"building": 0, "current": 1, "behind": 0, "failed": 0}
+        assert series(node, "views") == {"building": 0, "current": 1, "behind": 0, "failed": 0, "paused": 0}
         for name in ("position", "lag_seconds", "refresh_interval_seconds", "rows_examined", "refreshes_total", "builds_total"):
             assert series(node, f"view_{name}") == {"s.sums": row[name.removesuffix("_total")]}
     assert 'view_failed{view="s.sums"} 0' in root.http("/metrics")
@@ -125,7 +125,7 @@ def test_views_on_a_failed_view_are_behind_until_it_is_repaired(cluster, root, t
         for name in ("s.total", "s.twice"):
             assert (rows[name]["state"], rows[name]["error"]) == ("behind", None)
             assert rows[name]["lag_seconds"] >= rows["s.sums"]["lag_seconds"] > 0
-    assert series(root, "views") == {"building": 0, "current": 0, "behind": 2, "failed": 1}
+    assert series(root, "views") == {"building": 0, "current": 0, "behind": 2, "failed": 1, "paused": 0}
     assert series(root, "view_upstream_failed") == {"s.sums": 0, "s.total": 1, "s.twice": 1}
     assert series(root, "view_upstream_interval_seconds") == {"s.sums": 0, "s.total": 1, "s.twice": 2}
     listed = act(root, "materialized_views")["views"]
@@ -134,6 +134,19 @@ def test_views_on_a_failed_view_are_behind_until_it_is_repaired(cluster, root, t
     root.sql("delete from s.orders where id = 10")
     root.sql("refresh materialized view s.twice")
     assert series(root, "views")["current"] == 3
+
+
+def test_only_an_administrator_pauses_a_view_and_every_node_reports_it(cluster, root, tmp_path):
+    root.sql("create materialized view s.total as select sum(total) as total from s.sums")
+    root.sql("alter materialized view s.sums pause")
+    for action in ("pause", "resume"):
+        with pytest.raises(DENIED):
+            cluster.caller("viewer").sql(f"alter materialized view s.sums {action}")
+    for node in cluster.nodes:
+        assert series(node, "view_paused") == {"s.sums": 1, "s.total": 0}
+        assert series(node, "view_upstream_paused") == {"s.sums": 0, "s.total": 1}
+        assert statuses(node)[0]["refresh_seconds"] > 0
+    assert [(each["severity"], "is paused" in each["text"]) for each in diagnosis(cluster, tmp_path)] == [("warning", True)] * 2
 
 
 def test_the_doctor_reports_a_rollup_that_interferes_with_retention(cluster, root, tmp_path):
