@@ -19,6 +19,7 @@ class Pipeline:
     def __init__(self, design, record, directory, size, server, cleanup):
         self.design = design
         self.record = record
+        self.paused_view = None
         self._cleanup = cleanup
         self.oracle = Oracle(design.start)
         self.services = Services(server, cleanup)

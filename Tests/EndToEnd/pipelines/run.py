@@ -9,6 +9,7 @@ import pytest
 from . import events
 from .checks import check
 from .events.passage import advance_clock
+from .events.pauses import pause_view, resume_view
 from .model.design import Design
 from .pipeline import Pipeline
 from .record import Fault, Record
@@ -27,7 +28,7 @@ def run_seed(seed, size, directory, server):
             pipeline = Pipeline(design, record, directory, size, server, cleanup)
             _build(pipeline, Random(f"{seed} build"))
             for number in range(ROUND_COUNT):
-                _run_round(pipeline, Random(f"{seed} {number}"))
+                _run_round(pipeline, Random(f"{seed} {number}"), Random(f"{seed} {number} pauses"))
         except Fault as fault:
             record.faults.append(str(fault))
         except Exception as error:
@@ -53,8 +54,10 @@ def _build(pipeline, random):
     check(pipeline, random)
 
 
-def _run_round(pipeline, random):
+def _run_round(pipeline, random, pauses):
+    pause_view(pipeline, pauses)
     events.run_some(pipeline, random, events.AT_ANY_TIME)
     advance_clock(pipeline, random)
     events.run_some(pipeline, random, events.BEFORE_A_CHECK)
+    resume_view(pipeline)
     check(pipeline, random)

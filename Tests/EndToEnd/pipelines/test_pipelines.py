@@ -12,7 +12,7 @@ PINNED = {
     (2, 1): {"postgres", "kafka", "swap in one step", "sink to the upstream database", "repair by update"},
     (4, 1): {"do_put", "clock change in a rollup", "rollup that fails for hours", "late rows", "transaction during expiry"},
     (10, 1): {"rows are due before a delivered view has them", "recopy after expiry", "repair by replacement"},
-    (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber"},
+    (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber", "paused view"},
 }
 
 

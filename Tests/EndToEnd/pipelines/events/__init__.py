@@ -6,7 +6,7 @@ Its choices depend only on the model, so that a seed always has the same events.
 
 from random import Random
 
-from . import migrations, outages, recopies, views, writes
+from . import migrations, outages, pauses, recopies, views, writes
 
 #: The events and their weights.
 AT_ANY_TIME = {
@@ -28,6 +28,8 @@ AT_ANY_TIME = {
 }
 #: A rollup reports late rows for only a day, so the clock must not advance between them and the check.
 BEFORE_A_CHECK = AT_ANY_TIME | {writes.write_late_rows: 8, outages.restore: 2}
+#: These replace or check views, which a pause would prevent.
+_ENDING_A_PAUSE = {views.replace_view, migrations.drop_column, outages.restore}
 
 
 def run_some(pipeline, random, weights):
@@ -35,4 +37,6 @@ def run_some(pipeline, random, weights):
     drawn = random.choices(list(weights), list(weights.values()), k=3) + [writes.insert_rows]
     random.shuffle(drawn)
     for event in drawn:
+        if event in _ENDING_A_PAUSE:
+            pauses.resume_view(pipeline)
         event(pipeline, Random(random.random()))
