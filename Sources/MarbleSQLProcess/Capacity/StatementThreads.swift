@@ -8,6 +8,21 @@ final class StatementThreads: @unchecked Sendable {
 
     private typealias Job = @Sendable () -> Void
 
+    /// Lends a step to a thread, which retains neither the step nor its result once the caller resumes. A delayed thread could
+    /// otherwise destroy a prepared statement while the next step uses the same connection.
+    private final class Loan<Value: Sendable>: @unchecked Sendable {
+        // Sendable: the caller is suspended while the thread uses it.
+
+        private var body: (@Sendable () throws -> Value)?
+        var result: Result<Value, any Error>?
+
+        init(_ body: @escaping @Sendable () throws -> Value) { self.body = body }
+
+        /// Its temporary references must end with the call.
+        @inline(never)
+        func run() { result = body.take().map { Result(catching: $0) } }
+    }
+
     /// DuckDB's parser and binder recurse.
     static let stackByteCount: Int = 8 << 20
     private static let idleSecondsMax: Double = 10
@@ -35,14 +50,15 @@ final class StatementThreads: @unchecked Sendable {
         guard let step = Self.step else { preconditionFailure("a step belongs to a call") }
         let isRunning = NIOLockedValueBox(true)
         defer { isRunning.withLockedValue { $0 = false } }
-        return try await withTaskCancellationHandler {
-            try await withCheckedThrowingContinuation { continuation in
+        let loan = Loan(body)
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
                 submit(step) { [self] in
-                    let result = Result(catching: body)
+                    loan.run()
                     releaseSlot(of: step.call)
-                    continuation.resume(with: result)
+                    continuation.resume()
                 } cancel: {
-                    continuation.resume(throwing: CancellationError())
+                    continuation.resume()
                 }
             }
         } onCancel: {
@@ -54,6 +70,8 @@ final class StatementThreads: @unchecked Sendable {
                 }
             }
         }
+        guard let result = loan.result.take() else { throw CancellationError() }
+        return try result.get()
     }
 
     /// Runs the cleanup of a call, without a slot and even if the task is cancelled.
