@@ -74,6 +74,6 @@ def failures(samples: list[Sample]) -> list[str]:
         for each in trends(samples)
         if not each.is_level
     ]
-    if not set(samples[len(samples) // 2]["pids"]) <= set(samples[-1]["pids"]):
+    if not {pid for each in samples for pid in each["pids"]} <= set(samples[-1]["pids"]):
         found.append("a process exited, which can hide its growth")
     return [*found, *stalls(samples)]

@@ -41,7 +41,7 @@ def test_flushes_and_snapshots_are_no_trend():
 
 def test_a_pipeline_that_did_not_keep_running_fails():
     assert failures(two_hours(progress=lambda minute: min(minute, 10))) == ["sink stalled after 600 s"]
-    assert failures(two_hours(pid=lambda minute: minute // 100)) == ["a process exited, which can hide its growth"]
+    assert failures(two_hours(pid=lambda minute: minute > 8)) == ["a process exited, which can hide its growth"]
     assert failures([]) == ["the run has too few samples"]
 
 
