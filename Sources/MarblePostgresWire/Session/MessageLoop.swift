@@ -93,7 +93,14 @@ final class MessageLoop: @unchecked Sendable {
             default: false
             }
         lookups.note(message)
-        do { try await perform(message) } catch {
+        do {
+            switch message {
+            case .query(let sql) where BlockingExecutor.isNeeded(toParse: sql),
+                .parse(_, let sql, _) where BlockingExecutor.isNeeded(toParse: sql):
+                try await BlockingExecutor.run { try await perform(message) }
+            default: try await perform(message)
+            }
+        } catch {
             lookups = LookupRecorder()
             let error = await block.fail(with: WireError(error))
             if error.state.endsConnection { return end(with: error) }

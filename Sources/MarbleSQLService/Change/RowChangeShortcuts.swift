@@ -19,8 +19,11 @@ struct RowChangeShortcuts {
             let byteCount = insert.rowByteCount(for: table, run.parameters)
             try await run.scope.memory(forWeight: byteCount)?.hold(
                 batchOf: byteCount, weight: byteCount)
-            guard let rows = insert.rows(for: table, run.parameters)
-            else { return nil }
+            let rows =
+                insert.values?.isLong == true
+                ? try await BlockingExecutor.run { insert.rows(for: table, run.parameters) }
+                : insert.rows(for: table, run.parameters)
+            guard let rows else { return nil }
             return (
                 rows,
                 .init(

@@ -23,16 +23,24 @@ package struct SQLSession: Sendable {
 
     package func prepare(_ ticket: SQLTicket) async throws -> PreparedStatement {
         let parsed = try await sql.guardingRetries(of: ticket.transaction) {
-            if !StatementMemory.isFree(ticket.sql) {
-                try await caller.memory?.hold(text: ticket.sql)
-            }
             // Parameters and views are copied into the request to the SQL process.
             if let byteCount = ticket.parameters?.byteCount,
                 byteCount > StatementMemory.freeByteCount
             {
                 try await caller.memory?.hold(3 * byteCount, for: \.parameters)
             }
-            let parsed = try await sql.parser(in: ticket.transaction).statement(ticket.sql)
+            let parser = sql.parser(in: ticket.transaction)
+            let parsed: ParsedStatement
+            if StatementMemory.isFree(ticket.sql) {
+                parsed = try await parser.statement(ticket.sql)
+            } else {
+                parsed = try await BlockingExecutor.run(
+                    if: BlockingExecutor.isNeeded(toParse: ticket.sql)
+                ) {
+                    try await caller.memory?.hold(text: ticket.sql)
+                    return try await parser.statement(ticket.sql)
+                }
+            }
             if !parsed.names.views.isEmpty {
                 try caller.memory?.holdNow(3 * parsed.names.viewByteCount, for: \.views)
             }

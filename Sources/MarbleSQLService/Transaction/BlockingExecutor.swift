@@ -6,6 +6,9 @@ package import MarbleDB
 package final class BlockingExecutor: TaskExecutor {
     private let queue: DispatchQueue = DispatchQueue(label: "marble-change")
 
+    /// Whether parsing a text takes so long that it needs such a thread.
+    package static func isNeeded(toParse sql: String) -> Bool { sql.utf8.count > 64 << 10 }
+
     package func enqueue(_ job: consuming ExecutorJob) {
         let job: UnownedJob = UnownedJob(job)
         queue.async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
