@@ -4,6 +4,7 @@ import contextlib
 import json
 import random
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
@@ -126,6 +127,30 @@ def test_a_prepared_statement_holds_memory_until_it_is_closed(client):
     held = reserved(client, "connection")
     session.execute("deallocate long")
     assert reserved(client, "connection") <= held - MIB
+
+
+@pytest.mark.slow
+def test_clients_with_large_parameters_do_not_evict_each_others(client):
+    def measure(cursor):
+        cursor.execute("select length(?::varchar)", ["x" * (21 * MIB)])
+        return cursor.fetchone()
+
+    with ThreadPoolExecutor(2) as pool:
+        for result in [pool.submit(measure, client.flight_sql()) for _ in range(2)]:
+            error = result.exception()
+            assert client.outcome_of(error) == Outcome.BUSY if error else result.result() == (21 * MIB,)
+
+
+@pytest.mark.slow
+def test_concurrent_long_inserts_succeed_or_can_be_retried(client, table):
+    sessions = [client.postgres() for _ in range(24)]
+    sessions[0].execute(f"create table {table} (body varchar)")
+    sql = f"insert into {table} values " + ",".join([f"('{'x' * 1000}')"] * 2000)
+    with ThreadPoolExecutor(len(sessions)) as pool:
+        results = [pool.submit(session.execute, sql) for session in sessions]
+    errors = [result.exception() for result in results]
+    assert {client.outcome_of(error) for error in errors if error} <= {Outcome.BUSY}
+    assert sessions[0].execute(f"select count(*) from {table}").fetchone()[0] == 2000 * errors.count(None) > 0
 
 
 @pytest.mark.slow
