@@ -34,8 +34,14 @@ final class InboundMemory {
     }
 
     /// Waits until the messages are reserved. `completion` runs on any thread, and must lead to `waitEnded`.
-    func wait(for byteCount: Int, completion: @escaping @Sendable (FlightError?) -> Void) {
+    ///
+    /// - Parameter usedByteCount: what is in memory meanwhile. The room of a failed decompression is returned.
+    func wait(
+        for byteCount: Int, usedByteCount: Int,
+        completion: @escaping @Sendable (FlightError?) -> Void
+    ) {
         isWaiting = true
+        arriving.shrink(by: max(0, arriving.byteCount - usedByteCount))
         arriving.wait(
             toHold: price(of: byteCount),
             patience: arriving.purpose == .upload

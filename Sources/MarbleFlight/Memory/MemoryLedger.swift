@@ -9,6 +9,9 @@ struct MemoryLedger: Sendable {
 
         var growth: Int { wanted - held }
 
+        /// A queue of new large uploads would take all freed memory, so they yield to the requests that have begun.
+        var isNewUpload: Bool { purpose == .upload && held == 0 && headroom == 0 }
+
         /// By how many fortieths of the limit the request may exceed what large requests can fill.
         var headroom: Int {
             if wanted > MemoryLedger.smallByteCountMax { return 0 }
@@ -118,15 +121,20 @@ struct MemoryLedger: Sendable {
     /// Grants the waiting requests whose turn has come, and returns their tickets.
     mutating func admit() -> [Int] {
         var blocked: [Lane] = []
+        var ownersOfHolders: [MemoryOwner.Key?] = []
         var tickets: [Int] = []
         for (ticket, request) in waiters {
             if blocked.contains(Lane(request, isShared: false))
                 || blocked.contains(Lane(request, isShared: true))
+                || request.isNewUpload
+                    && ownersOfHolders.contains(where: { $0 == nil || $0 == request.owner.key })
             {
                 continue
             }
             if let lane = fullLane(for: request) {
-                if !dependsOnIdleClients(request) { blocked.append(lane) }
+                if dependsOnIdleClients(request) { continue }
+                blocked.append(lane)
+                if request.held > 0 { ownersOfHolders.append(lane.owner) }
             } else {
                 record(request)
                 tickets.append(ticket)
@@ -147,7 +155,8 @@ struct MemoryLedger: Sendable {
     }
 
     private func precedes(_ waiter: Request, _ request: Request) -> Bool {
-        Lane(waiter, isShared: true) == Lane(request, isShared: true)
+        (Lane(waiter, isShared: true) == Lane(request, isShared: true)
+            || waiter.held > 0 && request.isNewUpload)
             && (waiter.owner.key == request.owner.key || fullLane(for: waiter)?.owner == nil)
             && !dependsOnIdleClients(waiter)
     }

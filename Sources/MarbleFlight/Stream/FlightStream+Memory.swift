@@ -65,7 +65,7 @@ extension FlightStream {
     func waitForMemory() {
         guard ending == .none, !isClosing else { return discardInput() }
         guard let inbound, !inbound.isWaiting, let wanted = assembler.wantedCredit else { return }
-        inbound.wait(for: wanted) { failure in
+        inbound.wait(for: wanted, usedByteCount: assembler.usedCredit) { failure in
             self.eventLoop.execute { self.waitEnded(for: wanted, failure) }
         }
     }
