@@ -1,6 +1,7 @@
 """Memory limits for nodes, through control groups of version 1 or 2."""
 
 import os
+import signal
 import threading
 import uuid
 from collections.abc import Iterator
@@ -61,13 +62,20 @@ def equivalent_flags(byte_count: int) -> list[str]:
     return ["--memory-budget-bytes", str(budget), "--sql-memory-bytes", str(sql)]
 
 
+def kill_like_the_kernel(pid: int) -> None:
+    """Kills the process with the highest OOM score among a node and its SQL processes."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        victim = max(process_tree(pid), key=lambda each: int(Path(f"/proc/{each}/oom_score").read_text()))
+        os.kill(victim, signal.SIGKILL)
+
+
 class MemoryWatch:
     """The peak anonymous memory of each node of a cluster, including its SQL processes."""
 
     def __init__(self, cluster: Cluster, byte_count: int, is_enforced: bool) -> None:
         self.cluster = cluster
         self.byte_count = byte_count
-        #: Whether the kernel enforces the limit. Otherwise, the watch kills a node that exceeds it.
+        #: Whether the kernel enforces the limit. Otherwise, the watch kills a process of a node that exceeds it.
         self.is_enforced = is_enforced
         self.peaks: dict[Node, int] = {}
 
@@ -78,7 +86,7 @@ class MemoryWatch:
                     used = anonymous_bytes(node.process.pid)
                     self.peaks[node] = max(self.peaks.get(node, 0), used)
                     if used > self.byte_count and not self.is_enforced:
-                        node.kill()
+                        kill_like_the_kernel(node.process.pid)
 
     def check(self) -> None:
         """Fails unless every node is running."""

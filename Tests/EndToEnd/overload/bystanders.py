@@ -58,9 +58,13 @@ class ModestClient:
         self.step = "reading"
         assert session.execute("select amount from orders where id = %s", [number]).fetchall() == [(2,)]
         self.step = "querying"
-        assert json.load(client.http_sql("select sum(amount)::int n from orders"))[0]["body"]["rows"] == [{"n": 2 * number}]
+        assert json.load(client.http_sql("select sum(amount)::int n from orders"))[0]["body"]["rows"] == [
+            {"n": 2 * number}
+        ]
         self.step = "waiting for the view"
-        while client.get(table="revenue").read_all()["total"].to_pylist() != [2 * number] and not self.stopped.wait(0.2):
+        while client.get(table="revenue").read_all()["total"].to_pylist() != [2 * number] and not self.stopped.wait(
+            0.2
+        ):
             client.close()
 
 

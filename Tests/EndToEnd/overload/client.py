@@ -111,7 +111,9 @@ class Client(contextlib.ExitStack):
             case psycopg.Error():
                 return error.sqlstate
             case adbc.Error():
-                return next((value.decode() for key, value in error.details if key in ("marble-reason", b"marble-reason")), None)
+                return next(
+                    (value.decode() for key, value in error.details if key in ("marble-reason", b"marble-reason")), None
+                )
             case pa.ArrowException() | flight.FlightError() if self.reasons.seen:
                 return self.reasons.seen[-1]
         return None

@@ -22,7 +22,10 @@ class CrowdRun:
             self.spawn(self.start_clients)
 
     def __str__(self):
-        return f"{self.crowd}: " + ", ".join(f"{len(each)} {outcome.value}" for outcome, each in list(self.outcomes.items()))
+        counts = (
+            f"{len(each)} {outcome.value} {''.join(each[:1]):.200}" for outcome, each in list(self.outcomes.items())
+        )
+        return f"{self.crowd}: " + "; ".join(map(str.strip, counts))
 
     @property
     def is_active(self):

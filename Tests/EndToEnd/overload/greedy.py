@@ -61,7 +61,9 @@ def csv_chunks(batch, count):
 
 def in_list(kib):
     """A query that counts one row."""
-    return "select count(*) n from pages where id in (" + "".join(f"{n}," for n in range(10**6, 10**6 + 128)) * kib + "1)"
+    return (
+        "select count(*) n from pages where id in (" + "".join(f"{n}," for n in range(10**6, 10**6 + 128)) * kib + "1)"
+    )
 
 
 def put(client, batch, **options):
@@ -92,7 +94,9 @@ def copy(session, batch, count):
 @kind(TEXTS)
 def postgres_long_insert(client, ledger, kib):
     with ledger.write(client, kib * 50) as batch:
-        client.postgres().execute("insert into uploads values " + ",".join(f"({batch},{n},'abcde')" for n in range(kib * 50)))
+        client.postgres().execute(
+            "insert into uploads values " + ",".join(f"({batch},{n},'abcde')" for n in range(kib * 50))
+        )
     yield
 
 
@@ -142,7 +146,9 @@ def postgres_parameter(client, ledger, kib):
 @kind(TEXTS)
 def postgres_array_parameter(client, ledger, kib):
     ids = "{" + "1000000," * (kib * 128) + "1}"
-    assert client.postgres().execute("select count(*) from pages where id = any(%s::bigint[])", [ids]).fetchall() == [(1,)]
+    assert client.postgres().execute("select count(*) from pages where id = any(%s::bigint[])", [ids]).fetchall() == [
+        (1,)
+    ]
     yield
 
 

@@ -43,7 +43,9 @@ def draw(seed):
 
     def crowd(kind):
         count, kib = draws.choice(KINDS[kind].shapes)
-        return Crowd(kind, count, kib, draws.choice([8, 40, 100]), draws.randrange(node_count), draws.choice(GREEDY_USERS))
+        return Crowd(
+            kind, count, kib, draws.choice([8, 40, 100]), draws.randrange(node_count), draws.choice(GREEDY_USERS)
+        )
 
     waves = [list(map(crowd, kinds[first::3])) for first in range(3)]
     return Plan(waves, node_count, limit_gib, has_users=draws.random() < 0.5, layout=draws.choice(LAYOUTS))

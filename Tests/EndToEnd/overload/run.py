@@ -22,9 +22,19 @@ from .plan import GREEDY_USERS
 
 PATIENCE = int(os.environ.get("PATIENCE", "180"))
 #: The metrics that return to zero without clients.
-USAGE = re.compile(r"^(?:marble_)?(memory_reserved_bytes\S*|sql_statements_running|postgres_sessions|change_subscriptions) (\S+)$", re.M)
-#: Peers and the reader of the metrics have connections.
-IDLE_CONNECTION_BYTES_MAX = 4 << 20
+GAUGES = [
+    "memory_reserved_bytes",
+    "memory_waiters",
+    "sql_statements_running",
+    "postgres_sessions",
+    "change_subscriptions",
+]
+USAGE = re.compile(rf"^(\w*(?:{'|'.join(GAUGES)})(?:{{.*}})?) (\S+)$", re.MULTILINE)
+
+
+def final_outcomes(crowd):
+    """What an idle node may answer. Without the distinction by size, a node that refuses everything would pass."""
+    return {Outcome.DONE} if crowd.kib <= 256 else {Outcome.DONE, Outcome.TOO_LARGE}
 
 
 def new_cluster(plan, directory):
@@ -41,8 +51,8 @@ def new_cluster(plan, directory):
 
 def run_plan(plan, directory):
     """Returns the outcomes that the greedy clients had."""
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    files, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(files, min(files_max, 8192)), files_max))
     print(replace(plan, waves=len(plan.waves)))
     # The nodes stop first, which ends any call that hangs.
     with ThreadPoolExecutor() as pool, limited(new_cluster(plan, directory), plan.limit_gib * GIB) as watch:
@@ -64,7 +74,7 @@ class Run:
             self.wait_idle()
             for crowd in crowds:
                 outcomes |= crowd.outcomes.keys()
-                if Outcome.BUSY in crowd.outcomes and not KINDS[crowd.crowd.kind].hoards:
+                if crowd.outcomes.keys() - final_outcomes(crowd.crowd) and not KINDS[crowd.crowd.kind].hoards:
                     self.retry_alone(crowd.crowd)
             self.call("the rows are counted", self.check_rows)
         self.cluster.stop()
@@ -80,7 +90,9 @@ class Run:
             return condition()
 
         result = wait_until(holds, PATIENCE, what)
-        print(f"{time.monotonic() - self.started:5.1f} s, peaks of {[each >> 20 for each in self.watch.peaks.values()]} MiB: {what}")
+        print(
+            f"{time.monotonic() - self.started:5.1f} s, peaks of {[each >> 20 for each in self.watch.peaks.values()]} MiB: {what}"
+        )
         return result
 
     def call(self, what, work, *arguments):
@@ -105,7 +117,9 @@ class Run:
             crowds = [CrowdRun(each, self.cluster, self.ledger) for each in wave]
             try:
                 end = time.monotonic() + self.plan.wave_seconds
-                self.wait("the wave has arrived", lambda: time.monotonic() > end or not any(each.is_active for each in crowds))
+                self.wait(
+                    "the wave has arrived", lambda: time.monotonic() > end or not any(each.is_active for each in crowds)
+                )
                 for crowd in crowds:
                     crowd.stop_growing()
                 # The first of these rounds may have begun before the wave.
@@ -116,7 +130,10 @@ class Run:
                 for crowd in crowds:
                     print(crowd, "(active)" if crowd.is_active else "")
                     crowd.release()
-                print(f"The modest client was {self.modest.step}; {len(self.modest.refusals)} refusals:", *self.modest.refusals[-1:])
+                print(
+                    f"The modest client was {self.modest.step}; {len(self.modest.refusals)} refusals:",
+                    *self.modest.refusals[-1:],
+                )
         self.wait("the modest client has stopped", lambda: not self.modest.thread.is_alive())
         return crowds
 
@@ -130,7 +147,9 @@ class Run:
         listing = "select pid from marble.activity where sql like '%as long_report'"
         listed = self.call("the operator lists the work", operate, node, listing)
         assert listed == [(report.pid,)], f"the operator finds {listed} instead of {report.pid}"
-        assert self.call("the operator cancels the report", operate, node, f"select pg_cancel_backend({report.pid})") == [(True,)]
+        assert self.call(
+            "the operator cancels the report", operate, node, f"select pg_cancel_backend({report.pid})"
+        ) == [(True,)]
         state, message = self.wait("the report ends", report.error)
         assert state == "57014", message
 
@@ -138,7 +157,9 @@ class Run:
         for crowd in crowds:
             crowd.release()
         self.wait("every greedy client has an answer", lambda: not any(each.is_active for each in crowds))
-        faults = [f"{each.crowd.kind}: {each.outcomes[Outcome.FAULT][0]}" for each in crowds if Outcome.FAULT in each.outcomes]
+        faults = [
+            f"{each.crowd.kind}: {each.outcomes[Outcome.FAULT][0]}" for each in crowds if Outcome.FAULT in each.outcomes
+        ]
         assert not faults, "errors that are no proper refusals:\n" + "\n".join(faults)
 
     def retry_alone(self, crowd):
@@ -148,7 +169,7 @@ class Run:
             alone = CrowdRun(replace(crowd, count=1), self.cluster, self.ledger)
             wait_until(lambda: not alone.is_active, PATIENCE, f"{crowd.kind} has an answer")
             self.finish([alone])
-            return alone.outcomes.keys() & {Outcome.DONE, Outcome.TOO_LARGE}
+            return alone.outcomes.keys() & final_outcomes(crowd)
 
         self.wait(f"a retry of {crowd.kind} helps", is_decided)
 
@@ -158,10 +179,8 @@ class Run:
         for node in self.cluster.nodes:
             with Client(node, "root") as client:
                 samples = USAGE.findall(client.http("/metrics").read().decode())
-            assert any("purpose" in name for name, _ in samples), "the metrics lack the memory account"
-            for name, value in samples:
-                if float(value) > (IDLE_CONNECTION_BYTES_MAX if '"connection"' in name else 0):
-                    found[node.number, name] = value
+            assert all(gauge in str(samples) for gauge in GAUGES), f"a metric is missing from {samples}"
+            found |= {(node.number, name): value for name, value in samples if float(value)}
         return found
 
     def wait_idle(self):

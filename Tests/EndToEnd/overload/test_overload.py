@@ -14,7 +14,11 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the memory limi
 
 
 def test_a_node_keeps_working_beside_greedy_clients_of_every_kind(tmp_path):
-    heavy = [Crowd("postgres_subscriber", 200), Crowd("postgres_long_query", 1, 30 << 10), Crowd("flight_upload", 4, 30 << 10)]
+    heavy = [
+        Crowd("postgres_subscriber", 200),
+        Crowd("postgres_long_query", 1, 30 << 10),
+        Crowd("flight_upload", 4, 30 << 10),
+    ]
     light = [Crowd(kind, 1, 32) for kind in KINDS]
     outcomes = run_plan(Plan([light + heavy], wave_seconds=4), tmp_path)
     assert Outcome.DONE in outcomes and outcomes & {Outcome.BUSY, Outcome.TOO_LARGE}
