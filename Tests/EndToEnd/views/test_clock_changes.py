@@ -103,21 +103,20 @@ def test_expiry_spares_an_open_bucket_that_a_clock_change_has_lengthened(make_cl
 @each_repeated_hour
 def test_a_readers_rollup_keeps_the_rows_of_a_lengthened_bucket(tmp_path, zone, change):
     clock = SharedClock(tmp_path)
-    clock.set(datetime.fromisoformat(change) + timedelta(minutes=110))
+    clock.set(datetime.fromisoformat(change) + timedelta(minutes=140))
     cluster = SharedCluster(tmp_path / "cluster", size=1)
     cluster.launcher = ["env", f"LD_PRELOAD={clock.library}"]
     cluster.token("guest", "admin", "s.*", "main.*:reader")
     with cluster, in_new_schema(cluster.caller("guest", cluster.nodes[0]), "s") as db:
         root = cluster.caller("root", cluster.nodes[0])
         root.sql(f"create table t as select timestamptz '{change}' + to_minutes(10 * range) as taken, range as n from range(-6, 12)")
-        root.sql("alter table t set (retention = '3 hours', retention_column = 'taken')")
         db.run(f"set TimeZone = '{zone}'")
         db.create("copied", "from main.t")
         db.create("v", f"select {BUCKETS['hour']} as start, count(*) as c from copied group by 1", "with (freeze_after = '2 hours')")
         expected = sorted(db.refreshed("v"))
-        assert any(each["value"] for each in act(root, "metrics")["metrics"] if each["name"] == "view_retention_conflict")
 
-        clock.set(datetime.fromisoformat(change) + timedelta(minutes=140))
+        root.sql("alter table t set (retention = '3 hours', retention_column = 'taken')")
+        assert any(each["value"] for each in act(root, "metrics")["metrics"] if each["name"] == "view_retention_conflict")
         wait_until(lambda: not root.sql("from t where n = -6"), 60, "the bucket's first row has expired")
         with pytest.raises(REFUSED, match="keeps its rows.*clock change"):
             db.refreshed("v")
