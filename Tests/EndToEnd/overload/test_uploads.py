@@ -178,7 +178,8 @@ def test_the_batches_before_a_refused_one_are_written(node):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", UPLOADS)
 def test_a_node_survives_forty_large_uploads(tmp_path, kind):
-    rows = rows_of(30 * MIB)
+    # A statement reserves more copies of its parameters, and also counts the long default.
+    rows = rows_of((20 if kind == "executemany" else 30) * MIB)
     with limited(Cluster(tmp_path, 1), GIB) as watch, ThreadPoolExecutor(40) as pool:
         [node] = watch.cluster.nodes
         sql(node, TABLE)
