@@ -177,7 +177,7 @@ def test_work_whose_client_does_not_read_is_terminated(operator, node, login, ta
 
 
 @pytest.mark.slow
-def test_a_cancelled_ingestion_fails(operator, node, table):
+def test_a_cancelled_ingestion_commits_nothing_in_a_transaction(operator, node, table):
     operator.execute(f"create table {table} (id bigint)")
 
     def batches():
@@ -186,8 +186,11 @@ def test_a_cancelled_ingestion_fails(operator, node, table):
         assert rows(operator, "select state from marble.activity where kind = 'transaction'") == [("active",)]
         terminate(operator, pid)
 
-    with adbc.connect(node.location) as connection, connection.cursor() as cursor, pytest.raises(adbc.Error, match="pg_terminate_backend"):
-        cursor.adbc_ingest(table, pa.RecordBatchReader.from_batches(ROW.schema, batches()), mode="append")
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        # Only after a change does an ingestion join the driver's transaction.
+        cursor.executemany(f"insert into {table} values (?)", [[2]])
+        with pytest.raises(adbc.Error, match="pg_terminate_backend"):
+            cursor.adbc_ingest(table, pa.RecordBatchReader.from_batches(ROW.schema, batches()), mode="append")
     assert rows(operator, f"from {table}") == []
 
 
@@ -308,3 +311,34 @@ def test_an_operator_works_while_all_slots_and_connections_are_taken(make_cluste
     assert len(rows(operator, "from pg_stat_activity where query like '%%pg_sleep(100)'")) == 4
     assert rows(operator, "select pg_cancel_backend(pid) from marble.activity where sql = %s", SLEEP) == [(True,)] * len(running)
     assert all(isinstance(each.exception(30), errors.QueryCanceled) for each in running)
+
+
+@pytest.mark.slow
+def test_an_operator_works_while_the_memory_account_is_in_use(make_cluster, login):
+    (node,) = make_cluster(size=1, flags=["--memory-budget-bytes", str(512 << 20)]).nodes
+    sessions = [login(node, "greedy") for _ in range(8)]
+    for size in 100_000, 5000:
+        for number in range(5000):
+            result = sessions[number % 8].pgconn.prepare(f"s{size}_{number}".encode(), b"show /*" + b"x" * size + b"*/ timezone")
+            if result.error_message:
+                break
+        assert result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) == b"53000"
+    operator = login(node, application_name="psql")
+    assert len(rows(operator, "from marble.statements")) == 1
+    assert rows(operator, "select count(pg_terminate_backend(pid)) from marble.activity where user = %s", "greedy") == [(8,)]
+
+
+@pytest.mark.slow
+def test_work_that_cannot_be_interrupted_stays_listed(make_cluster, login, background):
+    (node,) = make_cluster(size=1).nodes
+    operator, session, other = (login(node) for _ in range(3))
+    operator.execute("create table people as select 1 as city, sha256(range::text) as name from range(200000)")
+    join = "select count(*) from people a join people b on a.city = b.city and jaro_winkler_similarity(a.name, b.name) between .95 and .99"
+    background(rows, other, SLEEP)
+    running = background(rows, session, join)
+    [(pid,)] = listed(operator, "pid", "sql = %s and seconds > 3", join)
+    terminate(operator, pid)
+    assert isinstance(running.exception(30), errors.AdminShutdown)
+    assert listed(operator, "state", "sql = %s", join) == [("cancelling",)]
+    terminate(operator, other.info.backend_pid)
+    wait_until(lambda: not rows(operator, "from marble.activity where sql = %s", join), 30, "the join has ended")
