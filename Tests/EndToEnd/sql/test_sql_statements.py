@@ -190,21 +190,21 @@ def test_a_carriage_return_ends_a_comment(node, numbers):
 
 
 @pytest.mark.parametrize(
-    ("flags", "buffer", "row_count", "width"),
+    ("flags", "limit", "row_count", "width"),
     [
-        pytest.param(["--max-message-bytes", 256 << 10], "256.0 KiB", 70_000, 2_000, id="message"),
-        # The buffer is a quarter of the budget, and a statement may have one key for each 128 bytes of the budget.
+        pytest.param(["--max-message-bytes", 256 << 10], "more than 256.0 KiB", 70_000, 2_000, id="message"),
+        # One request's memory limits the result, and a statement may have one key for each 128 bytes of the budget.
         pytest.param(
-            ["--memory-budget-bytes", 512 << 20], "128.0 MiB", (4 << 20) + 1, 1_000_000, id="budget", marks=pytest.mark.slow
+            ["--memory-budget-bytes", 512 << 20], "use 192 MiB", (4 << 20) + 1, 1_000_000, id="budget", marks=pytest.mark.slow
         ),
     ],
 )
-def test_a_statement_that_exceeds_its_buffer_is_applied(make_cluster, flags, buffer, row_count, width):
+def test_a_statement_that_exceeds_its_buffer_is_applied(make_cluster, flags, limit, row_count, width):
     [node] = make_cluster(size=1, flags=flags).nodes
     query(node, "create table t (id int primary key, s text)")
     query(node, f"insert into t select i, '' from range({row_count}) r(i)")
     wide = f"update t set s = repeat('x', {width}) where id < 200"
-    assert f"more than {buffer}" in refusal(node, f"{wide} returning s")
+    assert limit in refusal(node, f"{wide} returning s")
     assert rows(node, "select count(*), max(length(s)) from t") == [(row_count, 0)]
     assert rows(node, wide) == [(200,)]
     assert rows(node, "select sum(length(s)) from t") == [(200 * width,)]
