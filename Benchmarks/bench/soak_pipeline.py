@@ -27,7 +27,6 @@ ROLLUP_SECONDS = 300
 BUCKET_SECONDS = 10
 #: How long expiry and the delivery of changes may lag.
 PATIENCE_SECONDS = 60
-#: With fewer refreshes, DuckDB's eviction queue would still be filling in the second hour.
 INTERVAL = "refresh_interval = '1 second'"
 DEFINITIONS = (
     "create table events (taken timestamptz, device bigint, value bigint, note varchar)"
