@@ -108,6 +108,8 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
                 guard let table = context.tables[name], table.definition.hasRetention else {
                     return true
                 }
+                // Expiry waits for a paused view that has a hold.
+                await ViewClient(context: context, node: node).resume(context.views)
                 return await client.scan(table, where: .expiring)?.rows.isEmpty == true
             }
         }

@@ -69,9 +69,7 @@ struct ViewClient {
             else { continue }
             await send(status.view.abandonment, reasons: [.objectNotFound, .objectExists])
         }
-        for status in statuses ?? [] where status.view.isPaused == true {
-            await set(status.view, isPaused: false)
-        }
+        await resume(statuses?.map(\.view) ?? [])
         guard let statuses, statuses.allSatisfy({ $0.state == .current }) else { return false }
         for status in statuses where await !read(status.view, currentSince: start) { return false }
         return true
@@ -131,6 +129,11 @@ struct ViewClient {
             .objectExists, .objectInUse, .tableNotFound, ErrorReason(.invalidArgument),
         ]
         if await send(view.creation, reasons: reasons) { await refresh(view) }
+    }
+
+    /// Resumes those of some views that are paused.
+    func resume(_ views: [MaterializedView]) async {
+        for view in views where view.isPaused == true { await set(view, isPaused: false) }
     }
 
     private func set(_ view: MaterializedView, isPaused: Bool) async {
