@@ -48,8 +48,12 @@ struct RowChangeRun {
             let rowCount = insert.independentRowCount
         else { return try await performEach() }
         return try await perform(inGroupsOf: max(Self.groupKeyCountMax / rowCount, 1)) { group in
-            // A group that fails, as for a repeated key, is run row by row.
-            do { return try await group.find() } catch { return try await group.performEach() }
+            let writeCount = scope.appliedWriteCount
+            do { return try await group.find() } catch {
+                // A group that fails, as for a repeated key, is run row by row, unless that would change some rows twice.
+                guard scope.appliedWriteCount == writeCount else { throw error }
+                return try await group.performEach()
+            }
         }
     }
 

@@ -27,6 +27,7 @@ final class StatementScope: StatementAttempt, Sendable {
         var isDraftedByEstimate: Bool = false
         /// The `ChangeMemory.weight` of the rows that were written.
         var writtenWeight: Int = 0
+        var appliedWriteCount: Int = 0
     }
 
     private let host: any SQLHost
@@ -252,6 +253,9 @@ final class StatementScope: StatementAttempt, Sendable {
         return value
     }
 
+    /// Counts the buffered writes. A large batch takes several, so a `write` that fails may have applied some.
+    var appliedWriteCount: Int { state.withLockedValue { $0.appliedWriteCount } }
+
     /// Nil if rows of this `ChangeMemory.weight` need no reservation.
     func memory(forWeight weight: Int) -> ChangeMemory? {
         ChangeMemory.isFree(weight: weight) ? nil : ChangeMemory(host, in: parent?.transaction)
@@ -336,7 +340,11 @@ final class StatementScope: StatementAttempt, Sendable {
         guard let prepared = try await state.withLockedValue({ $0.transaction })?.prepare(write)
         else { return nil }
         do {
-            return try state.withLockedValue { try $0.transaction?.apply(prepared) }
+            return try state.withLockedValue { state -> Int? in
+                let rowCount = try state.transaction?.apply(prepared)
+                state.appliedWriteCount += 1
+                return rowCount
+            }
         } catch let error as DatabaseError where error.reason == .duplicateKey {
             // The client has learned that one of these keys or unique values exists.
             if !table.options.unique.isEmpty {
