@@ -344,15 +344,13 @@ package struct FlightSQLService: SQLTransactionControl {
             case .preparedStatementUpdate(let handle):
                 var ticket = try await statement(handle)
                 let byteCountMax = session.host.statementByteCountMax
-                ticket.parameters =
-                    try await parameters(messages, byteCountMax: byteCountMax) ?? ticket.parameters
+                let rows = try await session.guardingRetries(of: ticket.transaction) {
+                    try await parameters(messages, byteCountMax: byteCountMax)
+                }
+                ticket.parameters = rows ?? ticket.parameters
                 result.signed(1, try await update(ticket))
             case .preparedStatementQuery(let handle):
-                let byteCountMax = min(
-                    session.host.statementByteCountMax, PreparedStatements.parameterByteCountMax)
-                try prepared.bind(
-                    try await parameters(messages, byteCountMax: byteCountMax), to: handle,
-                    in: session.host.memory)
+                try await bind(messages, to: handle)
                 result.bytes(1, handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? transactions.transaction(of: caller)
@@ -365,6 +363,20 @@ package struct FlightSQLService: SQLTransactionControl {
                     .invalidArgument, "this Flight SQL message isn't valid for do_put")
             }
             return FlightPutResult(appMetadata: result.buffer)
+        }
+    }
+
+    private func bind(_ messages: some AsyncSequence<FlightData, any Error>, to handle: ByteBuffer)
+        async throws
+    {
+        let byteCountMax = min(
+            session.host.statementByteCountMax, PreparedStatements.parameterByteCountMax)
+        do {
+            let rows = try await parameters(messages, byteCountMax: byteCountMax)
+            try prepared.bind(rows, to: handle, in: session.host.memory)
+        } catch let error as FlightError where error.reason == .overloaded {
+            let transaction = try await statement(handle).transaction
+            return try await session.guardingRetries(of: transaction) { throw error }
         }
     }
 

@@ -190,10 +190,10 @@ package struct SQLSession: Sendable {
     }
 
     /// Runs a step of a transaction. If a part of the transaction may have taken effect, no error invites a retry.
-    package func guardingRetries<Result>(of transaction: String, _ body: () throws -> Result)
+    package func guardingRetries<Result>(of transaction: String?, _ body: () async throws -> Result)
         async throws -> Result
     {
-        try await sql.guardingRetries(of: transaction) { try body() }
+        try await sql.guardingRetries(of: transaction, body)
     }
 
     /// Throws unless the transaction is open, and the caller's.
