@@ -51,7 +51,8 @@ package struct SQLAction: Sendable {
         }
         func add(_ batch: ArrowRecordBatch) throws {
             let formatter = ArrowJSONFormatter(
-                schema: portal.schema ?? batch.schema, spellsNonFiniteNumbers: true)
+                schema: portal.schema ?? batch.schema, spellsNonFiniteNumbers: true,
+                byteCountMax: Self.byteCountMax)
             for part in batch.parts(byteCountMax: Self.partByteCount) {
                 // The text exists as lines, as rows and as the result.
                 let needed = 3 * (byteCount + part.byteCount)

@@ -14,6 +14,33 @@ extension ArrowArray {
         }
     }
 
+    /// About how many bytes a format for rows adds to nested values: the fields' names for each struct, and a separator or a
+    /// length for each item.
+    package var structureByteCount: Int { structureByteCount(in: 0..<length) }
+
+    private func structureByteCount(in rows: Range<Int>) -> Int {
+        guard physicalType == .nested, !rows.isEmpty else { return 0 }
+        // Nulls have no buffers, so their number can be arbitrarily large.
+        func product(_ count: Int, _ byteCount: Int) -> Int {
+            min(count, (1 << 40) / byteCount) * byteCount
+        }
+        switch layout {
+        case .list32, .list64, .fixedSizeList:
+            let start = itemRange(rows.lowerBound).lowerBound
+            let items = start..<itemRange(rows.upperBound - 1).upperBound
+            return product(items.count, 8) + children[0].structureByteCount(in: items)
+        case .structure, .sparseUnion:
+            let positions = rows.lowerBound + offset..<rows.upperBound + offset
+            var sum = 0
+            for (field, child) in zip(type.children, children) {
+                sum += product(rows.count, field.name.utf8.count + 4)
+                sum += child.structureByteCount(in: positions)
+            }
+            return sum
+        default: return children.reduce(0) { $0 + $1.structureByteCount }
+        }
+    }
+
     /// About how many bytes neighbouring rows take: a bit of a value counts as a byte. Values that
     /// lie scattered are looked at for a few rows only, else taken to be as large as all are on
     /// average: rows can share them, and then looking at each would take forever.

@@ -70,7 +70,7 @@ public struct ArrowCSVWriter {
             switch value {
             case .null: append(null)
             case .list, .structure, .map, .union:
-                append(text: ArrowJSONFormatter.text(value, column.type))
+                append(text: ArrowJSONFormatter.text(of: column, at: row))
             case .decimal, .double: append(number: ArrowValueText.text(value, column.type))
             default: append(text: ArrowValueText.text(value, column.type))
             }

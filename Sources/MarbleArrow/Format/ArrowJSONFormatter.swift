@@ -6,14 +6,18 @@
 public struct ArrowJSONFormatter: Sendable {
     private let keys: [String]
     private let spellsNonFiniteNumbers: Bool
+    private let byteCountMax: Int
 
     /// Creates a formatter for a schema.
     public init(schema: ArrowSchema) { self.init(schema: schema, spellsNonFiniteNumbers: false) }
 
-    /// - Parameter spellsNonFiniteNumbers: whether infinity and NaN become the strings `Infinity`, `-Infinity` and
-    ///   `NaN`, as in PostgreSQL's JSON, so that they can't be mistaken for null.
-    package init(schema: ArrowSchema, spellsNonFiniteNumbers: Bool) {
+    /// - Parameters:
+    ///   - spellsNonFiniteNumbers: whether infinity and NaN become the strings `Infinity`, `-Infinity` and `NaN`, as in
+    ///     PostgreSQL's JSON, so that they can't be mistaken for null.
+    ///   - byteCountMax: formatting stops once a text is longer. The line that exceeds this size may be incomplete.
+    package init(schema: ArrowSchema, spellsNonFiniteNumbers: Bool, byteCountMax: Int = .max) {
         self.spellsNonFiniteNumbers = spellsNonFiniteNumbers
+        self.byteCountMax = byteCountMax
         keys = schema.fields.map { JSONText.quoted($0.name) + ":" }
     }
 
@@ -21,10 +25,11 @@ public struct ArrowJSONFormatter: Sendable {
     public func lines(of batch: ArrowRecordBatch) -> String {
         var text = ""
         for row in 0..<batch.rowCount {
+            guard text.utf8.count <= byteCountMax else { break }
             for (index, column) in batch.columns.enumerated() {
                 text += index == 0 ? "{" : ","
                 text += keys[index]
-                append(column.value(at: row), column.type, to: &text)
+                append(column, at: row, to: &text)
             }
             text += batch.columns.isEmpty ? "{}\n" : "}\n"
         }
@@ -32,13 +37,59 @@ public struct ArrowJSONFormatter: Sendable {
     }
 
     /// A value in JSON.
-    static func text(_ value: ArrowValue, _ type: ArrowType) -> String {
+    static func text(of column: ArrowArray, at row: Int) -> String {
         var text = ""
-        ArrowJSONFormatter(schema: ArrowSchema([])).append(value, type, to: &text)
+        ArrowJSONFormatter(schema: ArrowSchema([])).append(column, at: row, to: &text)
         return text
     }
 
-    private func append(_ value: ArrowValue, _ type: ArrowType, to text: inout String) {
+    /// Reads a nested value in place, because as an `ArrowValue` it would take up to forty times its size.
+    private func append(_ column: ArrowArray, at row: Int, to text: inout String) {
+        guard text.utf8.count <= byteCountMax else { return }
+        guard column.physicalType == .nested,
+            !(column.layout.hasValidity && column.isNullUnchecked(row))
+        else { return append(scalar: column.value(at: row), column.type, to: &text) }
+        switch column.layout {
+        case .none: text += "null"
+        case .structure:
+            text += "{"
+            for (index, (field, child)) in zip(column.type.children, column.children).enumerated() {
+                text += (index > 0 ? "," : "") + JSONText.quoted(field.name) + ":"
+                append(child, at: column.offset + row, to: &text)
+            }
+            text += "}"
+        case .sparseUnion, .denseUnion:
+            let (child, position) = column.unionValue(row)
+            append(child, at: position, to: &text)
+        case .runEndEncoded: append(column.children[1], at: column.run(of: row), to: &text)
+        case .dictionary:
+            guard let values = column.dictionary else { return text += "null" }
+            append(values, at: column.dictionaryIndex(row), to: &text)
+        default: append(itemsOf: column, at: row, to: &text)
+        }
+    }
+
+    private func append(itemsOf column: ArrowArray, at row: Int, to text: inout String) {
+        let items = column.children[0]
+        let range = column.itemRange(row)
+        text += "["
+        for item in range {
+            guard text.utf8.count <= byteCountMax else { break }
+            if item > range.lowerBound { text += "," }
+            guard case .map = column.type else {
+                append(items, at: item, to: &text)
+                continue
+            }
+            text += "{\"key\":"
+            append(items.children[0], at: items.offset + item, to: &text)
+            text += ",\"value\":"
+            append(items.children[1], at: items.offset + item, to: &text)
+            text += "}"
+        }
+        text += "]"
+    }
+
+    private func append(scalar value: ArrowValue, _ type: ArrowType, to text: inout String) {
         switch value {
         case .null: text += "null"
         case .double(let value) where value.isFinite: text += "\(value)"
@@ -47,35 +98,10 @@ public struct ArrowJSONFormatter: Sendable {
             text += JSONText.quoted(value.isNaN ? "NaN" : value < 0 ? "-Infinity" : "Infinity")
         case .uint, .bool: text += ArrowValueText.text(value, type)
         case .int where type.isPlainInteger: text += ArrowValueText.text(value, type)
-        case .int, .decimal, .interval, .text, .bytes:
-            text += JSONText.quoted(ArrowValueText.text(value, type))
-        case .list(let items):
-            let item = type.items
-            text += "["
-            for (index, value) in items.enumerated() {
-                if index > 0 { text += "," }
-                append(value, item, to: &text)
-            }
-            text += "]"
-        case .structure(let values):
-            text += "{"
-            for (index, (field, value)) in zip(type.structFields, values).enumerated() {
-                text += (index > 0 ? "," : "") + JSONText.quoted(field.name) + ":"
-                append(value, field.type, to: &text)
-            }
-            text += "}"
-        case .map(let entries):
-            let types = type.entryTypes
-            text += "["
-            for (index, entry) in entries.enumerated() {
-                text += (index > 0 ? "," : "") + "{\"key\":"
-                append(entry.key, types.key, to: &text)
-                text += ",\"value\":"
-                append(entry.value, types.value, to: &text)
-                text += "}"
-            }
-            text += "]"
-        case .union(let typeID, let value): append(value, type.member(typeID), to: &text)
+        case .text(let value) where value.utf8.count > byteCountMax:
+            text += JSONText.quoted(
+                String(decoding: value.utf8.prefix(byteCountMax), as: UTF8.self))
+        default: text += JSONText.quoted(ArrowValueText.text(value, type))
         }
     }
 }
@@ -84,8 +110,6 @@ extension ArrowType {
     fileprivate var isPlainInteger: Bool {
         switch self {
         case .int8, .int16, .int32, .int64: true
-        case .dictionary(_, let value, _): value.isPlainInteger
-        case .runEndEncoded(_, let values): values.type.isPlainInteger
         default: false
         }
     }

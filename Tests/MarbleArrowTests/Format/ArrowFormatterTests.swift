@@ -93,6 +93,21 @@ import Testing
 
                 """#)
     }
+
+    @Test func `JSON lines stop soon after their limit, even within a value`() throws {
+        let item = ArrowField("item", .struct([ArrowField("flag", .bool)]))
+        let schema = ArrowSchema([ArrowField("flags", .list(item))])
+        var builder = ArrowRecordBatchBuilder(schema: schema)
+        for count in [2, 1000, 2] {
+            let items = [ArrowValue](repeating: .structure([.bool(true)]), count: count)
+            builder.columns[0].append(ArrowValue.list(items))
+        }
+        let formatter = ArrowJSONFormatter(
+            schema: schema, spellsNonFiniteNumbers: true, byteCountMax: 100)
+        let text = formatter.lines(of: builder.finish())
+        #expect(text.hasPrefix(#"{"flags":[{"flag":true},{"flag":true}]}"# + "\n"))
+        #expect((101..<130).contains(text.utf8.count))
+    }
 }
 
 extension String {
