@@ -6,7 +6,7 @@ package enum ArrayValue {
     case element([UInt8])
     case list([ArrayValue])
 
-    private static let depthMax: Int = 16
+    package static let depthMax: Int = 16
 
     /// - Parameter element: a type whose binary format the elements must have.
     package init(_ bytes: UnsafeRawBufferPointer, format: ValueFormat, of element: UInt32)

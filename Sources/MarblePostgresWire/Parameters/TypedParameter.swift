@@ -71,18 +71,32 @@ struct TypedParameter: Sendable {
         bytes.count { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "{") }
     }
 
+    /// The same for a binary array, which declares each dimension's length and lower bound after 12 bytes.
+    private static func itemCount(inBinary array: ByteBuffer) -> Int {
+        var bytes = array
+        guard let (dimensionCount, _) = bytes.readMultipleIntegers(as: (UInt32, UInt64).self),
+            dimensionCount <= ArrayValue.depthMax
+        else { return 0 }
+        var sum = 0
+        var count = 1
+        for _ in 0..<dimensionCount {
+            guard let (length, _) = bytes.readMultipleIntegers(as: (UInt32, UInt32).self) else {
+                break
+            }
+            // Each item has a length of 4 bytes.
+            count = min(count * Int(length), array.readableBytes / 4)
+            sum += count
+        }
+        return sum
+    }
+
     /// Estimates the memory that `column` needs.
     func byteCount(toConvert value: ParameterValue) -> Int {
         guard let bytes = value.bytes else { return 0 }
         guard kind.isNested else { return 2 * bytes.readableBytes }
         let itemCount = bytes.withUnsafeReadableBytes { Self.itemCount(inText: $0) }
-        // A binary array declares its dimensions after 12 bytes, and each item has a length of 4 bytes.
-        var binaryItemCount = isString || value.format == .text ? 0 : bytes.readableBytes / 4
-        if let (dimensionCount, _, length) = bytes.peekMultipleIntegers(
-            as: (UInt32, UInt64, UInt32).self), dimensionCount == 1
-        {
-            binaryItemCount = min(binaryItemCount, Int(length))
-        }
+        let binaryItemCount =
+            isString || value.format == .text ? 0 : Self.itemCount(inBinary: bytes)
         return 3 * bytes.readableBytes + (isNumeric ? 3 : 1) * Self.itemByteCount
             * max(itemCount, binaryItemCount)
     }

@@ -70,7 +70,7 @@ package struct StatementFootprint: Sendable {
 private struct ValueLists {
     /// The readers keep a state for each level of parentheses.
     private static let depthMax: Int = 64
-    private static let wordsBeforeTables: [String] = ["FROM", "JOIN", "WITH", "TABLE"]
+    private static let wordsOfQueries: [String] = ["SELECT", "FROM", "JOIN", "WITH", "TABLE"]
 
     private var depth: Int = 0
     /// The depth of the current list's own parentheses.
@@ -95,7 +95,7 @@ private struct ValueLists {
             if listDepth == nil {
                 hasRows = bytes.spells("VALUES", in: lexeme.range)
                 if hasRows || bytes.spells("IN", in: lexeme.range) { listDepth = depth }
-            } else if Self.wordsBeforeTables.contains(where: {
+            } else if Self.wordsOfQueries.contains(where: {
                 bytes.spells($0, in: lexeme.range.suffix($0.utf8.count))
             }) {
                 listDepth = nil
