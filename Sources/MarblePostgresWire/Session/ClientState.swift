@@ -61,6 +61,11 @@ final class ClientState {
         try portals.add(portal, as: name, reservation: reserve(portal, as: name))
     }
 
+    /// Grows the statement's memory. A cancel request or a timeout ends the wait.
+    func waitForMemory(_ hold: (StatementMemory) async throws -> Void) async throws {
+        try await interruptions.reading { try await hold(memory) }
+    }
+
     /// Moves the memory of a new statement or portal from the current message to a reservation of its own. A small one without a
     /// name needs none.
     func reserve(_ object: some NamedObject, as name: String) throws -> MemoryReservation? {

@@ -165,15 +165,21 @@ final class MessageLoop: @unchecked Sendable {
         client.statements.remove("")
         client.portals.remove("")
         let isFree = StatementMemory.isFree(sql)
-        if !isFree {
-            try await client.memory.hold(SQLScript.byteCount(toSplit: sql), for: \.message)
+        if !isFree, case let byteCount = SQLScript.byteCount(toSplit: sql),
+            byteCount > StatementMemory.freeByteCount
+        {
+            try await asStatement(sql) {
+                try await client.waitForMemory { try await $0.hold(byteCount, for: \.message) }
+            }
         }
         let parts = SQLScript.parts(of: sql)
         for (position, part) in (parts.isEmpty ? [""] : parts).enumerated() {
             let isLast = position + 1 >= parts.count
-            if !isFree {
-                client.memory.release(keeping: \.message)
-                try await client.memory.hold(text: part)
+            if !isFree { client.memory.release(keeping: \.message) }
+            if !StatementMemory.isFree(part) {
+                try await asStatement(part) {
+                    try await client.waitForMemory { try await $0.hold(text: part) }
+                }
             }
             let portal = Portal(try WireStatement(SQLText(part), of: client))
             let completion = try await execute(portal, rowCountMax: nil, isLast: isLast)

@@ -92,7 +92,10 @@ struct PortalRun {
         if statement.plan == nil { portal.ticket = ticket }
         ticket.transaction = context.transaction
         if statement.listsConnection { client.caller.show(CatalogPrelude(listing: client)) }
-        let prepared = try await context.session.prepare(ticket)
+        // It may wait for memory.
+        let prepared = try await client.interruptions.reading {
+            try await context.session.prepare(ticket)
+        }
         guard prepared.isQuery || !asCursor else { throw Self.noQuery }
         let rows = context.portal(for: prepared)
         portal.result = rows

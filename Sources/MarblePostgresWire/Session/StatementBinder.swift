@@ -13,7 +13,9 @@ struct StatementBinder {
     private var basis: DescriptionBasis { client.session.descriptionBasis(in: block.transaction) }
 
     func prepare(_ sql: String, as name: String, declaredTypes: [UInt32]) async throws {
-        if !StatementMemory.isFree(sql) { try await client.memory.hold(text: sql) }
+        if !StatementMemory.isFree(sql) {
+            try await client.waitForMemory { try await $0.hold(text: sql) }
+        }
         let parts = SQLScript.parts(of: sql)
         guard parts.count <= 1 else {
             throw WireError(
@@ -123,7 +125,7 @@ struct StatementBinder {
         if let byteCount = statement.plan?.typed.byteCount(toConvert: parameters),
             byteCount > StatementMemory.freeByteCount
         {
-            try await client.memory.hold(byteCount, for: \.parameters)
+            try await client.waitForMemory { try await $0.hold(byteCount, for: \.parameters) }
         }
         let style = client.settings.style
         let portal = Portal(statement, parameters: parameters, formats: formats)
