@@ -39,7 +39,7 @@ package struct BulkMemory {
             hasWaitedForAll = true
             do {
                 return try await hold(need(forInput: 1 << 40), patience: UploadReservation.patience)
-            } catch let error as FlightError where error.reason == .overloaded {
+            } catch let error as FlightError where error.code == .resourceExhausted {
                 // The input may be small enough for the memory that is left.
             }
         }
