@@ -4,9 +4,12 @@ import contextlib
 import json
 import random
 import re
+import socket
+import struct
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import adbc_driver_flightsql.dbapi as adbc
 import psycopg
 import pyarrow as pa
 import pytest
@@ -16,7 +19,7 @@ from rig.memory_limits import limited
 from rig.monitoring import metrics_of, value
 from rig.processes import wait_until
 
-from .client import Client, Outcome
+from .client import Client, Outcome, Refusal
 
 MIB = 1 << 20
 pytestmark = pytest.mark.cluster(size=1, flags=["--memory-budget-bytes", str(512 * MIB)])
@@ -34,6 +37,7 @@ SHAPES = [
     ("select ", "1,", "1"),
     ("select 1 from ", "t,", "t"),
     ("select 1 in (from ", "t,", "t)"),
+    ("select pg_catalog.version() in (select ", "1,", "1)"),
     ("select ", "(", ""),
     ("select 1 in (", "$1,", "1)"),
     ("select 1 in (", "'{}',", "1)"),
@@ -72,6 +76,14 @@ def too_large(client):
     assert client.outcome_of(refusal.value) == Outcome.TOO_LARGE
 
 
+def occupy(client):
+    """Leaves the caller 10 MiB until the client is closed, by a message that never ends."""
+    with socket.fromfd(client.postgres().fileno(), socket.AF_INET, socket.SOCK_STREAM) as raw:
+        raw.settimeout(30)
+        raw.sendall(b"Q" + struct.pack("!I", 95 * MIB) + bytes(100 << 10))
+    wait_until(lambda: reserved(client, "statement") >= 190 * MIB, 30, "the message is reserved")
+
+
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_dense_statement_is_refused_before_it_is_parsed(client, protocol):
     with too_large(client):
@@ -83,6 +95,49 @@ def test_an_array_parameter_is_refused_by_its_items_and_the_connection_continues
     with too_large(client):
         session.execute("select len(%s::int[])", ["{" + "1," * 2_000_000 + "1}"])
     assert session.execute("select len(%s::int[])", [[1] * 10_000]).fetchone() == (10_000,)
+
+
+def test_a_binary_array_is_refused_by_its_inner_arrays(client):
+    lengths = [120_000] + [1] * 15
+    array = struct.pack("!3I", len(lengths), 0, 23) + b"".join(struct.pack("!2I", each, 1) for each in lengths)
+    array += struct.pack("!2I", 4, 7) * lengths[0]
+    result = client.postgres().pgconn.exec_params(b"select $1 is null", [array], [1007], [1])
+    assert result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) == b"53200"
+
+
+def test_a_result_counts_the_names_that_its_format_repeats(client):
+    name, before = "x" * 4096, peak_bytes(client.node)
+    nested = f"select [{{{name}: true}} for i in range(100000)]"
+    with too_large(client):
+        client.postgres().execute(nested)
+    for sql in nested, f"select true as {name} from range(100000)":
+        with pytest.raises(Refusal, match="as JSON"):
+            client.http_sql(sql)
+    assert peak_bytes(client.node) - before < 200 * MIB
+
+
+@pytest.mark.parametrize("protocol", ["simple", "extended"])
+def test_a_statement_that_waits_for_memory_can_be_cancelled(client, protocol):
+    session = client.postgres()
+    occupy(client)
+    with ThreadPoolExecutor(1) as pool:
+        result = pool.submit(session.execute, "select " + "1," * 30_000 + "1", prepare=protocol == "extended")
+        wait_until(lambda: value(metrics_of(client.node), "memory_waiters", pool="clients"), 30, "the statement waits")
+        session.cancel()
+        assert isinstance(result.exception(), psycopg.errors.QueryCanceled)
+    assert session.execute("select 1").fetchone() == (1,)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("method", "sql"), [("executemany", "insert into {} values (?)"), ("execute", "select ? from {}")])
+def test_refused_parameters_invite_no_retry_of_committed_ddl(client, table, method, sql):
+    rows = pa.table({"body": pa.DictionaryArray.from_arrays([0] * 2000, ["x" * 10_000])})
+    with adbc.connect(client.node.location) as connection, connection.cursor() as cursor:
+        cursor.execute(f"create table {table} (body varchar)")
+        occupy(client)
+        with pytest.raises(adbc.Error) as refusal:
+            getattr(cursor, method)(sql.format(table), rows)
+        assert client.outcome_of(refusal.value) == Outcome.UNKNOWN
 
 
 def test_a_ticket_is_refused_by_its_values(client):
