@@ -84,6 +84,38 @@ struct SQLPortalTests {
         #expect(producedCount.withLockedValue { $0 } == 3)
     }
 
+    @Test func `a statement stays interruptible after a nested part has ended`() async {
+        let statement = Task {
+            try await running.track("copy", of: Caller()) {
+                try await RunningStatements.interruptibly {
+                    try await RunningStatements.interruptibly {}
+                    RunningStatements.own?.cancel()
+                    #expect(Task.isCancelled)
+                }
+            }
+        }
+        let error = await #expect(throws: FlightError.self) { try await statement.value }
+        #expect(error?.reason == .statementCancelled)
+    }
+
+    @Test func `a cancellation ends a statement's wait for memory`() async throws {
+        let caller = Caller()
+        let account = MemoryAccount(limitByteCount: 40 << 20)
+        let share = CallerMemory(account, owner: MemoryOwner(identity: nil, address: nil))
+        let other = try share.reserve(20 << 20, for: .statement)
+        defer { other.release() }
+        let memory = StatementMemory { share.reservation(for: .statement) }
+        let statement = Task {
+            try await running.track("insert", of: caller) {
+                try await memory.hold(20 << 20, for: \.parameters)
+            }
+        }
+        while account.waiterCount == 0, !Task.isCancelled { await Task.yield() }
+        running.cancelAll(of: caller)
+        let error = await #expect(throws: FlightError.self) { try await statement.value }
+        #expect(error?.reason == .statementCancelled)
+    }
+
     @Test func `a client cancels only its own statements`() async throws {
         let caller = Caller()
         let (own, other) = (counting(batchCount: .max, of: caller), counting(batchCount: 3))

@@ -56,9 +56,7 @@ struct SignalRun {
             }
         }
         try memory.grow(by: requests.count * Self.requestByteCount)
-        let failures = try await RunningStatements.interruptibly {
-            try await source.send(requests, by: host)
-        }
+        let failures = try await source.send(requests, by: host)
         assert(failures.count == requests.count, "Each request has an outcome.")
         // The statement may have stopped itself.
         try Task.checkCancellation()

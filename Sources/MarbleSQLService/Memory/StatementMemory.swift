@@ -73,12 +73,15 @@ package final class StatementMemory: Sendable {
         state.withLockedValue { $0.measuredByteCount = byteCount }
     }
 
-    /// Grows a part to a size, and waits for the memory if necessary.
+    /// Grows a part to a size, and waits for the memory if necessary. The statement can be cancelled meanwhile.
     package func hold(_ byteCount: Int, for part: Part, patience: Duration? = nil) async throws {
         guard let (reservation, total) = try plan(byteCount, for: part) else { return }
         // A statement that is writing rows must end before the waiting ones can get its memory.
         if !state.withLockedValue({ $0.parts.rows > 0 }) || !reservation.tryResize(to: total) {
-            try await reservation.wait(toHold: total, patience: patience ?? MemoryAccount.patience)
+            try await RunningStatements.interruptibly {
+                try await reservation.wait(
+                    toHold: total, patience: patience ?? MemoryAccount.patience)
+            }
         }
         state.withLockedValue { $0.parts[keyPath: part] = byteCount }
     }

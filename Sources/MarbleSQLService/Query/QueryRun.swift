@@ -8,10 +8,17 @@ struct QueryRun: Sendable {
     let sql: SQLService
     let ticket: SQLTicket
 
-    /// Passes the parts of the result to `take`.
+    /// Passes the parts of the result to `take`. A query commits nothing, so a cancellation may end it anywhere.
     func read(
         _ statement: ParsedStatement,
         _ take: (ArrowStreamPart) async throws -> Void
+    ) async throws {
+        try await RunningStatements.interruptibly { try await readLatest(statement, take) }
+    }
+
+    /// Waits for the state that the query must see, and reads it.
+    private func readLatest(
+        _ statement: ParsedStatement, _ take: (ArrowStreamPart) async throws -> Void
     ) async throws {
         guard let transaction = ticket.transaction else {
             if statement.readsOnlyActivity { return try await read(statement, in: nil, take) }

@@ -4,8 +4,8 @@ internal import NIOConcurrencyHelpers
 
 /// The SQL statements that a node is running, with their cancellation and timeout.
 ///
-/// A statement is interrupted only while it waits for the SQL process. A change is committed after that, so a cancelled
-/// statement has changed nothing, and one that is already committing completes.
+/// A change is interrupted only while it waits for the SQL process, for memory or for its input. It is committed after that, so
+/// a cancelled statement has changed nothing, and one that is already committing completes.
 package final class RunningStatements: Sendable {
     /// How a statement has ended.
     package enum Outcome: String, Sendable, CaseIterable {
@@ -137,6 +137,8 @@ package final class RunningStatements: Sendable {
     }
 
     /// Runs a part of the current statement that a cancellation or the timeout may end. It must not commit anything.
+    ///
+    /// Such parts may be nested.
     package static func interruptibly<Result>(
         _ body: () async throws -> Result
     ) async throws -> Result {
@@ -157,15 +159,15 @@ package final class RunningStatements: Sendable {
         return try await withUnsafeCurrentTask { task in
             if let interruption = statement.attach(task) { throw interruption }
             let result: Result
-            do { result = try await body() } catch { throw statement.detach() ?? error }
-            if let interruption = statement.detach() { throw interruption }
+            do { result = try await body() } catch { throw statement.detach(task) ?? error }
+            if let interruption = statement.detach(task) { throw interruption }
             return result
         }
     }
 }
 
 package final class RunningStatement: @unchecked Sendable {
-    // Sendable: `lock` guards the mutable state. The task is valid between `attach` and `detach`, and any thread may cancel it.
+    // Sendable: `lock` guards the mutable state. A task is valid between `attach` and `detach`, and any thread may cancel it.
 
     package static let excerptByteCount: Int = 16 << 10
 
@@ -181,7 +183,8 @@ package final class RunningStatement: @unchecked Sendable {
     package let start = ContinuousClock.now
 
     private let lock = NIOLock()
-    private var task: UnsafeCurrentTask?
+    /// One for each interruptible part that is running.
+    private var tasks: [UnsafeCurrentTask?] = []
     private var error: FlightError?
     private var isTaskCancelled: Bool = false
 
@@ -219,22 +222,22 @@ package final class RunningStatement: @unchecked Sendable {
     func interrupt(_ interruption: FlightError) {
         lock.withLock {
             if error == nil { error = interruption }
-            task?.cancel()
+            for task in tasks { task?.cancel() }
         }
     }
 
     /// Returns the interruption instead, if there has been one.
-    func attach(_ current: UnsafeCurrentTask?) -> FlightError? {
+    func attach(_ task: UnsafeCurrentTask?) -> FlightError? {
         lock.withLock {
-            if error == nil { task = current }
+            if error == nil { tasks.append(task) }
             return error
         }
     }
 
     /// Returns the interruption, if there has been one.
-    func detach() -> FlightError? {
+    func detach(_ task: UnsafeCurrentTask?) -> FlightError? {
         lock.withLock {
-            task = nil
+            if let position = tasks.lastIndex(of: task) { tasks.remove(at: position) }
             return error
         }
     }
