@@ -26,6 +26,8 @@ struct SQLProcessClient: Sendable {
         _ request: SQLRequest, from source: StatementSource, isForClient: Bool = false,
         _ take: (FlightData) async throws -> Void
     ) async throws {
+        var request: SQLRequest = request
+        if isForClient { request.isForClient = true }
         try await call(request, from: source) { client, request in
             var isFirst: Bool = true
             let reader = try await client.doGet(FlightTicket(request))

@@ -41,6 +41,8 @@ package struct SQLRequest: Codable, Sendable {
     package var isStored: Bool?
     /// For the SQL process: whether the node has written `sql` to refresh a materialized view.
     package var isRefresh: Bool?
+    /// For the SQL process: whether a client reads the result, and can stall it. The node reads all other results to their end.
+    package var isForClient: Bool?
 
     package init(
         sql: String, change: SQLSearchSteps? = nil, parameters: ArrowRecordBatch? = nil,

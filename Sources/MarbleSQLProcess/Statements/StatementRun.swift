@@ -119,10 +119,7 @@ final class StatementRun {
         isResultOpen = true
     }
 
-    /// Nodes read all other results without a pause.
-    private var isReadByClient: Bool {
-        request.change == nil && request.holderQuery == nil && service.memory.role != .refreshes
-    }
+    private var isReadByClient: Bool { request.isForClient == true }
 
     private var hasOpenResults: Bool { service.results.withLockedValue { !$0.isEmpty } }
 

@@ -43,7 +43,7 @@ struct ExplainRun {
         }
         sql.scanLog = explanation.isAnalyzed ? ScanLog() : nil
         guard let log = sql.scanLog else {
-            return try await sql.process.read(request, from: source, take)
+            return try await sql.process.read(request, from: source, isForClient: true, take)
         }
         var decoder = FlightBatchDecoder(validation: .structure)
         var plans: [ArrowRecordBatch] = []

@@ -97,7 +97,8 @@ def test_views_and_operators_work_while_all_slots_are_busy(node):
 
 
 @pytest.mark.parametrize("order", ["", pytest.param("order by name", marks=pytest.mark.slow)])
-def test_idle_cursors_are_refused_before_they_harm_others(node, order):
+def test_idle_cursors_are_refused_before_they_harm_others(node, table, order):
+    sql(node, f"create table {table} (id int, token varchar default repeat(uuid()::varchar, 100))")
     with running(node, SLEEP) as [call], connect(node) as greedy:
         opened = 0
         with suppress(psycopg.errors.InsufficientResources, psycopg.errors.OutOfMemory):
@@ -107,6 +108,9 @@ def test_idle_cursors_are_refused_before_they_harm_others(node, order):
         assert 0 < opened < 59
         assert sql(node, "select count(distinct name) from people") == [(200_000,)]
         greedy.execute("rollback to s")
+        # The node reads the values of a default at once, so the limit for open results does not apply to them.
+        with greedy.cursor().copy(f"copy {table} (id) from stdin") as rows:
+            rows.write("1\n" * 1000)
         assert len(greedy.execute("fetch 30000 from c0").fetchall()) == 30_000
         assert not call.done()
 
