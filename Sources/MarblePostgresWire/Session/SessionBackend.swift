@@ -52,10 +52,14 @@ final class SessionBackend: Backend {
         if isTerminated { throw Interruptions.termination }
     }
 
+    /// Notes the beginning or the end of a transaction.
+    func noteTransaction(isOpen: Bool) {
+        status.withLockedValue { $0.transactionStart = isOpen ? .now() : nil }
+    }
+
     /// Notes that the session waits for its client.
     func pause(in state: Activity.State, cursorCount: Int) {
         status.withLockedValue { status in
-            status.transactionStart = state == .idle ? nil : status.transactionStart ?? status.since
             status.kind = .session
             status.state = state
             status.sql = status.sql.map { Activity.excerpt(of: $0) }

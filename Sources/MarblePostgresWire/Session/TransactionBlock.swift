@@ -13,7 +13,12 @@ final class TransactionBlock {
     }
 
     private let client: ClientState
-    private(set) var state: TransactionState = TransactionState()
+    private(set) var state: TransactionState = TransactionState() {
+        didSet {
+            guard state.isOpen != oldValue.isOpen else { return }
+            client.connection.backend.noteTransaction(isOpen: state.isOpen)
+        }
+    }
     private(set) var transaction: SQLTransaction?
     /// The same as those of `transaction`.
     private var savepoints: [Savepoint] = []

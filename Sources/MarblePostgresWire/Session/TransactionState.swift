@@ -14,6 +14,9 @@ struct TransactionState: Equatable {
     /// Whether the SQL service has a transaction for it, which only a statement on tables or a savepoint needs.
     private(set) var isStarted: Bool = false
 
+    /// Whether there is a block or an implicit transaction.
+    var isOpen: Bool { status != .idle || isStarted }
+
     /// Throws in a failed block, which accepts only its end or a rollback to a savepoint.
     func checkNotFailed() throws(WireError) {
         guard status == .failed else { return }

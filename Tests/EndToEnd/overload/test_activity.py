@@ -123,6 +123,14 @@ def test_a_waiting_session_loses_its_transaction_and_cursors(operator, node, log
     wait_until(lambda: not read_system(node, "statements"), 30, "the cursor's query has ended")
 
 
+def test_a_transaction_has_an_age_during_its_first_request(operator, node, login, background):
+    session = login(node)
+    pid = session.info.backend_pid
+    background(session.execute, f"begin; {SLEEP}")
+    assert listed(operator, "transaction_seconds > 0", "pid = %s and sql like '%%pg_sleep%%'", pid) == [(True,)]
+    terminate(operator, pid)
+
+
 def test_a_session_can_stop_itself(operator, node):
     with pytest.raises(flight.FlightCancelledError):
         sql(node, "select pg_cancel_backend(pg_backend_pid())")
@@ -295,6 +303,10 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     assert rows(operator, "select pg_cancel_backend(%s)", pid) == [(False,)]
     assert "could not signal" in operator.warnings[-1]
     terminate(operator, login(own).info.backend_pid)
+    # A query can be interrupted while it waits for a leader.
+    act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 1})
+    with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms"):
+        sql(own, "select 1")
 
 
 @pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.slow)])
