@@ -16,8 +16,10 @@ final class SQLProcess: Sendable {
     private let process: Process
     private let server: FlightServer
     private let directories: [String]
-    /// The process exits when this pipe closes, and so with the node.
-    private let input: Pipe
+    /// The process exits when this pipe closes, and so with the node. Nil once it is closed.
+    ///
+    /// On Linux, Foundation never releases a `Process` that has run, so its pipes must be closed explicitly.
+    private let input: NIOLockedValueBox<FileHandle?>
     /// The node keeps the pipe's other end open too, so that a signal to a dead process can't raise `SIGPIPE`.
     private let inputReader: FileHandle
     private let logger: Logger
@@ -62,7 +64,8 @@ final class SQLProcess: Sendable {
         ]) { given, _ in given }
         do {
             try await server.start()
-            (input, inputReader) = try await Self.launch(process)
+            let (writer, reader) = try await Self.launch(process)
+            (input, inputReader) = (NIOLockedValueBox<FileHandle?>(writer), reader)
         } catch {
             await server.stop(gracefully: .zero)
             for path in directories { try? FileManager.default.removeItem(atPath: path) }
@@ -83,8 +86,10 @@ final class SQLProcess: Sendable {
         logger.info("SQL process started", metadata: metadata)
     }
 
-    /// Returns the standard input of the process once it is ready.
-    private static func launch(_ process: Process) async throws -> (Pipe, reader: FileHandle) {
+    /// Returns both ends of the standard input of the process once it is ready.
+    private static func launch(_ process: Process) async throws -> (
+        writer: FileHandle, reader: FileHandle
+    ) {
         let (input, reader, output) = try launchLock.withLock {
             let (input, output) = (Pipe(), Pipe())
             let reader = FileHandle(
@@ -95,7 +100,7 @@ final class SQLProcess: Sendable {
             try process.run()
             // Else the end of the process wouldn't be seen.
             try? output.fileHandleForWriting.close()
-            return (input, reader, output.fileHandleForReading)
+            return (input.fileHandleForWriting, reader, output.fileHandleForReading)
         }
         let text: String = await withCheckedContinuation { continuation in
             Thread.detachNewThread {
@@ -103,7 +108,9 @@ final class SQLProcess: Sendable {
                     returning: String(decoding: output.availableData, as: UTF8.self))
             }
         }
+        try? output.close()
         guard text.hasPrefix(SQLSockets.readyLine) else {
+            try? input.close()
             throw FlightError(
                 .failedPrecondition, text.isEmpty ? "the SQL process exited during startup" : text)
         }
@@ -113,7 +120,7 @@ final class SQLProcess: Sendable {
     var isRunning: Bool { process.isRunning && !wasKilled.withLockedValue { $0 } }
 
     func send(_ signal: SQLProcessSignal) {
-        try? input.fileHandleForWriting.write(contentsOf: [signal.rawValue])
+        input.withLockedValue { _ = try? $0?.write(contentsOf: [signal.rawValue]) }
     }
 
     /// Kills the process, and removes its files.
@@ -125,6 +132,9 @@ final class SQLProcess: Sendable {
             logger.warning(
                 "the SQL process exited; the next statement restarts it", metadata: metadata)
         }
+        let writer: FileHandle? = input.withLockedValue { $0.take() }
+        try? writer?.close()
+        try? inputReader.close()
         await client.close()
         await server.stop(gracefully: .zero)
         for path in directories { try? FileManager.default.removeItem(atPath: path) }

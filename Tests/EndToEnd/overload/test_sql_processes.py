@@ -2,8 +2,10 @@
 
 import json
 import socket
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import psutil
 import psycopg
@@ -185,6 +187,22 @@ def test_an_oversized_statement_has_its_own_process(node, count):
         assert processes(node, "oversized") and not call.done()
     if count:
         wait_until(lambda: not processes(node, "oversized"), 60, "the idle process ends")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+def test_an_ended_process_leaves_no_open_pipe(node):
+    def replace_process(slot_count):
+        act(node, "change_setting", {"setting": "sql_statements_max", "value": slot_count})
+        sql(node, "select 1")
+
+    def pipe_count():
+        return sum(each.is_fifo() for each in Path(f"/proc/{node.process.pid}/fd").iterdir())
+
+    replace_process(9)
+    count = pipe_count()
+    for slot_count in 10, 11, 12, 8:
+        replace_process(slot_count)
+    wait_until(lambda: pipe_count() <= count, 30, "the pipes of the ended processes are closed")
 
 
 @pytest.mark.slow
