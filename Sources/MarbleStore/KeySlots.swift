@@ -20,6 +20,9 @@ struct KeySlots: Sendable {
         }
     }
 
+    /// Includes the keys, which it keeps in memory.
+    var byteCount: Int { 4 * slots.count + keys.byteCount }
+
     /// The last row that has one of some other keys.
     func row(withKey row: Int, of others: ChunkKeys) -> Int? {
         let found = slots[slot(of: row, in: others)]

@@ -42,6 +42,9 @@ struct RowChunk: Sendable {
         return mapped
     }
 
+    /// The size of a bitmap of its live rows.
+    var bitmapByteCount: Int { (rowCount + 63) / 64 * 8 }
+
     /// Takes a row out of the table; it must live.
     mutating func kill(_ row: Int) {
         if liveness == nil { liveness = RowLiveness(rowCount: rowCount) }
@@ -125,16 +128,11 @@ final class ChunkRows: Sendable {
     let byteCount: Int
     /// Nil if the rows are stored with the table's current columns. Positions in this class's interface are the table's.
     let columnMap: ColumnMap?
-    private let order = Mutex<KeyOrder?>(nil)
-    private let slots: Mutex<KeySlots?> = Mutex(nil)
-    /// Made by the first who looks for a key among rows in memory.
-    private let filter = Mutex<KeyFilter?>(nil)
     /// Of rows in memory, by column, once a scan has needed them.
     private let memoryStatistics = Mutex<[ColumnStatistics?]>([])
     /// By column, once a statement has needed them. The first chunk of a file has those of the whole file.
     let outlines: Mutex<[Int: ColumnOutline?]> = Mutex([:])
-    /// See `index(on:)`.
-    let indexes = HashIndexes()
+    let indexes: ChunkIndexes = ChunkIndexes()
 
     /// Rows in memory.
     ///
@@ -158,6 +156,7 @@ final class ChunkRows: Sendable {
             source = .memory(batch)
             ownKeys = keys
         }
+        memtableRows?.register(indexes)
     }
 
     /// Rows of a file, which lie in the order of their keys.
@@ -178,6 +177,7 @@ final class ChunkRows: Sendable {
         ownKeys = rows.ownKeys
         byteCount = rows.byteCount
         columnMap = map
+        memtableRows?.register(indexes)
     }
 
     /// Kept for rows in memory only.
@@ -186,6 +186,9 @@ final class ChunkRows: Sendable {
     var memtableRows: MemtableRows? {
         if case .memtable(let rows) = source { rows } else { nil }
     }
+
+    /// Whether the rows have been written to a table's file or to a temporary one.
+    var isInFile: Bool { (stored ?? memtableRows?.file) != nil }
 
     /// nil for rows in memory.
     var stored: FileBatch? {
@@ -338,9 +341,9 @@ final class ChunkRows: Sendable {
     /// The rows in the order of their keys: sorted by whoever asks first, then remembered.
     func keyOrder(of keys: ChunkKeys) -> KeyOrder {
         if stored != nil { return .asStored }
-        if let known = order.withLock({ $0 }) { return known }
+        if let known = indexes.order.withLock({ $0 }) { return known }
         let sorted = KeyOrder(sorting: keys)
-        order.withLock { $0 = sorted }
+        indexes.order.withLock { $0 = sorted }
         return sorted
     }
 
@@ -350,16 +353,16 @@ final class ChunkRows: Sendable {
     func rows(
         of sought: SoughtKeys, in prefixes: ClosedRange<UInt64> = 0 ... .max
     ) -> [(position: Int, row: Int)] {
-        guard sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }), let keys
+        guard sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }),
+            let filter = keyFilter()
         else { return [] }
-        let filter = filter(of: keys)
         let candidates = sought.open.filter {
             prefixes.contains(sought.prefixes[$0]) && filter.mayContain(sought.hashes[$0])
         }
-        if candidates.isEmpty { return [] }
-        if !keys.havePrefixOnly, order.withLock({ $0 == nil }) {
-            let table = slots.withLock { $0 } ?? KeySlots(keys)
-            slots.withLock { $0 = table }
+        guard !candidates.isEmpty, let keys else { return [] }
+        if !keys.havePrefixOnly, indexes.order.withLock({ $0 == nil }) {
+            let table = indexes.slots.withLock { $0 } ?? KeySlots(keys)
+            indexes.slots.withLock { $0 = table }
             return candidates.compactMap { position in
                 table.row(withKey: Int(sought.rows[position]), of: sought.keys).map {
                     (position, $0)
@@ -386,12 +389,14 @@ final class ChunkRows: Sendable {
         }
     }
 
-    private func filter(of keys: ChunkKeys) -> KeyFilter {
-        if let known = filter.withLock({ $0 }) { return known }
+    /// Nil unless the rows are in memory and have keys.
+    private func keyFilter() -> KeyFilter? {
+        if let known = indexes.filter.withLock({ $0 }) { return known }
+        guard let keys else { return nil }
         var builder = KeyFilterBuilder(keyCount: keys.count)
         for row in 0..<keys.count { builder.insert(keys.storedHash(row)) }
         let made = KeyFilter(ArrowBuffer(builder.bytes))
-        filter.withLock { $0 = made }
+        indexes.filter.withLock { $0 = made }
         return made
     }
 }

@@ -24,6 +24,8 @@ package struct KeyFilter: Sendable {
         blockCount = bytes.count / Self.blockByteCount
     }
 
+    var byteCount: Int { bytes.count }
+
     @inline(__always)
     package func mayContain(_ hash: UInt64) -> Bool {
         blockCount == 0 || bytes.withUnsafeBytes { mayContain(hash, in: $0) }

@@ -3,13 +3,13 @@ import MarbleArrow
 extension ChunkRows {
     /// The chunk's own index, in memory: built by whoever asks first, then remembered.
     func index(on columns: [Int]) throws(StoreError) -> HashIndex {
-        if let known = indexes[columns] { return known }
+        if let known = indexes.hashes[columns] { return known }
         var entries: [RankedRow] = []
         entries.reserveCapacity(rowCount)
         IndexValues(of: try read(columns: columns), columns: columns).appendHashes(to: &entries)
         let index = HashIndex(
             &entries, of: HashIndex.Subject(columns: columns, checksum: 0, batchEnds: [rowCount]))
-        indexes.add(index)
+        indexes.hashes.add(index)
         return index
     }
 

@@ -9,13 +9,19 @@ final class MemtableRows: Sendable {
         var file: FileBatch?
     }
 
+    private struct Reference: Sendable {
+        weak var indexes: ChunkIndexes?
+    }
+
     /// About what the rows and their keys take in memory.
     let byteCount: Int
     private let keyColumns: [Int]
     private let state: Mutex<State>
+    /// One for each version of the table's columns in which the rows are read.
+    private let references: Mutex<[Reference]> = Mutex([])
 
     init(_ batch: ArrowRecordBatch, byteCount: Int, keyColumns: [Int], keys: ChunkKeys?) {
-        self.byteCount = byteCount + 8 * (keys?.count ?? 0)
+        self.byteCount = byteCount + (keys?.byteCount ?? 0)
         self.keyColumns = keyColumns
         state = Mutex(State(batch: batch, keys: keys))
     }
@@ -26,7 +32,7 @@ final class MemtableRows: Sendable {
     /// Nil while the rows are in memory.
     var file: FileBatch? { state.withLock { $0.file } }
 
-    /// After a move, they are computed on demand, and kept until `releaseKeys`.
+    /// After a move, they are computed on demand, and kept until `releaseIndexes`.
     var keys: ChunkKeys? {
         guard !keyColumns.isEmpty else { return nil }
         return state.withLock { state in
@@ -47,7 +53,29 @@ final class MemtableRows: Sendable {
         let mapped = try file.check(columns: nil).select(nil, rows: 0..<file.rowCount)
         precondition(mapped.rowCount == batch.rowCount, "the file has other rows")
         _ = state.withLock { exchange(&$0, with: State(batch: mapped, file: file)) }
+        releaseIndexes(includesFilters: false)
     }
 
-    func releaseKeys() { _ = state.withLock { $0.keys.take() } }
+    // MARK: Indexes
+
+    private var indexes: [ChunkIndexes] { references.withLock { $0.compactMap(\.indexes) } }
+
+    /// What the keys and the registered indexes take now.
+    var indexByteCount: Int {
+        let keyByteCount: Int = state.withLock { $0.keys?.byteCount ?? 0 }
+        return indexes.reduce(keyByteCount) { $0 + $1.byteCount }
+    }
+
+    func register(_ indexes: ChunkIndexes) {
+        references.withLock { references in
+            references.removeAll { $0.indexes == nil }
+            references.append(Reference(indexes: indexes))
+        }
+    }
+
+    /// Frees the keys and the registered indexes.
+    func releaseIndexes(includesFilters: Bool) {
+        _ = state.withLock { $0.keys.take() }
+        for own in indexes { own.release(includesFilter: includesFilters) }
+    }
 }

@@ -4,7 +4,6 @@ import MarbleArrow
 package struct RetainedMemtables: Sendable {
     /// For how many reviews in a row the retained rows have exceeded the lasting limit.
     private var excessCount: Int = 0
-    private var reviewCount: Int = 0
     /// The rows that are due to move, the oldest first.
     private var due: [MemtableChunks.Reference] = []
 
@@ -18,17 +17,14 @@ package struct RetainedMemtables: Sendable {
     /// Returns whether `spill` is due. Call it several times per second.
     ///
     /// - Parameters:
-    ///   - lasting: how many bytes may stay in memory for any time.
+    ///   - lasting: how many bytes may stay in memory for any time. The indexes of moved rows may take half as much again.
     ///   - brief: how many may stay for a few reviews.
     ///   - tables: returns the current rows of all tables.
     package mutating func review(
         _ chunks: MemtableChunks, lasting: Int, brief: Int, tables: () -> [TableCapture]
     ) -> Bool {
         var retained = chunks.all
-        reviewCount += 1
-        if reviewCount.isMultiple(of: Self.patienceCount) {
-            for rows in retained where rows.file != nil { rows.releaseKeys() }
-        }
+        Self.limitIndexes(of: retained.filter { $0.file != nil }, toByteCount: lasting / 2)
         retained.removeAll { $0.file != nil }
         if Self.byteCount(of: retained) > lasting {
             var current: Set<ObjectIdentifier> = []
@@ -64,6 +60,18 @@ package struct RetainedMemtables: Sendable {
                 return false
             }
             if let schema { try Self.move(group, of: schema, to: directory) }
+        }
+    }
+
+    /// Releases the indexes of the oldest chunks first, and their filters last.
+    private static func limitIndexes(of chunks: [MemtableRows], toByteCount byteCountMax: Int) {
+        var excess = chunks.reduce(-byteCountMax) { $0 + $1.indexByteCount }
+        for includesFilters in [false, true] {
+            for rows in chunks where excess > 0 {
+                excess -= rows.indexByteCount
+                rows.releaseIndexes(includesFilters: includesFilters)
+                excess += rows.indexByteCount
+            }
         }
     }
 
