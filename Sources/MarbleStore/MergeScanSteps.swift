@@ -25,7 +25,11 @@ struct MergeScanSteps {
         /// The chunk whose rows come next, and the place of the one after it in `chunks`.
         var current: Int?
         var nextOrdinal = 0
-        /// Rows of earlier chunks that aren't handed out yet: those from `position` on.
+        /// The current chunk without the condition's bitmap.
+        var unfiltered: RowChunk?
+        /// How many rows of the current chunk, live or not, have been loaded in slices.
+        var loadedCount: Int = 0
+        /// Loaded rows that aren't handed out yet: those from `position` on.
         var items: [Item] = []
         var position = 0
         /// Whether rows of one chunk follow each other among the items as they lie.
@@ -45,22 +49,36 @@ struct MergeScanSteps {
     private var waiting: [Int] = []
     /// Of the chunks that items lie in, to compare rows whose prefixes are equal.
     private var keys: [ChunkKeys?] = []
+    /// The row that each chunk's `keys` begin with.
+    private var firstKeyRows: [Int] = []
+    private let wholeByteCountMax: Int?
+
+    private static let sliceRowCounts: ClosedRange<Int> = 64...4096
+    /// Of a slice's rows, and therefore of its keys.
+    private static let sliceByteCountMax: Int = 512 << 10
+    /// Very many sequences divide so many rows among their slices.
+    private static let slicedRowCountMax: Int = 1 << 20
 
     init() {
         chunks = []
         descending = false
         condition = nil
+        wholeByteCountMax = nil
     }
 
-    /// - Parameter condition: which rows are wanted; nil for all.
+    /// - Parameters:
+    ///   - condition: which rows are wanted; nil for all.
+    ///   - wholeByteCountMax: once the open sequences take so much, further chunks are loaded in slices; nil for never.
     init(
         _ chunks: [RowChunk], schema: ArrowSchema, descending: Bool,
-        condition: RowCondition? = nil
+        condition: RowCondition? = nil, wholeByteCountMax: Int? = nil
     ) throws(StoreError) {
         self.condition = condition
+        self.wholeByteCountMax = wholeByteCountMax
         self.chunks = try Self.gatheringIncoming(chunks, schema: schema)
         self.descending = descending
         keys = [ChunkKeys?](repeating: nil, count: self.chunks.count)
+        firstKeyRows = [Int](repeating: 0, count: self.chunks.count)
         var files: [ObjectIdentifier: [Int]] = [:]
         for (index, chunk) in self.chunks.enumerated() where chunk.liveCount > 0 {
             if let stored = chunk.rows.stored {
@@ -104,11 +122,15 @@ struct MergeScanSteps {
 
     /// About what the open sequences take. Those of files have their own copy of the keys.
     var heldByteCount: Int {
-        open.reduce(0) { sum, number in
-            let isStored = chunks[sequences[number].chunks[0]].rows.stored != nil
-            return sum + sequences[number].items.capacity * MemoryLayout<Item>.stride
-                * (isStored ? 2 : 1)
+        var byteCount = 0
+        for number in open {
+            byteCount += sequences[number].items.capacity * MemoryLayout<Item>.stride
+            byteCount += sequences[number].unfiltered?.bitmapByteCount ?? 0
+            if let last = sequences[number].items.last, chunks[Int(last.chunk)].rows.isInFile {
+                byteCount += keys[Int(last.chunk)]?.byteCount ?? 0
+            }
         }
+        return byteCount
     }
 
     private func number(of chunk: Int) -> Int { chunks[chunk].rows.stored?.number ?? 0 }
@@ -173,13 +195,21 @@ struct MergeScanSteps {
 
     /// Goes to a sequence's next chunk that has rows which are wanted.
     private mutating func goOn(_ sequence: Int) throws(StoreError) {
-        sequences[sequence].current = nil
+        if let chunk = sequences[sequence].current.take(),
+            let unfiltered = sequences[sequence].unfiltered.take()
+        {
+            chunks[chunk] = unfiltered
+        }
+        sequences[sequence].loadedCount = 0
         while sequences[sequence].nextOrdinal < sequences[sequence].chunks.count {
             let chunk = sequences[sequence].chunks[sequences[sequence].nextOrdinal]
             sequences[sequence].nextOrdinal += 1
             rowsScanned += chunks[chunk].liveCount
-            chunks[chunk] = try chunks[chunk].selecting(condition)
-            guard chunks[chunk].liveCount > 0 else { continue }
+            let selected = try chunks[chunk].selecting(condition)
+            guard selected.liveCount > 0 else { continue }
+            if condition != nil {
+                sequences[sequence].unfiltered = exchange(&chunks[chunk], with: selected)
+            }
             sequences[sequence].current = chunk
             return
         }
@@ -189,7 +219,8 @@ struct MergeScanSteps {
     private mutating func appendWhole(
         _ sequence: Int, before bound: UInt64?, _ steps: inout [ScanStep]
     ) throws(StoreError) -> Bool {
-        guard !descending, !sequences[sequence].hasItems, let chunk = sequences[sequence].current
+        guard !descending, !sequences[sequence].hasItems, sequences[sequence].loadedCount == 0,
+            let chunk = sequences[sequence].current
         else { return false }
         let rows = chunks[chunk].rows
         guard rows.isInKeyOrder else { return false }
@@ -200,11 +231,14 @@ struct MergeScanSteps {
         return true
     }
 
-    /// Makes items of a sequence's current chunk, and goes on to the next one.
+    /// Makes items of a sequence's current chunk, and goes on to the next one. If it loads only a slice, that may have no items.
     private mutating func load(_ sequence: Int) throws(StoreError) {
         forgetUsedItems(of: sequence)
         guard let index = sequences[sequence].current else { return }
         let chunk = chunks[index]
+        if let rowCount = sliceRowCount(of: chunk, in: sequence) {
+            return try load(sequence, chunk: index, rowCount: rowCount)
+        }
         let chunkKeys = try chunk.rows.readKeys()
         let order = chunk.rows.keyOrder(of: chunkKeys)
         keys[index] = chunkKeys
@@ -240,6 +274,53 @@ struct MergeScanSteps {
         try goOn(sequence)
     }
 
+    /// How many rows of a sequence's current chunk are loaded next; nil for the whole chunk.
+    private func sliceRowCount(of chunk: RowChunk, in sequence: Int) -> Int? {
+        guard let wholeByteCountMax else { return nil }
+        let fitting = min(
+            Self.sliceByteCountMax / max(chunk.rows.rowByteCount, 1),
+            Self.slicedRowCountMax / open.count)
+        let count = min(
+            max(fitting, Self.sliceRowCounts.lowerBound), Self.sliceRowCounts.upperBound)
+        if sequences[sequence].loadedCount > 0 { return count }
+        return chunk.rowCount > count && heldByteCount >= wholeByteCountMax ? count : nil
+    }
+
+    /// Makes items of the next rows of the current chunk of a sequence that has none left.
+    private mutating func load(_ sequence: Int, chunk index: Int, rowCount: Int) throws(StoreError)
+    {
+        let chunk = chunks[index]
+        let start = sequences[sequence].loadedCount
+        let end = min(start + rowCount, chunk.rowCount)
+        let positions: Range<Int> =
+            descending ? (chunk.rowCount - end)..<(chunk.rowCount - start) : start..<end
+        let allKeys: ChunkKeys? = chunk.rows.keys
+        let order: KeyOrder = allKeys.map { chunk.rows.keyOrder(of: $0) } ?? .asStored
+        var rows: [Int] = positions.map { order.row(at: $0) }.filter { chunk.isLive($0) }
+        if descending { rows.reverse() }
+        if !rows.isEmpty {
+            let columns = chunk.rows.keyColumns
+            let chunkKeys: ChunkKeys =
+                if let allKeys { allKeys } else {
+                    ChunkKeys(
+                        of: try chunk.rows.read(columns: columns, rows: positions), columns: columns
+                    )
+                }
+            let first = allKeys == nil ? positions.lowerBound : 0
+            keys[index] = chunkKeys
+            firstKeyRows[index] = first
+            let items: [Item] = rows.map {
+                Item(
+                    prefix: turned(chunkKeys.prefix($0 - first)), chunk: UInt32(index),
+                    row: UInt32($0))
+            }
+            sequences[sequence].items = items
+            sequences[sequence].isAsStored = order.isStored && !descending
+        }
+        sequences[sequence].loadedCount = end
+        if end == chunk.rowCount { try goOn(sequence) }
+    }
+
     // MARK: Merging
 
     /// Merges a few items into the next chunk of the only sequence that has none, without making items of its rows: so it
@@ -248,7 +329,8 @@ struct MergeScanSteps {
         before bound: UInt64?, _ steps: inout [ScanStep], skipping skipCount: inout Int
     ) throws(StoreError) -> Bool {
         let usedUp = open.filter { !sequences[$0].hasItems }
-        guard !descending, usedUp.count == 1, let index = sequences[usedUp[0]].current
+        guard !descending, usedUp.count == 1, sequences[usedUp[0]].loadedCount == 0,
+            let index = sequences[usedUp[0]].current
         else { return false }
         let chunk = chunks[index]
         guard chunk.rows.isInKeyOrder else { return false }
@@ -275,7 +357,11 @@ struct MergeScanSteps {
     private mutating func merge(
         before bound: UInt64?, _ steps: inout [ScanStep], skipping skipCount: inout Int
     ) throws(StoreError) {
-        for sequence in open where !sequences[sequence].hasItems { try load(sequence) }
+        for sequence in open {
+            while !sequences[sequence].hasItems, !sequences[sequence].hasEnded {
+                try load(sequence)
+            }
+        }
         closeEnded()
         let fence = fence(before: bound)
         var parts = parts(before: fence)
@@ -539,8 +625,10 @@ struct MergeScanSteps {
         guard let keys = keys[Int(left.chunk)], let others = self.keys[Int(right.chunk)],
             !keys.havePrefixOnly
         else { return true }
-        let order = keys.withKey(Int(left.row)) { key in
-            others.withKey(Int(right.row)) { ChunkKeys.compare(key, $0) }
+        let order = keys.withKey(Int(left.row) - firstKeyRows[Int(left.chunk)]) { key in
+            others.withKey(Int(right.row) - firstKeyRows[Int(right.chunk)]) {
+                ChunkKeys.compare(key, $0)
+            }
         }
         return descending ? order > 0 : order < 0
     }

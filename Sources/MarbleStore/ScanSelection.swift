@@ -44,6 +44,8 @@ struct ScanSelection {
     /// Whether the chunks, and the rows in them, lie in the order of their keys.
     private(set) var isInKeyOrder = false
     var extent = ScanExtent()
+    /// The size of the bitmaps in which lookups have marked their rows.
+    private(set) var bitmapByteCount: Int = 0
 
     /// So many keys are always looked up, and their rows read one by one.
     private static let singleKeyCountMax: Int = 64
@@ -170,6 +172,7 @@ struct ScanSelection {
             var narrowed: RowChunk = chunk
             if let rows {
                 narrowed.keep(rows)
+                bitmapByteCount += narrowed.bitmapByteCount
                 narrowed.isLookedUp = rows.count * Self.sparseDistanceMin <= chunk.rowCount
             }
             add(narrowed)

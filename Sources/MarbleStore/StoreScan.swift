@@ -54,6 +54,8 @@ package struct StoreScan {
     private var readyPosition = 0
     /// What has to be looked at to find all rows that match, and what is skipped.
     package let extent: ScanExtent
+    /// The size of the bitmaps that it has made at its start. It keeps them until it ends.
+    package let bitmapByteCount: Int
     /// What was looked at so far; all else counts as skipped.
     package var extentSoFar: ScanExtent {
         let (read, unread) = steps.progress
@@ -70,6 +72,8 @@ package struct StoreScan {
 
     /// Only a scan's last rows fit into the memtables. Earlier rows are flushed at once, and their copies could exhaust the memory.
     private static let detachedByteCountMax: Int = 256 << 20
+    /// A merge that holds so much continues with smaller pieces of its files, which is slower.
+    private static let wholeMergeByteCountMax: Int = 48 << 20
     /// Stretches from here on go out by themselves, without a copy.
     private static let stretchRowCount = 4096
     private static let stretchByteCount = 256 << 10
@@ -106,13 +110,19 @@ package struct StoreScan {
             keys.flatMap { capture.shards?.capture(withKeys: $0) }
             ?? condition.flatMap { capture.shards?.capture(matching: $0, keyColumns: keyColumns) }
             ?? capture
+        let limited = try part.map { (part) throws(StoreError) in try capture.limited(to: part) }
         let selection = try ScanSelection(
-            part.map { (part) throws(StoreError) in try capture.limited(to: part) } ?? capture,
-            condition, schema: schema, keyColumns: keyColumns, columns: columns,
+            limited ?? capture, condition, schema: schema, keyColumns: keyColumns, columns: columns,
             isOrdered: order != .stored,
             keys: keys.map { ChunkKeys(of: $0, columns: Array($0.columns.indices)) },
             index: condition.flatMap { IndexLookup($0, indexes: indexes, schema: schema) })
         extent = selection.extent
+        var bitmapByteCount = selection.bitmapByteCount
+        for case (let whole?, let kept?) in zip(capture.chunks, limited?.chunks ?? [])
+        where kept.liveCount < whole.liveCount {
+            bitmapByteCount += kept.bitmapByteCount
+        }
+        self.bitmapByteCount = bitmapByteCount
         switch order {
         case _ where rowCountMax == 0:
             steps = .stored(StoredScanSteps(selection.chunks))
@@ -128,7 +138,7 @@ package struct StoreScan {
             steps = .merged(
                 try MergeScanSteps(
                     selection.chunks, schema: schema, descending: order == .keyDescending,
-                    condition: selection.condition))
+                    condition: selection.condition, wholeByteCountMax: Self.wholeMergeByteCountMax))
         }
         sources = [Int32](repeating: -1, count: steps.chunkCount)
         rowByteCounts = [Int](repeating: -1, count: steps.chunkCount)
@@ -165,9 +175,9 @@ package struct StoreScan {
         (0..<steps.chunkCount).reduce(0) { max($0, steps.chunk($1).rows.byteCount) }
     }
 
-    /// The size of the rows that it has copied or sorted at its start.
+    /// The size of its bitmaps, and of the rows that it has copied or sorted at its start.
     package var copiedByteCount: Int {
-        (0..<steps.chunkCount).reduce(0) { sum, number in
+        (0..<steps.chunkCount).reduce(bitmapByteCount) { sum, number in
             let rows = steps.chunk(number).rows
             let isOwn =
                 rows.byteCount >= MemtableChunks.byteCountMin && rows.stored == nil
@@ -521,7 +531,7 @@ enum StoreScanSteps {
 
 /// Live rows in the order in which they lie.
 struct StoredScanSteps {
-    private(set) var chunks: [RowChunk]
+    let chunks: [RowChunk]
     private(set) var rowsScanned = 0
     private let condition: RowCondition?
     private let loose: LooseCondition?
@@ -547,9 +557,9 @@ struct StoredScanSteps {
             nextChunk += 1
             rowsScanned += chunks[chunk].liveCount
             let whole: RowChunk = chunks[chunk]
-            chunks[chunk] =
+            let selected: RowChunk =
                 if let loose { try loose.narrow(whole) } else { try whole.selecting(condition) }
-            chunks[chunk].forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
+            selected.forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
         }
     }
 }

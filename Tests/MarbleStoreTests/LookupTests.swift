@@ -82,6 +82,7 @@ import Testing
                 isOrdered: false,
                 index: IndexLookup(condition, indexes: [[1]], schema: StoreFixtures.schema))
             #expect(selection.chunks.count == chunkCount)
+            #expect(selection.bitmapByteCount == (chunkCount == 1 ? 0 : 128))
             #expect(selection.extent.batchCount == 20 && selection.extent.rowCount == live.count)
             #expect(
                 try StoreFixtures.rows(TableCapture(chunks: selection.chunks), order: .stored)

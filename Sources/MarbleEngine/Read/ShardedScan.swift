@@ -68,7 +68,8 @@ final class ShardedScan {
             guard case .local(let scan, _) = sources[source] else {
                 return sum + ScanMemory.byteCount(ofRemoteAfter: batchByteCount)
             }
-            return sum + scan.heldByteCount + (merge == nil ? 0 : batchByteCount)
+            let own = scan.heldByteCount + scan.bitmapByteCount
+            return sum + own + (merge == nil ? 0 : batchByteCount)
         }
     }
 

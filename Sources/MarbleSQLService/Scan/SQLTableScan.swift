@@ -71,6 +71,10 @@ struct SQLTableScan {
         }
         if request.isNumbered, let scope { return try await writeNumbered(in: scope, to: writer) }
         let (narrowed, scan) = try begin(request, keys: keys)
+        let bitmaps =
+            scan.bitmapByteCount < ReadMemory.stepByteCount
+            ? nil : try sql?.host.memory.reserve(scan.bitmapByteCount, for: .result)
+        defer { bitmaps?.release() }
         sql?.scanLog?.add(scan, for: narrowed, keyCount: keys?.rowCount)
         try await write(scan, to: writer)
     }

@@ -42,10 +42,13 @@ public final class TableScan: Sendable {
         scan.withLock { $0.limitBatches(toByteCount: byteCount) }
     }
 
-    /// An estimate of the size of its batches, and the size of the rows that it has copied at its start.
+    /// An estimate of the size of its batches, and the size of the rows and bitmaps that it has made at its start.
     package var initialByteCounts: (batch: Int, copied: Int) {
         scan.withLock { ($0.batchByteCount, $0.copiedByteCount) }
     }
+
+    /// The size of the bitmaps alone.
+    package var bitmapByteCount: Int { scan.withLock { $0.bitmapByteCount } }
 
     /// The size of its largest chunk, which a large batch keeps in memory.
     package var chunkByteCountMax: Int { scan.withLock { $0.chunkByteCountMax } }
