@@ -36,7 +36,7 @@ struct ChangeMemory {
                 entry: entry.index, of: table, byteCount: entry.byteCount)
             ownByteCount -= entry.byteCount
         }
-        let heldByteCount = ownByteCount + nettingByteCount(for: window.byteCount)
+        let heldByteCount = charge(for: ownByteCount) + nettingByteCount(for: window.byteCount)
         if !allowance.tryHold(batchByteCount: partByteCount, besides: heldByteCount) {
             try await allowance.wait()
         }
@@ -51,7 +51,7 @@ struct ChangeMemory {
     /// Reserves a window that was read from the log, whose last entry may be larger than `reserveLog` expects.
     func hold(logged window: ChangeWindow) throws {
         try allowance?.hold(
-            besides: max(window.byteCount, InlinedLog.byteCountMax)
+            besides: charge(for: max(window.byteCount, InlinedLog.byteCountMax))
                 + nettingByteCount(for: window.byteCount))
     }
 
@@ -68,7 +68,13 @@ struct ChangeMemory {
     private func tryHold(_ byteCount: Int) -> Bool {
         allowance?.tryHold(
             batchByteCount: min(byteCount, Self.batchByteCountMax),
-            besides: byteCount + nettingByteCount(for: byteCount)) ?? true
+            besides: charge(for: byteCount) + nettingByteCount(for: byteCount)) ?? true
+    }
+
+    /// What is reserved for changes of a size. Small ones skip the limit's lock.
+    private func charge(for byteCount: Int) -> Int {
+        guard byteCount > ChangeSubscription.byteCountMax, let allowance else { return byteCount }
+        return min(byteCount, allowance.changeByteCountMax)
     }
 
     private func nettingByteCount(for byteCount: Int) -> Int {

@@ -29,6 +29,8 @@ package protocol MessageSink: Sendable {
 
 /// The memory that a read may use while it waits for its receiver.
 package protocol ReadAllowance: Sendable {
+    /// The most that a subscriber reserves for the changes that it holds. A refusal of more would stop it for good.
+    var changeByteCountMax: Int { get }
     /// Returns the size of the batches to produce, which is smaller than the wanted one if memory is scarce.
     func plan(batchByteCount: Int) -> Int
     /// Reserves batches of a size, and what their producer holds. After false, call `wait` or throw `refusal()`.

@@ -56,6 +56,12 @@ package final class ReadMemory: Sendable {
         state = NIOLockedValueBox(State(isFrugal: isFrugal))
     }
 
+    /// The most that is reserved for a commit or for very wide rows that a subscriber is sent. It can't skip what the node has
+    /// accepted, so a shared commit and its own batches must always fit into one caller's share.
+    package static func changeByteCountMax(in account: MemoryAccount) -> Int {
+        account.requestByteCountMax / 2
+    }
+
     /// Reserves batches of a size if memory is plentiful, and otherwise makes the read frugal. Returns the size to use.
     package func plan(batchByteCount: Int) -> Int {
         guard batchByteCount > Self.smallByteCount else { return batchByteCount }
@@ -140,7 +146,11 @@ package final class ReadMemory: Sendable {
     }
 
     private func target(of state: State) -> Int {
-        let stepCount = state.neededByteCount / Self.stepByteCount
+        var byteCount = state.neededByteCount
+        if reservation.purpose == .subscriber, state.batchByteCount > Self.wideByteCount {
+            byteCount = min(byteCount, Self.changeByteCountMax(in: reservation.memory.account))
+        }
+        let stepCount = byteCount / Self.stepByteCount
         return stepCount == 0 && !reservation.purpose.isLasting
             ? 0 : (stepCount + 1) * Self.stepByteCount
     }

@@ -10,6 +10,10 @@ struct AccountedRead: ReadAllowance {
     /// Nil if a write returns only after the client has taken its message.
     var writer: FlightWriter<FlightData>?
 
+    var changeByteCountMax: Int {
+        ReadMemory.changeByteCountMax(in: memory.reservation.memory.account)
+    }
+
     func plan(batchByteCount: Int) -> Int { memory.plan(batchByteCount: batchByteCount) }
 
     func tryHold(batchByteCount: Int, besides heldByteCount: Int) -> Bool {
@@ -54,8 +58,7 @@ final class SharedEntries: Sendable {
     func reserve(_ byteCount: Int, for key: Key, from memory: CallerMemory) async throws
         -> MemoryReservation
     {
-        // The history has accepted the commit, so it must not be too large for its subscribers.
-        let byteCount = min(byteCount, memory.account.requestByteCountMax / 2)
+        let byteCount = min(byteCount, ReadMemory.changeByteCountMax(in: memory.account))
         var attemptCount = 0
         while true {
             if let known = references.withLockedValue({ $0[key]?.reservation }) { return known }
