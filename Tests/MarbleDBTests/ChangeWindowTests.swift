@@ -71,6 +71,33 @@ import Testing
         #expect(try retainedIndexes(holdDuration: hour, byteCounts: [1500, 50_000]) == [2])
     }
 
+    @Test func `the held last entries of several tables are limited without a lease`() throws {
+        let feed = ChangeFeed(byteCountMax: 1000)
+        feed.setLease { _ in 0 }
+        feed.hold([1: 0, 2: 0, 3: 0], for: 2, until: .now + .seconds(3600))
+        for table in 1...3 as ClosedRange<UInt64> {
+            feed.add(try change(table, [], byteCount: 100 << 20), to: table)
+            feed.publish(through: table)
+        }
+        for _ in 0..<3 { feed.trim() }
+        let kept = (1...3 as ClosedRange<UInt64>).filter { feed.reachesBack(to: 0, of: $0) }
+        #expect(kept.count == 1)
+    }
+
+    @Test func `parts keep the order of the rows, and end only at complete entries`() throws {
+        let changes = try [
+            change(5, [(1, 3), (0, 1), (0, 2)], byteCount: 24),
+            change(7, [(0, 4), (1, 5)], byteCount: 17), change(8, [(0, 6)], byteCount: 8),
+        ]
+        let parts = ChangeWindow(changes, after: 2, through: 9).parts(byteCountMax: 16)
+        let ids: [[Int64]] = parts.map { part in
+            part.changes.flatMap(\.batchesInShardOrder).map { $0.columns[0].int64(at: 0) }
+        }
+        #expect(ids == [[1, 2], [3, 4], [5, 6]])
+        #expect(parts.map(\.start) == [2, 2, 5])
+        #expect(parts.map(\.end) == [2, 5, 9])
+    }
+
     @Test func `an expired hold retains nothing`() throws {
         #expect(try retainedIndexes(holdDuration: .seconds(-1), byteCounts: [1500, 1500]) == [])
     }

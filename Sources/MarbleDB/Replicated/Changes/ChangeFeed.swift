@@ -67,6 +67,13 @@ final class ChangeFeed: Sendable {
             return excess - leasedByteCount
         }
 
+        /// The entry up to which a table's changes go, although they are needed, if the history exceeds its lease by so much.
+        func lastExpendable(of tableID: UInt64, excess: Int) -> RaftIndex? {
+            guard excess > 0, let index = histories[tableID]?.indexBeforeLast else { return nil }
+            // The last entries of many tables could add up without a limit.
+            return excess > commitByteCountMax ? max(index, end) : index
+        }
+
         func hasKeyedSubscriber(of tableID: UInt64) -> Bool {
             subscribers.values.contains { $0.tableID == tableID && $0.comparedIndex != nil }
         }
@@ -115,7 +122,7 @@ final class ChangeFeed: Sendable {
     /// Discards the changes that subscribers have stopped waiting for, even if nothing is written. Call it regularly.
     func trim() {
         state.withLock { state in
-            if state.leasedByteCount > 0, state.byteCount > state.byteCountMax { shrink(&state) }
+            if state.byteCount > state.byteCountMax { shrink(&state) }
             if state.leasedByteCount > 0 { state.renewLease() }
         }
     }
@@ -174,9 +181,7 @@ final class ChangeFeed: Sendable {
             .map(\.index).min()
         if let needed {
             let excess = state.renewLease()
-            lastRemovable = (excess > 0 ? state.histories[largest]?.indexBeforeLast : nil) ?? needed
-            // The last entries of many tables could add up without a limit.
-            if excess > state.commitByteCountMax { lastRemovable = max(lastRemovable, state.end) }
+            lastRemovable = state.lastExpendable(of: largest, excess: excess) ?? needed
         }
         state.holds = state.holds.filter { $0.value.expiration > now() }
         let held = state.holds.values.compactMap { $0.indexes[largest] }.min()
@@ -184,11 +189,11 @@ final class ChangeFeed: Sendable {
         state.histories[largest]?.shrink(
             to: max(before / 2, before - (state.byteCount - state.byteCountMax) - step),
             keepingAfter: min(lastRemovable, held ?? .max))
-        if held != nil, case let excess = state.renewLease(), excess > 0,
-            let indexBeforeLast = state.histories[largest]?.indexBeforeLast
+        if held != nil, case let excess = state.renewLease(),
+            let expendable = state.lastExpendable(of: largest, excess: excess)
         {
             // A hold trails its subscribers. Discarding more could remove what one that keeps up is about to fetch.
-            state.histories[largest]?.shrink(to: before - excess, keepingAfter: indexBeforeLast)
+            state.histories[largest]?.shrink(to: before - excess, keepingAfter: expendable)
         }
         state.byteCount -= before - (state.histories[largest]?.byteCount ?? 0)
         if state.leasedByteCount > 0 { state.renewLease() }
