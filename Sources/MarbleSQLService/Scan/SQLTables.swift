@@ -253,7 +253,7 @@ package final class SQLTables: FlightService {
         for stored in request.tables ?? sql.names.tables where tables[stored] == nil {
             guard let name = SystemTableName.name(ofStored: stored) else { continue }
             var table = try await sql.host.systemTables.open(
-                name, for: sql.host.access, readsRows: readsRows)
+                name, for: sql.host.access, readsRows: readsRows, memory: sql.host.memory)
             table.description.name = stored
             if !request.wantsDefinitions { table.description.definition = nil }
             tables[stored] = table

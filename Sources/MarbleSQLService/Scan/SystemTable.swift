@@ -9,7 +9,10 @@ package protocol SystemTableSource: Sendable {
     func definitions(for access: TableAccess) -> [SQLCatalog.Table]
 
     /// Opens a table for one statement. Throws if it doesn't exist, or if the caller may not read it.
-    func open(_ name: String, for access: TableAccess, readsRows: Bool) async throws -> SystemTable
+    ///
+    /// - Parameter memory: covers the table's rows until the result is freed.
+    func open(_ name: String, for access: TableAccess, readsRows: Bool, memory: CallerMemory)
+        async throws -> SystemTable
 }
 
 /// A system table as one statement sees it. It is part of no snapshot, and its reads aren't recorded.

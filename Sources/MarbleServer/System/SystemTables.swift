@@ -26,7 +26,8 @@ struct SystemTables: SystemTableSource {
             rowCount: 0)
     }
 
-    func open(_ name: String, for access: TableAccess, readsRows: Bool) async throws -> SystemTable
+    func open(_ name: String, for access: TableAccess, readsRows: Bool, memory: CallerMemory)
+        async throws -> SystemTable
     {
         let shown = JSONValue.quoted("\(SystemTableName.schema).\(name)")
         guard let flight = SystemFlight(rawValue: name) else {
@@ -38,27 +39,42 @@ struct SystemTables: SystemTableSource {
         if !flight.isReadable(with: access) {
             try access.requireClusterWide(.reader, for: "the system table \(shown)")
         }
-        guard readsRows else { return Self.table(flight, rows: []) }
+        guard readsRows else { return Self.table(flight, rows: [], held: nil) }
         return try await answering {
             try await flight == .log
-                ? log(for: access.outsideSQL) : capture(flight, for: access.outsideSQL)
+                ? log(for: access.outsideSQL) : capture(flight, for: access.outsideSQL, in: memory)
         }
     }
 
     /// Reads a flight once, so that all scans of a statement return the same rows.
-    private func capture(_ flight: SystemFlight, for access: TableAccess) async throws
-        -> SystemTable
+    private func capture(_ flight: SystemFlight, for access: TableAccess, in memory: CallerMemory)
+        async throws -> SystemTable
     {
         var batches: [ArrowRecordBatch] = []
         _ = try await SystemFlightRows(
             sources: observations, request: SystemRequest(flight), access: access
         ).write { batches += $0.parts(byteCountMax: 2 << 20) }
-        return Self.table(flight, rows: batches)
+        let byteCount = batches.reduce(0) { $0 + $1.byteCount }
+        guard byteCount >= ReadMemory.stepByteCount else {
+            return Self.table(flight, rows: batches, held: nil)
+        }
+        let isOperator = access.nameUnlessAdministrator == nil
+        let held = (isOperator ? memory.asOperator : memory).reservation(for: .result)
+        // These tables are largest under overload, when an operator needs them to find the cause.
+        if isOperator, flight == .activity || flight == .statements {
+            held.force(to: byteCount)
+        } else {
+            try held.resize(to: byteCount)
+        }
+        return Self.table(flight, rows: batches, held: held)
     }
 
-    private static func table(_ flight: SystemFlight, rows: [ArrowRecordBatch]) -> SystemTable {
+    private static func table(
+        _ flight: SystemFlight, rows: [ArrowRecordBatch], held: MemoryReservation?
+    ) -> SystemTable {
         let rowCount = rows.reduce(0) { $0 + $1.rowCount }
         return table(flight, rowCount: rowCount) { request, _, send in
+            defer { withExtendedLifetime(held) {} }
             let positions = try request.positions()
             for batch in rows { try await send(positions.map { batch.select($0) } ?? batch) }
         }
