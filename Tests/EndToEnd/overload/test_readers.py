@@ -10,6 +10,7 @@ from pathlib import Path
 
 import psycopg
 import pyarrow as pa
+import pyarrow.compute as pc
 import pytest
 from pyarrow import flight
 from rig.client import OPTIONS, act, read, write
@@ -222,3 +223,36 @@ def test_very_wide_rows_are_sent_or_refused_as_too_large(node, stack):
     with pytest.raises(psycopg.errors.OutOfMemory):
         session.execute("select body from wide where id = 55")
     assert read(node, "wide").num_rows == 2
+
+
+@pytest.mark.slow
+def test_a_subscriber_passes_the_update_of_a_very_wide_row(node, stack):
+    create(node, "rewritten", "with (keep_changes = '1 hour')")
+    reader = get(node, stack, changes="rewritten", previous=True)
+    for letter in "ab":
+        write(node, "rewritten", [pa.record_batch({"id": [1], "body": [letter * 40 * MIB]})])
+        assert [body[0] for body in bodies(reader, 1)] == [letter]
+
+
+@pytest.mark.slow
+def test_a_table_with_many_overlapping_files_is_read_in_key_order(node, stack):
+    sql(node, "create table scattered (id bigint primary key) partitioned by (id)")
+    count, run_count = 1 << 20, 7
+    multiples = pa.array(range(0, count * run_count, run_count))
+    for run in range(run_count):
+        write(node, "scattered", pa.table({"id": pc.add(multiples, run)}).to_batches(count // 4))
+    ids = read(node, "scattered")["id"]
+    assert len(ids) == count * run_count
+    assert pc.all(pc.less(ids[:-1], ids[1:])).as_py()
+
+
+def test_a_captured_system_table_is_reserved_until_its_query_ends(node, stack):
+    key = [f"{'k' * 1000}{number}" for number in range(16)]
+    for number in range(4):
+        sql(node, f"create table listed_{number} ({' int, '.join(key)} int, primary key ({', '.join(key)}))")
+    # The query returns nothing, so only the table can take memory for results.
+    query = "select count(*) from marble.tables, range(1000000000000) where hash(primary_key, range) = 0"
+    session = postgres(node, stack)
+    session.pgconn.send_query(query.encode())
+    stack.callback(session.cancel)
+    wait_until(lambda: reserved(node) >= 64_000, 30, "the table is reserved")
