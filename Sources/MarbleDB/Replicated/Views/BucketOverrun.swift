@@ -4,7 +4,7 @@ import Foundation
 ///
 /// When the clocks go back, `date_trunc` gives both occurrences of the repeated hour one bucket. Stored definitions lack that hour,
 /// and the logs of earlier releases depend on their minimum, so the leader delays expiry instead.
-struct BucketOverrun {
+struct BucketOverrun: Sendable {
     /// The members of `MaterializedView.plan` that describe the bucket (`docs/formats/views.md`).
     private struct Program: Decodable {
         let plan: Plan
@@ -31,7 +31,7 @@ struct BucketOverrun {
     private let zone: TimeZone?
     private let retentionSecondsMin: Double
 
-    /// Nil unless the view is a rollup whose buckets follow a local clock.
+    /// Nil unless the view is a rollup whose buckets follow a local clock. It decodes the plan, so `MaterializedViews` keeps the result.
     init?(of view: MaterializedView) {
         guard let secondsMin = view.freeze?.retentionSecondsMin, view.plan.contains("timeZone"),
             let program = try? JSONDecoder().decode(Program.self, from: Data(view.plan.utf8)),

@@ -42,9 +42,11 @@ package struct BucketRetention: Sendable {
     /// The time as of which buckets may expire.
     ///
     /// - Parameter watermark: the rollup lacks no earlier write; nil if it lacks none.
-    func expiryTime(at now: CommitTime, watermark: CommitTime?) -> CommitTime {
+    func expiryTime(at now: CommitTime, watermark: CommitTime?, buckets: BucketOverrun? = nil)
+        -> CommitTime
+    {
         let time = watermark ?? now
-        let overrun = BucketOverrun(of: view)?.duration(at: time) ?? .zero
+        let overrun = buckets?.duration(at: time) ?? .zero
         return min(time.rewound(by: RollupRetention.grace + overrun - slack), now)
     }
 }

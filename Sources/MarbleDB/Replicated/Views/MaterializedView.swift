@@ -173,6 +173,8 @@ package struct MaterializedViews: Sendable {
     private var owners: [String: String] = [:]
     private var readers: [String: Set<String>] = [:]
     private(set) var pausedIDs: Set<String> = []
+    /// By the IDs of rollups.
+    private(set) var overruns: [String: BucketOverrun] = [:]
 
     package var isEmpty: Bool { byID.isEmpty }
 
@@ -267,6 +269,7 @@ package struct MaterializedViews: Sendable {
         remove(id: view.id)
         byID[view.id] = view
         if view.isPaused == true { pausedIDs.insert(view.id) }
+        overruns[view.id] = BucketOverrun(of: view)
         for table in view.ownTables { owners[table] = view.id }
         for source in view.sources { readers[source.table, default: []].insert(view.id) }
     }
@@ -274,6 +277,7 @@ package struct MaterializedViews: Sendable {
     mutating func remove(id: String) {
         guard let view = byID.removeValue(forKey: id) else { return }
         pausedIDs.remove(id)
+        overruns[id] = nil
         for table in view.ownTables where owners[table] == id { owners[table] = nil }
         for source in view.sources {
             readers[source.table]?.remove(id)

@@ -7,6 +7,8 @@ struct RollupRetention: Sendable {
     let retention: TableOptions.Retention
     /// Whether the rollup's time may come from another column than the rule's.
     var isAmbiguous: Bool = false
+    /// Nil unless the view is in the catalog, and its buckets follow a local clock.
+    var localBuckets: BucketOverrun?
 
     /// The longest that expiry waits for a rollup that yields, and the allowance for the inaccuracy of origins.
     ///
@@ -35,7 +37,7 @@ struct RollupRetention: Sendable {
 
     /// Nil if clock changes don't matter. A direct, additive rollup reads only the journal, so it can yield without a loss.
     private var buckets: BucketOverrun? {
-        yields && isDirect && view.freeze?.isAdditive == true ? nil : BucketOverrun(of: view)
+        yields && isDirect && view.freeze?.isAdditive == true ? nil : localBuckets
     }
 
     private func overrun(at time: CommitTime?) -> Duration { buckets?.duration(at: time) ?? .zero }
@@ -163,7 +165,8 @@ extension Catalog {
         // Expiry waits only for the rules that the catalog has.
         return RollupRetention(
             view: view, rule: rule, retention: retention,
-            isAmbiguous: hasAlternative && rules.contains(rule))
+            isAmbiguous: hasAlternative && rules.contains(rule),
+            localBuckets: views.overruns[view.id])
     }
 
     /// One for each of a view's rules whose table has retention.
@@ -195,7 +198,7 @@ extension Catalog {
         if let view = views.owner(of: table) {
             times.append(
                 BucketRetention(of: view, retention).expiryTime(
-                    at: now, watermark: watermark(of: [view])))
+                    at: now, watermark: watermark(of: [view]), buckets: views.overruns[view.id]))
         }
         return times.min() ?? now
     }
