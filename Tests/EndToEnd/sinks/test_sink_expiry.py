@@ -362,6 +362,8 @@ def test_the_horizon_of_an_archived_table_outlasts_its_retention_and_name(make_c
     node.start()
     wait_until(node.is_serving, 60, "the node has restarted")
     assert horizons() == {"u": {"seen": cutoff + 1}}
+    sql(node, "create or replace table u as select now() as unrelated")
+    assert horizons() == {"u": {"seen": cutoff + 1}}
     sql(node, "drop table u")
     sql(node, "create table u (taken timestamptz)")
     act(node, "hold_changes", {"name": "second", "table": "u"})

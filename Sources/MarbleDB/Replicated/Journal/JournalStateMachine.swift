@@ -90,7 +90,8 @@ struct JournalStateMachine: Sendable {
             if let old {
                 let isArchived = old.options.retention != nil && current.isArchived(old.name)
                 catalog.horizons.follow(
-                    old, to: isGone ? nil : new, at: time, isArchived: isArchived)
+                    old, to: isGone ? nil : new, sources: Self.columnSources(in: command), at: time,
+                    isArchived: isArchived)
             }
             if let vacatedName, !StagingTable.isName(vacatedName) {
                 for name in catalog.journals.keys {
@@ -109,6 +110,14 @@ struct JournalStateMachine: Sendable {
         } else if isHeld, isPublished || Self.changesValues(command, from: old, to: new) {
             writer.append(CapturedChange(.former, of: old), to: new, at: index)
             writer.append(CapturedChange(.current, of: new), to: new, at: index)
+        }
+    }
+
+    /// See `RedefineTableCommand.sources`; empty for a command that can't rename columns.
+    private static func columnSources(in command: Command) -> [Int?] {
+        switch command {
+        case .redefineTable(let command), .changeColumns(let command): command.sources
+        default: []
         }
     }
 

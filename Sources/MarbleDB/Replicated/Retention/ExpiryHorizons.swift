@@ -11,12 +11,20 @@ struct ExpiryHorizons: Sendable, Equatable {
 
     /// Follows a change of a table's definition.
     ///
-    /// - Parameter new: nil if the table was dropped.
-    mutating func follow(_ old: Table, to new: Table?, at time: CommitTime, isArchived: Bool) {
+    /// - Parameters:
+    ///   - new: nil if the table was dropped.
+    ///   - sources: for each new column, the position of the old one that it continues; empty if no column is renamed.
+    mutating func follow(
+        _ old: Table, to new: Table?, sources: [Int?], at time: CommitTime, isArchived: Bool
+    ) {
         var cutoffs = byTable.removeValue(forKey: old.name) ?? [:]
         guard let new else { return }
+        func name(of column: String) -> String {
+            guard let position = old.schema.index(of: column) else { return column }
+            return zip(new.schema.fields, sources).first { $0.1 == position }?.0.name ?? column
+        }
         if isArchived, let ended = old.options.retention {
-            let column = Self.name(of: ended.column, from: old, in: new)
+            let column = name(of: ended.column)
             let isKept = new.options.retention.map {
                 $0.column == column && $0.period <= ended.period
             }
@@ -29,17 +37,8 @@ struct ExpiryHorizons: Sendable, Equatable {
         }
         guard !cutoffs.isEmpty else { return }
         byTable[new.name] = Dictionary(
-            cutoffs.map { (Self.name(of: $0.key, from: old, in: new), $0.value) },
+            cutoffs.map { (name(of: $0.key), $0.value) },
             uniquingKeysWith: max)
-    }
-
-    /// A column was renamed if a new name has taken its position.
-    private static func name(of column: String, from old: Table, in new: Table) -> String {
-        guard new.schema.index(of: column) == nil, let position = old.schema.index(of: column),
-            let field = new.schema.fields.dropFirst(position).first, field.type.isPointInTime,
-            old.schema.index(of: field.name) == nil
-        else { return column }
-        return field.name
     }
 
     /// One snapshot record for each table and column, in the order of their bytes.
