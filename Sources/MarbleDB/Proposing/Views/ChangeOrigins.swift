@@ -59,6 +59,12 @@ extension Catalog {
         journals[table].map { $0.lastIndex > index } ?? isModified(table, after: index)
     }
 
+    /// No later entry has changed a table's rows.
+    func lastChangeIndex(of table: String) -> RaftIndex {
+        if let journal = journals[table] { return max(journal.lastIndex, journal.begin) }
+        return byName[table].map { max($0.store.capture().version, $0.writeID) } ?? .max
+    }
+
     /// The earliest origin of the upstream refreshes that a view has yet to consume; nil if there is none.
     func unconsumedOrigin(of view: MaterializedView, at position: ViewProgress.Position)
         -> CommitTime?
@@ -112,9 +118,14 @@ extension SharedCatalog {
     {
         let catalog: Catalog = current
         // The origin of a refresh that changed no row would make the next one's changes look older.
-        let origins: ChangeOrigins =
+        var origins: ChangeOrigins =
             catalog.hasChanges(in: view.table, after: progress.position.index)
             ? progress.origins : ChangeOrigins(entries: progress.position.earlierOrigins ?? [])
+        // So would that of a consumed refresh, whose entry seems later once a pause or another amendment has set the position.
+        let lastChange = catalog.lastChangeIndex(of: view.table)
+        for number in origins.entries.indices {
+            origins.entries[number].index = min(origins.entries[number].index, lastChange)
+        }
         let positions: [RaftIndex] = catalog.views.readers(of: view.table).compactMap {
             ViewProgress(of: $0, in: catalog.positions)?.position.index(in: view.table)
         }
