@@ -52,6 +52,8 @@ struct Maintenance: Sendable {
         }
         do {
             let time = node.runtime.wallTime
+            // A full disk refuses this, but must not stop expiry.
+            try? await confirmViews(at: time, clock)
             var commands: [ByteBuffer]
             (commands, planner) = try await plan(at: time)
             if commands.contains(where: UpkeepPlanner.isExpiry) || !planner.plannedExpiries.isEmpty
@@ -76,6 +78,18 @@ struct Maintenance: Sendable {
             planner.retry()
             throw error
         }
+    }
+
+    /// Commits the due confirmations of idle views, which must precede an expiry of their sources.
+    private func confirmViews(at now: CommitTime, _ clock: ClockCheck) async throws {
+        let catalog = node.database.catalog
+        guard node.raft.isLeader, !catalog.confirmations(at: now).isEmpty else { return }
+        let time = try await clock.confirm(now)
+        try await node.barrier.linearize()
+        var confirmation = Commit(reads: ReadSet(index: node.database.lastApplied))
+        confirmation.positions = catalog.confirmations(at: time)
+        guard !confirmation.positions.isEmpty else { return }
+        _ = try await commits.commit(confirmation, reservation: nil)
     }
 
     private func commit(_ command: ByteBuffer) async throws {

@@ -45,6 +45,6 @@ struct RoundPlan: Sendable {
     var definitionChanges: [ObjectChange]
     /// A view with a long interval that is due, unless this node has yet to apply a refresh after the one at this time.
     var cause: (view: MaterializedView, refreshMicroseconds: Int64)?
-    /// Converts the members' `currentAt` to wall times.
+    /// Converts the members' `currentAt` to wall times. Nil during the replay of the log, when those are unreliable.
     var reading: ClockReading?
 }

@@ -154,7 +154,7 @@ final class ViewRefresher: Sendable {
         while true {
             var next = rollup?.inheritedPosition ?? progress.position
             next.clockMicroseconds = time?.microseconds
-            next.staleMicroseconds = nil
+            (next.staleMicroseconds, next.confirmedMicroseconds) = (nil, nil)
             let (refresh, origin) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
             if hasReaders { try refresh.recordChanges() }
@@ -251,7 +251,9 @@ final class ViewRefresher: Sendable {
         let first: CommitTime =
             firstTimes.count == view.sources.count
             ? firstTimes.min() ?? started : max(backlog, currentAt ?? backlog)
-        let origin: CommitTime = min(isStale ? backlog : first, upstream, started)
+        // A stale full refresh has the time of its last refresh. If it reads only tables, nothing was lacking while it seemed current.
+        let hasHiddenBacklog = isStale && (view.isIncremental || !watermarks.isEmpty)
+        let origin: CommitTime = min(hasHiddenBacklog ? backlog : first, upstream, started)
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         // A view that expiry has overtaken loses rows, so all changes that it ignores count.
         let isOvertaken = expired.map { $0 > origin } ?? false

@@ -34,6 +34,8 @@ package final class ViewService: Sendable {
         var timerEnd: Instant?
         /// That of the scheduler's last look at the log.
         var reading: ClockReading?
+        /// Whether the node may still lack entries from before its start.
+        var isReplaying: Bool = false
         var analysis: ExposureAnalysis?
         /// By table: the names of the views for which its expiry waits, and since when.
         var expiryWaits: [String: (views: [String], start: Instant)] = [:]
@@ -84,10 +86,14 @@ package final class ViewService: Sendable {
 
     /// Corrects the lags once a starting node has caught up. A view that seemed current during the replay may long have been behind.
     package func correctLagsAfterReplay() {
+        state.withLock { $0.isReplaying = true }
         node.runtime.spawn { [self] in
             while state.withLock({ $0.evaluator != nil }) {
                 if (try? await node.raft.readIndex()) != nil {
-                    return state.withLock { $0.scheduler.forgetLastCurrent() }
+                    return state.withLock { state in
+                        state.isReplaying = false
+                        state.scheduler.forgetLastCurrent()
+                    }
                 }
                 guard (try? await node.runtime.sleep(for: .seconds(1))) != nil else { return }
             }
@@ -407,7 +413,7 @@ package final class ViewService: Sendable {
             among: node.raft.shards?.members?.members.filter { !$0.isWitness }.map(\.nodeID)
                 .sorted() ?? [node.id], at: now)
         for var plan in plans + due.plans {
-            plan.reading = reading
+            plan.reading = state.isReplaying ? nil : reading
             state.tasks[plan.id] = node.runtime.spawn { [plan] in
                 var round = RefreshRound(
                     plan, on: self.node, evaluator: evaluator, transactions: self.transactions,

@@ -4,10 +4,12 @@ from datetime import datetime, timedelta
 
 import pytest
 from rig.clocks import SharedClock
+from rig.commits import restart
 from view_session import RARELY, session
 
 START = datetime.fromisoformat("2060-01-01 00:05:00Z")
 LATER = START + timedelta(hours=10)
+FULL = RARELY.replace("(", "(refresh = 'full', ")
 COUNTS = [(START.replace(minute=0), 2)]
 
 
@@ -42,3 +44,29 @@ def test_a_cleanup_spares_frozen_buckets_after_an_upstream_view_was_altered(db, 
     clock.set(LATER)
     db.run("delete from t where taken < now()", "refresh materialized view early")
     assert db.refreshed("v") == COUNTS
+
+
+@pytest.mark.quick_cases("paused")
+@pytest.mark.parametrize("state", ["paused", "running"])
+def test_expiry_spares_frozen_buckets_if_a_restart_precedes_the_full_refresh(db, clock, state):
+    db.create("copied", "from t", FULL)
+    count_two_rows(db, "copied")
+    if state == "paused":
+        db.run("alter materialized view copied pause")
+    clock.set(LATER)
+    db.run("alter table t set (retention = '4 hours', retention_column = 'taken')")
+    db.wait_count("t", 0)
+    restart(db.node.cluster)
+    with db.on(db.node) as own:
+        own.run("alter materialized view copied resume")
+        assert own.refreshed("v") == COUNTS
+
+
+def test_a_replaced_table_spares_the_frozen_buckets_behind_a_full_refresh(db, clock):
+    db.create("copied", "from t", FULL)
+    count_two_rows(db, "copied")
+    clock.set(LATER)
+    # This build has the node look at all views after the jump.
+    db.create("sibling", "from t")
+    db.run("create or replace table t as select now() as taken")
+    assert sorted(db.refreshed("v")) == [*COUNTS, (LATER.replace(minute=0), 1)]

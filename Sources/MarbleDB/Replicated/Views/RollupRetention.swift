@@ -170,7 +170,7 @@ extension Catalog {
     }
 
     /// One for each of a view's rules whose table has retention.
-    fileprivate func retentions(of view: MaterializedView) -> [RollupRetention] {
+    func retentions(of view: MaterializedView) -> [RollupRetention] {
         retentionRules(of: view).compactMap { rule in
             byName[rule.table]?.options.retention.map {
                 rollup(view, rule, under: $0)

@@ -178,6 +178,11 @@ struct ViewFollower {
             let known = before.views[id: view.id]
         else { return }
         var position = progress.position
+        // Release 0.5.0 omits these members here, and must store the same text. It never applies a pause.
+        let isPause = view.isPaused != known.isPaused
+        if !isPause { position.elapsedMicroseconds = nil }
+        if !isPause, known.isPaused != true { position.confirmedMicroseconds = nil }
+        if !isPause || progress.hasUnstoredCensus { position.rollup?.census = nil }
         if let staleAt {
             // Only journals show the same backlog on all replicas.
             let backlog: [CommitTime?] =
@@ -186,16 +191,16 @@ struct ViewFollower {
                     before.backlogTime(of: known, at: position),
                     before.unconsumedOrigin(of: known, at: position),
                 ]
-                : [CommitTime(microseconds: position.staleMicroseconds ?? position.microseconds)]
+                : [
+                    CommitTime(
+                        microseconds: position.staleMicroseconds
+                            ?? position.currentTime.microseconds)
+                ]
             position.staleMicroseconds = backlog.compactMap { $0?.microseconds }.reduce(
                 staleAt.microseconds > 0 ? staleAt.microseconds : position.microseconds, min)
         }
         change(&position)
         position.refreshCount &+= 1
-        // Release 0.5.0 omits these members here, and must store the same text. It never applies a pause.
-        let isPause = view.isPaused != known.isPaused
-        if !isPause { position.elapsedMicroseconds = nil }
-        if !isPause || progress.hasUnstoredCensus { position.rollup?.census = nil }
         let stored = progress.advancing(to: position)
         catalog.positions.apply([stored], at: index)
         guard position.rollup?.census == nil else { return }

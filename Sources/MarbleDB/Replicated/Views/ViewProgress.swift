@@ -24,6 +24,7 @@ package struct ViewProgress: Sendable {
             case clockMicroseconds = "clockMicroseconds"
             case staleMicroseconds = "staleMicroseconds"
             case elapsedMicroseconds = "elapsed"
+            case confirmedMicroseconds = "confirmed"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -56,6 +57,13 @@ package struct ViewProgress: Sendable {
         package var staleMicroseconds: Int64?
         /// How long this refresh was evaluated; nil if that is unknown.
         package var elapsedMicroseconds: Int64?
+        /// For a full refresh: a later time at which its sources were still unchanged (see `ViewConfirmation`).
+        package var confirmedMicroseconds: Int64?
+
+        /// The view has all changes that its sources had at this time.
+        var currentTime: CommitTime {
+            CommitTime(microseconds: max(microseconds, confirmedMicroseconds ?? microseconds))
+        }
 
         /// The view equals its query at this time, which never decreases.
         package var clock: CommitTime? { clockMicroseconds.map(CommitTime.init(microseconds:)) }
@@ -183,7 +191,7 @@ package struct ViewProgress: Sendable {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
             (next.originMicroseconds, next.earlierOrigins, next.rollup) = (nil, nil, nil)
             (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
-            next.elapsedMicroseconds = nil
+            (next.elapsedMicroseconds, next.confirmedMicroseconds) = (nil, nil)
         }
         return PositionChange(
             name: stored.position.name, expected: stored.position.value, value: next.jsonText)
@@ -223,7 +231,7 @@ extension Catalog {
         return view.sources.compactMap { source -> CommitTime? in
             let index = position.index(in: source.table)
             guard view.isIncremental else {
-                return isModified(source.table, after: index) ? refreshed : nil
+                return isModified(source.table, after: index) ? position.currentTime : nil
             }
             guard let journal = journals[source.table], journal.reachesBack(toView: index)
             else { return refreshed }
