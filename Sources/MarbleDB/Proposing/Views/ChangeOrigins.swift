@@ -1,4 +1,5 @@
 import MarbleRaft
+import MarbleStore
 
 /// When the changes of a materialized view were written to the base tables (`docs/internals/views.md`).
 ///
