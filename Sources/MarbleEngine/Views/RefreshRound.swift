@@ -35,6 +35,8 @@ struct RefreshRound {
         var failure: EngineError?
         var duration: Duration?
         var output: ViewOutput?
+        /// Counts the memory of its commit and its output.
+        var reservation: WaitingResults.Reservation?
         /// The entry that has committed it.
         var entry: RaftIndex?
     }
@@ -96,7 +98,7 @@ struct RefreshRound {
         (self.transactions, self.clock, self.release) = (transactions, clock, release)
         self.slots = slots
         reporter = RefreshReporter(node: node, router: transactions.router)
-        budget = SharedCommitBudget(viewCount: plan.members.count)
+        budget = SharedCommitBudget(viewCount: plan.members.count, waiting: slots.waitingResults)
     }
 
     mutating func run() async {
@@ -328,6 +330,7 @@ struct RefreshRound {
             guard case .running(_, let slot, _) = members[number].phase else { return }
             members[number].duration = slots.runningTime(of: slot)
             members[number].output = result.output
+            members[number].reservation = result.reservation
             slots.noteCommitting(slot)
             finishedSlot = slot
             move(number, to: .evaluated(result.commit, result.position))
@@ -396,6 +399,7 @@ struct RefreshRound {
             members[number].staleIndex = member.refresher.progress.position.baseIndex
             if member.output != nil { endReaders(of: number, .blocked(error)) }
         }
+        if members[number].output == nil { members[number].reservation = nil }
     }
 
     /// Ends the views that read one at any depth, also through a view that had nothing to do.

@@ -19,6 +19,8 @@ final class RefreshSlots: Sendable {
         var waiters: [Int: AsyncStream<Void>.Continuation] = [:]
     }
 
+    /// The memory of the refreshes that have left their slots, and haven't committed.
+    let waitingResults: WaitingResults = WaitingResults()
     private let node: NodeContext
     private let state: Mutex<State>
 

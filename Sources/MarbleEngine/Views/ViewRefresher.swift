@@ -13,6 +13,8 @@ final class ViewRefresher: Sendable {
         var position: ViewProgress.Position
         /// Nil unless another view of the round reads this one.
         var output: ViewOutput?
+        /// Counts the memory of `commit` and `output`.
+        var reservation: WaitingResults.Reservation?
     }
 
     /// The refresher is their only owner, so that it can release rows that have been flushed.
@@ -188,9 +190,11 @@ final class ViewRefresher: Sendable {
             next.examinedRowCount = UInt64(refresh.examinedRowCount)
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
             rollup?.recordLateRows(of: refresh, in: &next)
+            let part = try await refresh.finish(within: budget)
             return Evaluation(
-                commit: try await refresh.commit(within: budget), position: next,
-                output: hasReaders ? try refresh.output(origin: origin) : nil)
+                commit: part.commit, position: next,
+                output: hasReaders ? try refresh.output(of: part, origin: origin) : nil,
+                reservation: part.reservation)
         }
     }
 

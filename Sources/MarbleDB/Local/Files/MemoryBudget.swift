@@ -20,6 +20,9 @@ package struct MemoryBudget: Sendable, Equatable {
     /// What the complete scratch tables of all refreshes may keep in memory together.
     var retainedScratchByteCountMax: Int { (16 << 20) + surplus / 8 }
 
+    /// What finished refreshes may keep in memory together while they wait for other views.
+    var waitingResultByteCountMax: Int { byteCount / 8 }
+
     /// How many views a node evaluates at once. Their drafts and scratch tables then take at most three eighths of the budget.
     package var refreshCountMax: Int { min(max(byteCount / (256 << 20), 4), 16) }
 

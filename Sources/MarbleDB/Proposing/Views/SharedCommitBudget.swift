@@ -4,40 +4,69 @@ import Synchronization
 
 /// Keeps the refreshes that share a commit within one log entry, and bounds their memory while they wait for each other.
 package final class SharedCommitBudget: Sendable {
-    private let viewCount: Int
-    private let loggedByteCount: Atomic<Int> = Atomic(0)
-    private let draftedByteCount: Atomic<Int> = Atomic(0)
+    /// A finished refresh.
+    package struct Part: Sendable {
+        package var commit: Commit
+        /// The refresh's tables with its writes.
+        var state: DatabaseState
+        /// It must last as long as `commit` or `state`.
+        package var reservation: WaitingResults.Reservation?
+    }
 
-    package init(viewCount: Int) { self.viewCount = viewCount }
+    private let viewCount: Int
+    private let waiting: WaitingResults
+    private let loggedByteCount: Atomic<Int> = Atomic(0)
+
+    package init(viewCount: Int, waiting: WaitingResults) {
+        (self.viewCount, self.waiting) = (viewCount, waiting)
+    }
 
     /// A transaction's commit, with drafts for the writes that exceed the budget. It may block.
-    func commit(of transaction: DatabaseTransaction) async throws -> Commit {
-        var commit = try await transaction.commit()
+    func part(of transaction: DatabaseTransaction) async throws -> Part {
+        var part = Part(commit: try await transaction.commit(), state: transaction.state)
         let database = transaction.database
-        guard viewCount > 1, let limit = database.drafting.thresholdByteCount else { return commit }
+        guard viewCount > 1, let limit = database.drafting.thresholdByteCount else { return part }
+        part.reservation = waiting.reserve(
+            byteCount: transaction.memoryByteCount, within: database.storage.budget)
+        if !part.commit.writes.isEmpty, part.reservation == nil || !admit(part.commit, limit: limit)
+        {
+            var drafted = transaction
+            for write in part.commit.writes { try drafted.beginDraft(of: write.table) }
+            part.commit = try await drafted.commit()
+        }
+        if part.reservation == nil { try spill(&part, in: database) }
+        return part
+    }
+
+    /// Whether the round's log entry has room for the writes of a commit.
+    private func admit(_ commit: Commit, limit: Int) -> Bool {
         let logged = commit.writes.reduce(0) { $0 + $1.rows.byteCount }
         // An entry has room for three times the limit, so small refreshes needn't be staged because of a large one.
-        if logged > limit / 2 / viewCount,
+        guard logged > limit / 2 / viewCount,
             loggedByteCount.add(logged, ordering: .relaxed).newValue > limit
-        {
-            loggedByteCount.subtract(logged, ordering: .relaxed)
-            var drafted = transaction
-            for write in commit.writes { try drafted.beginDraft(of: write.table) }
-            commit = try await drafted.commit()
-        }
-        for position in commit.drafts.indices {
-            let (name, byteCount) = (
-                commit.drafts[position].name, commit.drafts[position].rows.memoryByteCount
-            )
-            guard
-                draftedByteCount.add(byteCount, ordering: .relaxed).newValue
-                    > database.storage.budget.draftByteCountMax
-            else { continue }
-            try withTableErrors(name) {
-                try commit.drafts[position].rows.spill(to: database.storage.files?.directory)
+        else { return true }
+        loggedByteCount.subtract(logged, ordering: .relaxed)
+        return false
+    }
+
+    private func spill(_ part: inout Part, in database: Database) throws {
+        var keptByteCount = 0
+        for position in part.commit.drafts.indices {
+            var draft = part.commit.drafts[position]
+            let byteCount = draft.rows.memoryByteCount
+            try withTableErrors(draft.name) {
+                try draft.rows.spill(to: database.storage.files?.directory)
+            }
+            part.commit.drafts[position] = draft
+            // The commit's draft can include remote shards, which readers would then see twice.
+            if part.state.remote(of: draft.table) == nil {
+                part.state.tables.replace(draft.name, with: draft.rows.capture)
+            } else {
+                keptByteCount += byteCount
             }
         }
-        return commit
+        part.commit.undrafted = nil
+        part.reservation = waiting.count(byteCount: keptByteCount)
     }
 }
 

@@ -204,16 +204,17 @@ package final class ViewRefresh: Sendable {
     }
 
     /// What the view's readers need of the finished refresh. It may block.
-    package func output(origin: CommitTime) throws -> ViewOutput {
+    package func output(of part: SharedCommitBudget.Part, origin: CommitTime) throws -> ViewOutput {
         var changes = recorded.withLock { $0.take() }
         try changes?.finish()
         return ViewOutput(
-            table: view.table, state: try state.only([view.table]), changes: changes, origin: origin
+            table: view.table, state: try part.state.only([view.table]), changes: changes,
+            origin: origin
         )
     }
 
     /// The writes, which need a position. Only refreshes write these tables, so no rows have to be validated.
-    package func commit(within budget: SharedCommitBudget) async throws -> Commit {
+    package func finish(within budget: SharedCommitBudget) async throws -> SharedCommitBudget.Part {
         var own: DatabaseTransaction = transaction.withLock { $0 }
         own.reads.tables = own.reads.tables.mapValues { ReadSet.TableReads(id: $0.id) }
         if view.freeze?.bucketColumn != nil,
@@ -225,9 +226,9 @@ package final class ViewRefresh: Sendable {
             let id = try own.snapshot.captured(view.table).table.writeID
             own.reads.tables[view.table, default: ReadSet.TableReads(id: id)].usesRanks = true
         }
-        var commit = try await budget.commit(of: own)
+        var part = try await budget.part(of: own)
         // Only reads of the view's own tables can need a read refresh.
-        commit.snapshot = try commit.snapshot?.only(view.ownTables)
-        return commit
+        part.commit.snapshot = try part.commit.snapshot?.only(view.ownTables)
+        return part
     }
 }
