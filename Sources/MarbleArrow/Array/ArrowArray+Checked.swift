@@ -69,7 +69,7 @@ extension ArrowArray {
     }
 
     /// Whether both are views of the same memory, so that equal rows are the same.
-    func sharesMemory(with other: ArrowArray) -> Bool {
+    package func sharesMemory(with other: ArrowArray) -> Bool {
         length == other.length && offset == other.offset && valuesBase == other.valuesBase
             && offsetsBase == other.offsetsBase && owner === other.owner
     }

@@ -39,11 +39,15 @@ enum EncodedRows {
     {
         var reader = ArrowStreamReader(bodyByteCountMax: byteCountMax)
         reader.append(ArrowBuffer(stream))
+        // More memory doesn't help a schema that exceeds a limit.
+        do throws(ArrowError) { _ = try reader.next() } catch {
+            throw ArrowError(.malformed, error.message)
+        }
         var batches: [ArrowRecordBatch] = []
         var byteCount: Int = 0
         while let event = try reader.next() {
             guard case .recordBatch(let batch) = event else { continue }
-            byteCount += batch.byteCount
+            byteCount += batch.byteCount - sharedByteCount(of: batch, with: batches.last)
             guard byteCount <= byteCountMax else {
                 throw ArrowError(.limitExceeded, "its rows exceed \(byteCountMax) bytes")
             }
@@ -53,5 +57,17 @@ enum EncodedRows {
             throw ArrowError(.malformed, "the Arrow stream is truncated")
         }
         return batches.count > 1 ? try .concatenate(batches) : batches.first ?? .empty(schema)
+    }
+
+    /// The size of the dictionaries that a batch has in common with the previous one. Their concatenation shares them too.
+    private static func sharedByteCount(
+        of batch: ArrowRecordBatch, with previous: ArrowRecordBatch?
+    ) -> Int {
+        zip(batch.columns, previous?.columns ?? []).reduce(0) { sum, columns in
+            guard let own = columns.0.dictionary, let other = columns.1.dictionary,
+                own.sharesMemory(with: other)
+            else { return sum }
+            return sum + own.byteCount
+        }
     }
 }
