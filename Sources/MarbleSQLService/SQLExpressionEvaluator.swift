@@ -14,12 +14,15 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
     private let process: any SQLProcessCalling
     private var timeZone: String?
     private var sequences: (any SequenceSource)?
+    private var memory: StreamMemory?
 
     private static let table: String = "marble_written"
     /// DuckDB reads so many rows with one thread, and so in their order.
     private static let orderedRowCountMax: Int = 1 << 18
     /// As large as a batch can be.
     private static let resultByteCountMax: Int = 1 << 30
+    /// A result exists in parts, and as their concatenation.
+    private static let copyCount: Int = 2
 
     package init(tables: SQLTables, process: any SQLProcessCalling) {
         self.tables = tables
@@ -57,13 +60,21 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
         return evaluator
     }
 
+    package func reserving(in memory: StreamMemory?) -> SQLExpressionEvaluator {
+        var evaluator: SQLExpressionEvaluator = self
+        evaluator.memory = memory
+        return evaluator
+    }
+
     package func generatedColumns(of rows: ArrowRecordBatch) async throws -> ArrowRecordBatch {
         guard rows.rowCount <= Self.orderedRowCountMax else {
             let half: Int = rows.rowCount / 2
-            return try await .concatenate([
+            let parts: [ArrowRecordBatch] = try await [
                 generatedColumns(of: rows.slice(offset: 0, length: half)),
                 generatedColumns(of: rows.slice(offset: half, length: rows.rowCount - half)),
-            ])
+            ]
+            try memory?.requireRoom(Self.copyCount * (parts[0].byteCount + parts[1].byteCount))
+            return try .concatenate(parts)
         }
         let target: String = StatementTree.target
         // Unlike a select list, SET refuses aggregates, window functions and UNNEST.
@@ -155,7 +166,9 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
                 let ticket = FlightTicket(try ByteBuffer(message: request))
                 let work = SQLWork(request, of: RunningStatements.own?.caller)
                 return try await RunningStatements.interruptibly {
-                    try await process.call(for: work) { try await Self.rows(of: ticket, from: $0) }
+                    try await process.call(for: work) {
+                        try await Self.rows(of: ticket, from: $0, in: memory)
+                    }
                 }
             }
         } catch var error as FlightError {
@@ -165,14 +178,17 @@ package struct SQLExpressionEvaluator: ExpressionEvaluator {
     }
 
     /// The result of a statement as one batch.
-    static func rows(of ticket: FlightTicket, from client: SQLChannel) async throws
-        -> ArrowRecordBatch
-    {
+    static func rows(
+        of ticket: FlightTicket, from client: SQLChannel, in memory: StreamMemory? = nil
+    ) async throws -> ArrowRecordBatch {
         var rows = CollectedRows(byteCountMax: resultByteCountMax)
-        for try await data in try await client.doGet(ticket) where try !rows.append(data) {
-            throw FlightError(
-                .resourceExhausted,
-                "its values exceed \(byteText(resultByteCountMax)); send smaller batches")
+        for try await data in try await client.doGet(ticket) {
+            guard try rows.append(data) else {
+                throw FlightError(
+                    .resourceExhausted,
+                    "its values exceed \(byteText(resultByteCountMax)); send smaller batches")
+            }
+            try memory?.requireRoom(copyCount * rows.byteCount)
         }
         return try rows.batch()
     }

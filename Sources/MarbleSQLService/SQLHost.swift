@@ -27,6 +27,13 @@ package protocol SQLHost: Sendable {
     /// How many rows one `UPDATE` or `DELETE` may change, however small they are.
     var statementRowCountMax: Int { get }
 
+    /// Reserves what conversions and defaults add to one write of a statement.
+    ///
+    /// - Parameters:
+    ///   - heldByteCount: what the statement has reserved for its rows.
+    ///   - coveredByteCount: the part of it that is meant for those additions.
+    func makeWriteMemory(besides heldByteCount: Int, coveredByteCount: Int) -> StreamMemory
+
     /// Waits until the replica has every write that was acknowledged before the call.
     func linearize() async throws(FlightError)
 
@@ -139,6 +146,14 @@ extension SQLHost {
     package var memory: CallerMemory {
         let owner = caller.map { MemoryOwner(identity: $0.identity, address: $0.address) }
         return CallerMemory(account, owner: owner ?? .node)
+    }
+
+    /// The memory for the next write of the caller's statement; nil for the node's own statements.
+    func makeWriteMemory() -> StreamMemory? {
+        guard let caller else { return nil }
+        let heldByteCount: Int = caller.memory?.rowByteCount ?? 0
+        // One of the four copies that `BulkMemory` counts has the omitted columns. A COPY must not be refused for them halfway.
+        return makeWriteMemory(besides: heldByteCount, coveredByteCount: heldByteCount / 4)
     }
 
     /// The time zone of the caller's session; nil for UTC.

@@ -19,7 +19,7 @@ extension ArrowRecordBatch {
 
 extension ArrowType {
     /// The size of each value, if all have the same.
-    var fixedValueByteCount: Int? {
+    package var fixedValueByteCount: Int? {
         switch self {
         case .null: 0
         case .bool: 1

@@ -30,6 +30,7 @@ struct AtomicWrite: Sendable {
         try await pipeline.preparing { proposer, index in
             var (enforced, extras): ([TableWrite], WriteExtras) = (writes, extras)
             var compared: ReadSet = ReadSet(index: 0)
+            for write in writes { write.memory?.reset() }
             for (position, write) in writes.enumerated()
             where database.catalog.hasTable(named: write.table) {
                 let table: DatabaseState.TableOutline = try database.catalog.outline(
@@ -38,6 +39,7 @@ struct AtomicWrite: Sendable {
                     of: table, in: database, evaluator: node.expressions,
                     sequences: pipeline.sequences
                 )
+                try write.memory?.keep(enforced[position].rows.byteCount - write.rows.byteCount)
                 if write.operation == .upsert,
                     table.options.versionColumn != nil || !enforced[position].drawnColumns.isEmpty
                 {
@@ -100,6 +102,8 @@ struct AtomicWrite: Sendable {
                 let write: TableWrite = try await transaction.keepingIdentities(
                     writes[position], evaluator: node.expressions, sequences: pipeline.sequences)
                 timely[position] = try await transaction.withoutLateRows(write)
+                try write.memory?.keep(
+                    timely[position].rows.byteCount - writes[position].rows.byteCount)
                 guard position != own.last, timely[position].rows.rowCount > 0 else { continue }
                 _ = try transaction.apply(await transaction.prepare(timely[position]))
             }

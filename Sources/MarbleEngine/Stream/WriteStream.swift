@@ -160,7 +160,8 @@ package final class WriteStream: @unchecked Sendable {
         let dictionaries: Int = min(buffer.dictionaryByteCount, StreamBuffer.byteCountMax)
         let rows: Int = max(buffer.byteCount, load.byteCount, load.unsentByteCount ?? 0)
         isOverdrawn = !memory.hold(
-            rows + dictionaries, keepsRoom: buffer.waitingCount > 0 || load.isBlocked)
+            rows + dictionaries, keepsRoom: buffer.waitingCount > 0 || load.isBlocked,
+            isWriting: load.count > 0)
     }
 
     private func handle(_ outcome: SinkOutcome) {
@@ -230,7 +231,7 @@ package final class WriteStream: @unchecked Sendable {
         switch route {
         case .leader(let leader): sink = try ForwardingSink(self, to: leader)
         case .here(let writer, let index, let term):
-            if let memory { writer.charge(memory) }
+            writer.charge(memory)
             let validator = BatchValidator(self, writer: writer, preparedAt: index)
             guard writer.preparation == nil else { return sink = FirstBatchSink(validator) }
             if !writer.isContinued { request.tableID = writer.writeID }

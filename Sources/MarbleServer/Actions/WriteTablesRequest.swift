@@ -40,6 +40,8 @@ struct WriteTablesRequest {
             writes.append(TableWrite(table: table, operation: operation, rows: rows))
             writes[writes.count - 1].deletesIdentical = deletesIdentical
         }
+        let expansion: StreamMemory = StreamMemory(besides: memory)
+        for position in writes.indices { writes[position].memory = expansion }
         let named: [String] = writes.map(\.table) + extras.truncated
         if let name = named.first(where: { StagingTable.isName($0) }) {
             throw TableAccess.denial(ofStagingTable: name)

@@ -40,6 +40,10 @@ struct NodeSQLHost: SQLHost {
     /// Until a statement is applied, each replica needs about 70 bytes for each of its keys.
     var statementRowCountMax: Int { database.storage.memoryLimit / 128 }
 
+    func makeWriteMemory(besides heldByteCount: Int, coveredByteCount: Int) -> StreamMemory {
+        StreamMemory(of: memory, besides: heldByteCount, coveredByteCount: coveredByteCount)
+    }
+
     func linearize() async throws(FlightError) {
         try await answering { try await engine.node.barrier.linearize() }
     }

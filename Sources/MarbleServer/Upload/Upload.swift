@@ -116,7 +116,9 @@ struct Upload: Sendable {
             try await engine.node.barrier.linearize()
         }
         return try await key.commit(
-            TableWrite(table: table, operation: .upsert, rows: batch), in: engine)
+            TableWrite(
+                table: table, operation: .upsert, rows: batch, memory: memory.forExpansion()),
+            in: engine)
     }
 
     /// The engine's own refusal would have the status 429, which senders retry forever.

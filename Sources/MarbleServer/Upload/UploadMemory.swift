@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
@@ -46,6 +47,9 @@ final class UploadMemory: Sendable {
         }
         return stream
     }
+
+    /// Reserves what the rows expand to in their table, if no write stream does that.
+    func forExpansion() -> StreamMemory { StreamMemory(besides: reservation) }
 
     /// Why a reservation has failed.
     var refusal: UploadRefusal? { state.withLockedValue { $0.refusal } }

@@ -215,5 +215,3 @@ extension PutStream: StreamClient {
         end(error.map { FlightError($0) })
     }
 }
-
-extension UploadReservation: WriteReservation {}

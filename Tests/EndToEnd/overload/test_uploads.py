@@ -15,7 +15,7 @@ from rig.cluster import Cluster
 from rig.memory_limits import GIB, limited
 from rig.monitoring import metrics_of, value
 from rig.processes import wait_until
-from rig.sql import sql
+from rig.sql import begin, sql
 
 from .client import Client, Outcome
 
@@ -52,12 +52,28 @@ def copy(client, rows):
             stream.write(f"1\t{LINE}\n" * min(100, len(rows) - start))
 
 
-def write_tables(client, rows):
+def write_tables(client, rows, table="logs", count=1, **keys):
     sink = pa.BufferOutputStream()
     with pa.ipc.new_stream(sink, rows.schema, options=ZSTD) as writer:
         writer.write_table(rows)
-    body = {"writes": [{"table": "logs", "rows": base64.b64encode(sink.getvalue()).decode()}]}
+    body = {"writes": [{"table": table, "rows": base64.b64encode(sink.getvalue()).decode()}] * count, **keys}
     list(client.flight().do_action(("write_tables", json.dumps(body).encode())))
+
+
+def put_batch(client, table, rows, operation="upsert"):
+    options = flight.FlightCallOptions(timeout=120)
+    writer, _ = client.flight().do_put(flight.FlightDescriptor.for_path(table), rows.schema, options)
+    with writer:
+        writer.write_with_metadata(rows.to_batches()[0], json.dumps({"operation": operation}).encode())
+
+
+def ids(count):
+    return pa.table({"id": pa.array(range(count), pa.int64())})
+
+
+def merge(client, count):
+    """Each of its rows preserves a megabyte."""
+    put_batch(client, "documents", pa.table({"id": [1] * count, "views": range(count)}), "merge")
 
 
 def with_dictionary(rows):
@@ -81,9 +97,13 @@ UPLOADS = {
 
 
 def attempt(node, kind, rows):
+    return outcome_of(node, lambda client: UPLOADS[kind](client, rows))
+
+
+def outcome_of(node, upload):
     with Client(node, "loader") as client:
         try:
-            UPLOADS[kind](client, rows)
+            upload(client)
         except Exception as error:
             outcome = client.outcome_of(error)
             if outcome == Outcome.FAULT:
@@ -135,6 +155,16 @@ def node(cluster):
     wait_until(lambda: reserved(node) == waiters(node) == 0, 30, "all memory is returned")
 
 
+@pytest.fixture
+def wide_tables(node):
+    sql(node, "create table computed (id bigint, line varchar default repeat('x', 1020))")
+    sql(node, "create table documents (id bigint primary key, views bigint, body varchar)")
+    sql(node, f"insert into documents values (1, 0, repeat('x', {MIB}))")
+    yield
+    sql(node, "drop table computed")
+    sql(node, "drop table documents")
+
+
 def test_large_uploads_wait_for_a_stalled_one_while_small_ones_pass(node):
     waiting, refused = ["put", "gzip", "zstd", "dictionary", "default", "ingest", "copy"], ["http", "write-tables"]
     large, small = rows_of(5 * MIB), rows_of(100 << 10)
@@ -148,6 +178,64 @@ def test_large_uploads_wait_for_a_stalled_one_while_small_ones_pass(node):
             assert row_count(node) == len(UPLOADS) * len(small)
         assert {each.result() for each in outcomes} == {Outcome.DONE}
     assert row_count(node) == len(UPLOADS) * len(small) + len(waiting) * len(large)
+
+
+@pytest.mark.usefixtures("wide_tables")
+def test_small_streams_wait_for_the_memory_of_computed_defaults_and_preserved_values(node):
+    uploads = [lambda client: put_batch(client, "computed", ids(5000)), lambda client: merge(client, 5)]
+    with ThreadPoolExecutor(len(uploads)) as pool:
+        with stall(node, 127 * MIB):
+            wait_until(lambda: reserved(node) > 190 * MIB, 10, "the message is reserved")
+            outcomes = [pool.submit(outcome_of, node, upload) for upload in uploads]
+            wait_until(lambda: waiters(node) == len(uploads), 10, "the uploads wait")
+        assert {each.result() for each in outcomes} == {Outcome.DONE}
+    assert sql(node, "select count(*) from computed")[0][0] == 5000
+    assert sql(node, "select views from documents")[0][0] == 4
+    assert outcome_of(node, lambda client: merge(client, 140)) == Outcome.TOO_LARGE
+
+
+@pytest.mark.usefixtures("wide_tables")
+@pytest.mark.parametrize("kind", ["constant", "computed", "many-writes", "transaction", "copy"])
+def test_a_small_request_is_refused_while_the_memory_of_its_defaults_is_in_use(node, kind):
+    def in_transaction(client):
+        transaction = begin(node)
+        try:
+            write_tables(client, ids(5000), transaction=transaction)
+        finally:
+            sql(node, "rollback", transaction=transaction)
+
+    def copy_ids(client):
+        with client.postgres().cursor().copy("copy computed (id) from stdin") as stream:
+            stream.write("1\n" * 5000)
+
+    upload = {
+        "constant": lambda client: write_tables(client, ids(5000)),
+        "computed": lambda client: write_tables(client, ids(5000), "computed"),
+        "many-writes": lambda client: write_tables(client, ids(100), count=50),
+        "transaction": in_transaction,
+        "copy": copy_ids,
+    }[kind]
+    with stall(node, 127 * MIB):
+        wait_until(lambda: reserved(node) > 190 * MIB, 10, "the message is reserved")
+        assert outcome_of(node, upload) == Outcome.BUSY
+        assert row_count(node) == 0
+    wait_until(lambda: reserved(node) == 0, 10, "the message is released")
+    assert outcome_of(node, upload) == Outcome.DONE
+
+
+def test_write_tables_counts_a_shared_dictionary_once(node):
+    lines = pa.array([f"{number:01020}" for number in range(1000)])
+    batch = pa.record_batch({"id": [1], "line": pa.DictionaryArray.from_arrays([7], lines)})
+    assert attempt(node, "write-tables", pa.Table.from_batches([batch] * 200)) == Outcome.DONE
+    assert row_count(node) == 200
+
+
+def test_write_tables_does_not_blame_memory_for_a_schema_beyond_the_limits(node):
+    nested = pa.int8()
+    for _ in range(100):
+        nested = pa.list_(nested)
+    with Client(node, "loader") as client, pytest.raises(pa.ArrowInvalid, match="is nested more than"):
+        write_tables(client, pa.Table.from_batches([], pa.schema([("id", nested)])))
 
 
 def test_a_waiter_that_disconnects_leaves_the_queue(node):

@@ -598,6 +598,7 @@ package final class CommandBuilder: Sendable {
             }
             guard let payload = try command(for: write, isCommit: isCommit) else { continue }
             if try isRemoval(write) { removesRows = true }
+            try write.memory?.keep(payload.readableBytes - write.rows.byteCount)
             payloads.append(payload)
             rowCount += write.rows.rowCount
             byteCount += payload.readableBytes
@@ -685,7 +686,10 @@ package final class CommandBuilder: Sendable {
         let table: Table = try catalog.find(write.table)
         let message = ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema))
         let schema: ArrowSchema = try Self.schema(message, ofStreamTo: table.name)
-        return try writer(to: table, schema: schema, input: write.input(for: table))
+        let result: TableWriter = try writer(
+            to: table, schema: schema, input: write.input(for: table))
+        result.charge(write.memory)
+        return result
     }
 
     private func writeIDs(of tables: [String]) throws(DatabaseError) -> [UInt64] {

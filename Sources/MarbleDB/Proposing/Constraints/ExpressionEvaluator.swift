@@ -26,6 +26,9 @@ package protocol ExpressionEvaluator: Sendable {
     /// The evaluator for defaults that use sequences.
     func drawing(from sequences: any SequenceSource) -> Self
 
+    /// The evaluator that reserves its results as they arrive.
+    func reserving(in memory: StreamMemory?) -> Self
+
     /// Nil if all rows satisfy all checks.
     func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) async throws
         -> CheckViolation?
@@ -46,6 +49,8 @@ extension ExpressionEvaluator {
     package func references(in check: TableCheck) async throws -> [ColumnReference]? { nil }
 
     package func drawing(from sequences: any SequenceSource) -> Self { self }
+
+    package func reserving(in memory: StreamMemory?) -> Self { self }
 
     /// Like `generatedColumns`, with the columns' types. The values don't depend on the writer's time zone.
     func storedGeneratedColumns(of rows: ArrowRecordBatch, table: String) async throws

@@ -39,7 +39,7 @@ package struct StreamEvaluator: Sendable {
     ) {
         self.sequences = sequences
         self.writer = writer
-        self.evaluator = evaluator
+        self.evaluator = evaluator.reserving(in: writer.memory)
     }
 
     /// Validates the first of some consecutive messages, up to the first that is refused.
@@ -210,6 +210,7 @@ extension TableWrite {
         guard database.catalog.withLock({ $0.byName[table.name]?.writeID }) == table.id else {
             return write
         }
+        writer.charge(write.memory)
         let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
         let message = StreamMessage(header: header, body: body)
         if let checked = try await StreamEvaluator(

@@ -23,11 +23,16 @@ package struct TableWrite: Sendable {
     package internal(set) var drawnColumns: [String] = []
     /// Whether a client's delete names whole rows of a table without a primary key.
     package var deletesIdentical: Bool = false
+    /// Reserves what conversions and defaults add to a client's rows on this node.
+    package var memory: StreamMemory?
 
-    package init(table: String, operation: RowOperation, rows: ArrowRecordBatch) {
+    package init(
+        table: String, operation: RowOperation, rows: ArrowRecordBatch, memory: StreamMemory? = nil
+    ) {
         self.table = table
         self.operation = operation
         self.rows = rows
+        self.memory = memory
     }
 }
 
@@ -246,7 +251,7 @@ package struct DatabaseTransaction: Sendable {
         }
         let kept: TableWrite = TableWrite(
             table: write.table, operation: .upsert,
-            rows: try ArrowRecordBatch(schema: schema, columns: columns))
+            rows: try ArrowRecordBatch(schema: schema, columns: columns), memory: write.memory)
         // Generated columns and checks may depend on the values that have changed.
         return try await kept.enforcingConstraints(
             of: state.outline(of: write.table), in: database, evaluator: evaluator,
@@ -504,6 +509,7 @@ package struct DatabaseTransaction: Sendable {
         let writer = try TableWriter(
             table: table, schema: write.rows.schema, configuration: database.configuration,
             input: write.input(for: table), tableIDs: { _ in [] })
+        writer.charge(write.memory)
         guard let checked = try writer.checked(forOneEntry: write.message) else {
             throw DatabaseError(.internalError, "a batch could not be encoded as a write")
         }

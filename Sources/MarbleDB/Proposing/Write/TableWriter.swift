@@ -54,8 +54,8 @@ public final class TableWriter: Sendable {
     private let streamSchema: ArrowSchema
     /// What has come of the stream's dictionaries.
     private let dictionaries: Mutex<ArrowDictionaries>
-    /// Nil unless a client's stream uses the writer.
-    private let memory: Mutex<StreamMemory?> = Mutex(nil)
+    private let chargedMemory: Mutex<StreamMemory?> = Mutex(nil)
+    private let mergeEstimate: Mutex<MergeEstimate> = Mutex(MergeEstimate())
     /// The IDs of tables that a write depends on.
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
@@ -339,6 +339,9 @@ public final class TableWriter: Sendable {
                 layout = .someColumns(Array(target.schema.fields.indices), initial: kept)
             }
         }
+        if options.operation == .merge {
+            try reserveMerge(of: message, rowCount: batch.rowCount, layout: layout)
+        }
         return Checked(
             batch: batch, message: message, layout: layout, options: options, untested: untested,
             keepsIdentities: layout != way.layout)
@@ -384,13 +387,29 @@ public final class TableWriter: Sendable {
     }
 
     /// Makes batches reserve the memory that they expand to.
-    package func charge(_ memory: StreamMemory) { self.memory.withLock { $0 = memory } }
+    package func charge(_ memory: StreamMemory?) { chargedMemory.withLock { $0 = memory } }
+
+    /// Nil unless the writer serves a client.
+    var memory: StreamMemory? { chargedMemory.withLock { $0 } }
+
+    /// Replicas can't refuse a merge for lack of memory, so the node that proposes it reserves what it will copy.
+    private func reserveMerge(of message: Message, rowCount: Int, layout: BatchLayout)
+        throws(DatabaseError)
+    {
+        guard let memory else { return }
+        let byteCount: Int = mergeEstimate.withLock { estimate in
+            estimate.byteCount(ofRows: rowCount, layout: layout, in: target.schema) {
+                current?.store.capture().meanRowByteCount ?? 0
+            }
+        }
+        try memory.requireRoom(forMerging: byteCount, messageByteCount: message.body.readableBytes)
+    }
 
     private func expanding<Value>(
         _ message: Message, upTo byteCountMax: Int,
         _ convert: (_ byteCountMax: Int) throws(DatabaseError) -> Value
     ) throws(DatabaseError) -> Value {
-        guard let memory = memory.withLock({ $0 }) else { return try convert(byteCountMax) }
+        guard let memory else { return try convert(byteCountMax) }
         return try memory.expand(
             messageByteCount: message.body.readableBytes, upTo: byteCountMax, convert)
     }
@@ -412,7 +431,7 @@ public final class TableWriter: Sendable {
             try ArrowIPC.decodeMessage(header: ArrowBuffer(message.header))
         }
         guard case .dictionaryBatch(let header) = decoded else { return false }
-        if header.values.compression != nil, let memory = memory.withLock({ $0 }) {
+        if header.values.compression != nil, let memory {
             let plain = try decompress(header.values, of: message, byteCountMax: entryByteCountMax)
             memory.noteDictionary(header, byteCount: plain.body.count)
         }
