@@ -313,7 +313,7 @@ final class StatementScope: StatementAttempt, Sendable {
         to table: DatabaseState.TableOutline, _ dropsLateRows: Bool
     ) async throws -> Int? {
         var write: TableWrite = try await TableWrite(
-            table: table.name, operation: operation, rows: rows
+            table: table.name, operation: operation, rows: rows, memory: host.makeWriteMemory()
         ).enforcingConstraints(
             of: table, in: database,
             evaluator: host.expressions, sequences: host.sequences)
