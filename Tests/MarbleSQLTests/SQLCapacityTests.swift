@@ -89,4 +89,31 @@ import Testing
         while !running.isEmpty { endOne() }
         #expect(endedCount == 200)
     }
+
+    @Test(arguments: [1, 2])
+    func `a large step runs although smaller ones keep arriving`(caller: Int) {
+        var slots = StatementSlots(countMax: 64, byteCountMax: 800, limitsCallers: true)
+        var running: [Int] = (1...6).filter {
+            slots.submit(.init(call: $0, caller: 1, byteCount: 100))
+        }
+        let isRunning = slots.submit(.init(call: 7, caller: caller, byteCount: 400))
+        #expect(running.count == 6 && !isRunning)
+        for call in 8...13 where !running.contains(7) {
+            running += slots.release(running.removeFirst())
+            if slots.submit(.init(call: call, caller: 1, byteCount: 100)) { running.append(call) }
+        }
+        #expect(running.contains(7))
+    }
+
+    @Test func `a withdrawn step frees the room that was kept for it`() {
+        var slots = StatementSlots(countMax: 64, byteCountMax: 800, limitsCallers: false)
+        let admitted: [Bool] = [300, 200, 400, 300].enumerated().map { call, byteCount in
+            slots.submit(.init(call: call, caller: 1, byteCount: byteCount))
+        }
+        let afterRelease = slots.release(0)
+        let isRunning = slots.submit(.init(call: 4, caller: 1, byteCount: 200))
+        let afterWithdrawal = slots.withdraw(2)
+        #expect(admitted == [true, true, false, true] && afterRelease.isEmpty)
+        #expect(!isRunning && afterWithdrawal == [4])
+    }
 }

@@ -55,6 +55,15 @@ struct StatementSlots: Sendable {
         }
     }
 
+    /// Keeps room in the ordinary lane for the longest waiting step that needs memory. The steps that overtake it share the
+    /// rest, so it fits once the earlier ones have ended.
+    private struct Reservation {
+        let call: Int
+        /// Counts the waiting step and `overtakers`.
+        var pool: Pool
+        var overtakers: Set<Int> = []
+    }
+
     /// The size of each lane other than the ordinary one.
     static let reservedCount: Int = 4
 
@@ -62,6 +71,7 @@ struct StatementSlots: Sendable {
     private var pools: [Pool]
     private var running: [Int: (step: Step, pool: Int)] = [:]
     private var waiting: [Step] = []
+    private var reservation: Reservation?
 
     /// - Parameter limitsCallers: false if all steps are the work of nodes.
     init(countMax: Int, byteCountMax: Int, limitsCallers: Bool) {
@@ -80,14 +90,19 @@ struct StatementSlots: Sendable {
         step.byteCount = min(step.byteCount, pools[0].limit.byteCount / 2)
         guard let pool = pool(for: step) else {
             waiting.append(step)
+            renewReservation()
             return false
         }
         start(step, in: pool)
         return true
     }
 
-    /// Removes the step of a call if it is still waiting.
-    mutating func withdraw(_ call: Int) { waiting.removeAll { $0.call == call } }
+    /// Removes the step of a call if it is still waiting, and returns the calls whose steps run now.
+    mutating func withdraw(_ call: Int) -> [Int] {
+        let wasReserved: Bool = reservation?.call == call
+        removeWaiting(call)
+        return wasReserved ? startWaiting() : []
+    }
 
     /// Frees the slot of a call if it has one, and returns the calls whose steps run now.
     ///
@@ -95,15 +110,40 @@ struct StatementSlots: Sendable {
     mutating func release(_ call: Int) -> [Int] {
         guard let ended = running.removeValue(forKey: call) else { return [] }
         pools[ended.pool].add(ended.step, times: -1)
+        if reservation?.overtakers.remove(call) != nil {
+            reservation?.pool.add(ended.step, times: -1)
+        }
+        return startWaiting()
+    }
+
+    private mutating func startWaiting() -> [Int] {
         var started: [Int] = []
         while let next = waiting.filter({ pool(for: $0) != nil }).min(by: { rank($0) < rank($1) }),
             let pool = pool(for: next)
         {
-            withdraw(next.call)
             start(next, in: pool)
+            removeWaiting(next.call)
             started.append(next.call)
         }
         return started
+    }
+
+    private mutating func removeWaiting(_ call: Int) {
+        waiting.removeAll { $0.call == call }
+        renewReservation()
+    }
+
+    private mutating func renewReservation() {
+        let first: Step? = waiting.first { $0.byteCount > 0 }
+        guard first?.call != reservation?.call else { return }
+        var pool = Pool(limit: pools[0].limit, callerLimit: pools[0].callerLimit)
+        if let first { pool.add(first, times: 1) }
+        reservation = first.map { Reservation(call: $0.call, pool: pool) }
+    }
+
+    private func overtakes(_ step: Step, in pool: Int) -> Bool {
+        guard let reservation else { return false }
+        return pool == 0 && step.byteCount > 0 && step.call != reservation.call
     }
 
     private func rank(_ step: Step) -> (Int, Int) {
@@ -111,11 +151,17 @@ struct StatementSlots: Sendable {
     }
 
     private func pool(for step: Step) -> Int? {
-        (0...step.lane.rawValue).first { pools[$0].admits(step) }
+        (0...step.lane.rawValue).first { pool in
+            pools[pool].admits(step)
+                && (!overtakes(step, in: pool) || reservation?.pool.admits(step) == true)
+        }
     }
 
     private mutating func start(_ step: Step, in pool: Int) {
         pools[pool].add(step, times: 1)
         running[step.call] = (step, pool)
+        guard overtakes(step, in: pool) else { return }
+        reservation?.pool.add(step, times: 1)
+        reservation?.overtakers.insert(step.call)
     }
 }

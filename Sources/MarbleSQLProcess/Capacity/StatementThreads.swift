@@ -88,11 +88,7 @@ final class StatementThreads: @unchecked Sendable {
 
     /// Gives the slot of a call to other steps. Its own step may still be running.
     func releaseSlot(of call: Int) {
-        condition.withLock {
-            for next in slots.release(call) {
-                if let job = waiting.removeValue(forKey: next) { start(job.run) }
-            }
-        }
+        condition.withLock { start(calls: slots.release(call)) }
     }
 
     private func submit(_ step: StatementSlots.Step, run: @escaping Job, cancel: @escaping Job) {
@@ -106,10 +102,17 @@ final class StatementThreads: @unchecked Sendable {
 
     private func withdraw(_ call: Int) {
         let job = condition.withLock {
-            slots.withdraw(call)
+            start(calls: slots.withdraw(call))
             return waiting.removeValue(forKey: call)
         }
         job?.cancel()
+    }
+
+    /// The caller holds the lock.
+    private func start(calls: [Int]) {
+        for call in calls {
+            if let job = waiting.removeValue(forKey: call) { start(job.run) }
+        }
     }
 
     /// The caller holds the lock.
