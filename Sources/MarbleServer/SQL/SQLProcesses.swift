@@ -17,6 +17,23 @@ final class SQLProcesses: SQLProcessCalling {
         var process: SQLProcess?
         /// The largest overhead of any of its oversized statements. Its calls still need it after the process has exited.
         let largestByteCount: NIOLockedValueBox<Int> = NIOLockedValueBox(0)
+        /// Unlike the roster, it still tells after the process has exited.
+        let isRetired: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
+
+        /// The error for a call that has probably not caused the process's lack of memory; nil if it may have.
+        func displacement(of work: SQLWork) -> FlightError? {
+            let message: String
+            if isRetired.withLockedValue({ $0 }) {
+                message =
+                    "the SQL process ran out of memory, probably because of a cancelled statement that it was still running; try again"
+            } else if work.overheadByteCount < largestByteCount.withLockedValue({ $0 }) {
+                message =
+                    "the SQL process for long statements ran out of memory, probably because of a longer statement; try again"
+            } else {
+                return nil
+            }
+            return FlightError(.resourceExhausted, message, reason: .overloaded)
+        }
     }
 
     private struct State {
@@ -44,10 +61,6 @@ final class SQLProcesses: SQLProcessCalling {
     private static let stopTimeMax: Duration = .seconds(3)
     /// The process for oversized statements ends after an idle time of one to two such intervals.
     private static let idleInterval: Duration = .seconds(5)
-    private static let displacement: FlightError = FlightError(
-        .resourceExhausted,
-        "the SQL process for long statements ran out of memory, probably because of a longer statement; try again",
-        reason: .overloaded)
 
     private let state: NIOLockedValueBox<State>
     private let spillDirectory: String
@@ -96,9 +109,8 @@ final class SQLProcesses: SQLProcessCalling {
             if status?.reason == .sqlEngineFailed { update { $0.fail(entry.id) } }
             if let status, let loss = await process.loss(causing: status) {
                 update { $0.fail(entry.id) }
-                let isBystander =
-                    work.overheadByteCount < entry.largestByteCount.withLockedValue { $0 }
-                throw isBystander && loss.reason == .outOfMemory ? Self.displacement : loss
+                guard loss.reason == .outOfMemory else { throw loss }
+                throw entry.displacement(of: work) ?? loss
             }
             var hasEnded = status?.isAnswer == true && !Task.isCancelled
             if !hasEnded {
@@ -182,13 +194,18 @@ final class SQLProcesses: SQLProcessCalling {
         let unlist = sql.running.linger(view: entry.role == .refreshes ? SQLWork.view : nil)
         update { roster in
             if !roster.isRetired(entry.id) { process.send(.retired) }
+            entry.isRetired.withLockedValue { $0 = true }
             return roster.abandon(call.id)
         }
         Task.detached { [self] in
             await process.awaitEnd(ofAbandoned: call)
             update { roster in
-                let ended = process.isRunning ? roster.finish(call.id) : roster.fail(entry.id)
-                if !roster.isRetired(entry.id) { process.send(.reinstated) }
+                guard process.isRunning else { return roster.fail(entry.id) }
+                let ended = roster.finish(call.id)
+                if !roster.isRetired(entry.id) {
+                    process.send(.reinstated)
+                    entry.isRetired.withLockedValue { $0 = false }
+                }
                 return ended
             }
             unlist()

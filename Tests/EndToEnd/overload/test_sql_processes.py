@@ -127,6 +127,14 @@ def test_work_that_ignores_its_cancellation_is_listed_until_its_process_is_free(
 
 
 @pytest.mark.slow
+def test_the_other_statements_of_a_retired_process_may_be_repeated_after_its_exit(node):
+    with running(node, SLEEP, 2) as calls:
+        retire(node).kill()
+        for call in calls:
+            assert "because of a cancelled statement" in str(call.exception(30))
+
+
+@pytest.mark.slow
 def test_a_third_retired_process_ends_the_oldest(node):
     with running(node, f"{SLEEP} as a") as [first]:
         oldest = retire(node, f"{TWINS} -- a")
