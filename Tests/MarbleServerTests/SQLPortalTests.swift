@@ -98,6 +98,19 @@ struct SQLPortalTests {
         #expect(error?.reason == .statementCancelled)
     }
 
+    @Test func `a cancelled statement reports the effect that it has noted`() async {
+        let statement = Task {
+            try await running.track("refresh", of: Caller()) {
+                try await RunningStatements.interruptibly {
+                    RunningStatements.own?.cancel()
+                    RunningStatements.own?.noteEffect("it continues")
+                }
+            }
+        }
+        let error = await #expect(throws: FlightError.self) { try await statement.value }
+        #expect(error?.message == "the statement was cancelled by its client, but it continues")
+    }
+
     @Test func `a cancellation ends a statement's wait for memory`() async throws {
         let caller = Caller()
         let account = MemoryAccount(limitByteCount: 40 << 20)

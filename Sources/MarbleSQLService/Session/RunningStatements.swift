@@ -5,7 +5,8 @@ internal import NIOConcurrencyHelpers
 /// The SQL statements that a node is running, with their cancellation and timeout.
 ///
 /// A change is interrupted only while it waits for the SQL process, for memory or for its input. It is committed after that, so
-/// a cancelled statement has changed nothing, and one that is already committing completes.
+/// a cancelled statement has changed nothing, and one that is already committing completes. A statement that waits for work which
+/// it can't take back calls `RunningStatement.noteEffect` first.
 package final class RunningStatements: Sendable {
     /// How a statement has ended.
     package enum Outcome: String, Sendable, CaseIterable {
@@ -84,11 +85,6 @@ package final class RunningStatements: Sendable {
     /// The statement that the current task is running.
     package static var own: RunningStatement? { current }
 
-    fileprivate static func cancelled(_ cause: String) -> FlightError {
-        let message = "the statement was cancelled \(cause), and changed nothing"
-        return FlightError(.cancelled, message, reason: .statementCancelled)
-    }
-
     /// Counts a statement that was too short to be listed.
     package func countSuccess(after time: Duration) { ended(.ok, time) }
 
@@ -136,7 +132,7 @@ package final class RunningStatements: Sendable {
         try await $current.withValue(nil, operation: body)
     }
 
-    /// Runs a part of the current statement that a cancellation or the timeout may end. It must not commit anything.
+    /// Runs a part of the current statement that a cancellation or the timeout may end. It must note any effect beforehand.
     ///
     /// Such parts may be nested.
     package static func interruptibly<Result>(
@@ -144,15 +140,11 @@ package final class RunningStatements: Sendable {
     ) async throws -> Result {
         guard let statement = current else { return try await body() }
         let timer = statement.timeout.map { timeout in
-            let error = FlightError(
-                .deadlineExceeded,
-                "the statement exceeded the timeout of \(Int(timeout / .milliseconds(1))) ms (sql_statement_timeout_ms), and changed nothing; simplify it, or raise the setting",
-                reason: .statementTimeout)
             let deadline = statement.start + timeout
-            if deadline <= .now { statement.interrupt(error) }
+            if deadline <= .now { statement.interrupt(.timeout(timeout)) }
             return Task {
                 try await Task.sleep(until: deadline)
-                statement.interrupt(error)
+                statement.interrupt(.timeout(timeout))
             }
         }
         defer { timer?.cancel() }
@@ -185,7 +177,8 @@ package final class RunningStatement: @unchecked Sendable {
     private let lock = NIOLock()
     /// One for each interruptible part that is running.
     private var tasks: [UnsafeCurrentTask?] = []
-    private var error: FlightError?
+    private var interruption: StatementInterruption?
+    private var effect: String?
     private var isTaskCancelled: Bool = false
 
     init(
@@ -201,7 +194,7 @@ package final class RunningStatement: @unchecked Sendable {
         self.timeout = timeout
     }
 
-    package var isCancelled: Bool { lock.withLock { error != nil || isTaskCancelled } }
+    package var isCancelled: Bool { lock.withLock { interruption != nil || isTaskCancelled } }
 
     var activity: Activity {
         var activity = Activity(
@@ -212,16 +205,19 @@ package final class RunningStatement: @unchecked Sendable {
     }
 
     /// - Parameter means: the action or function that an operator has used.
-    func cancel(with means: String) { interrupt(RunningStatements.cancelled("with \(means)")) }
+    func cancel(with means: String) { interrupt(.cancellation(cause: "with \(means)")) }
 
     /// Notes a cancellation that may have reached its task in another way, such as by a disconnect.
     fileprivate func noteCancellation() { lock.withLock { isTaskCancelled = true } }
 
-    package func cancel() { interrupt(RunningStatements.cancelled("by its client")) }
+    package func cancel() { interrupt(.cancellation(cause: "by its client")) }
 
-    func interrupt(_ interruption: FlightError) {
+    /// Notes what an interruption no longer prevents, as a clause for its error.
+    package func noteEffect(_ clause: String) { lock.withLock { effect = clause } }
+
+    func interrupt(_ new: StatementInterruption) {
         lock.withLock {
-            if error == nil { error = interruption }
+            if interruption == nil { interruption = new }
             for task in tasks { task?.cancel() }
         }
     }
@@ -229,8 +225,8 @@ package final class RunningStatement: @unchecked Sendable {
     /// Returns the interruption instead, if there has been one.
     func attach(_ task: UnsafeCurrentTask?) -> FlightError? {
         lock.withLock {
-            if error == nil { tasks.append(task) }
-            return error
+            if interruption == nil { tasks.append(task) }
+            return interruption?.error(after: effect)
         }
     }
 
@@ -238,7 +234,7 @@ package final class RunningStatement: @unchecked Sendable {
     func detach(_ task: UnsafeCurrentTask?) -> FlightError? {
         lock.withLock {
             if let position = tasks.lastIndex(of: task) { tasks.remove(at: position) }
-            return error
+            return interruption?.error(after: effect)
         }
     }
 }

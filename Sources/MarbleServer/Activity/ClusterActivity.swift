@@ -106,6 +106,7 @@ final class ClusterActivity: ActivitySource {
             }
             guard !due.isEmpty else { continue }
             let pids = due.map { requests[$0].pid }
+            RunningStatements.own?.noteEffect("it may have sent its signals")
             let reached = try await callLog.auditing(
                 action: signal.function, ByteBuffer(json: ["pids": pids]),
                 by: (host.caller?.identity, host.caller?.address)

@@ -160,6 +160,8 @@ struct NodeSQLHost: SQLHost {
         }
         try await callLog.auditing(action: "refresh_range", request, by: origin) {
             try await RunningStatements.interruptibly {
+                // A round that has begun continues without its client.
+                RunningStatements.own?.noteEffect("its recomputation may still take effect")
                 try await answering { try await engine.views.perform(recomputation, of: view) }
             }
         }

@@ -132,7 +132,7 @@ def test_a_transaction_has_an_age_during_its_first_request(operator, node, login
 
 
 def test_a_session_can_stop_itself(operator, node):
-    with pytest.raises(flight.FlightCancelledError):
+    with pytest.raises(flight.FlightCancelledError, match="but it may have sent its signals"):
         sql(node, "select pg_cancel_backend(pg_backend_pid())")
     with pytest.raises(errors.QueryCanceled):
         operator.execute("select pg_cancel_backend(pg_backend_pid())")
@@ -286,6 +286,28 @@ def test_callers_see_and_stop_only_their_own_work(tmp_path, login, size):
             act(near, "node_activity", {})
         assert sql(near, "select count(pg_terminate_backend(pid)) from marble.activity where user <> 'root'") == [(4,)]
         wait_until(lambda: "action=pg_terminate_backend" in near.process.output(), 30, "the signals are audited")
+
+
+def test_only_a_views_administrators_see_and_stop_its_refresh(tmp_path, background):
+    cluster = SharedCluster(tmp_path, size=1)
+    for name, role, grant in ("owner", "admin", "main.slow"), ("writer", "writer", "main.*"), ("stranger", "admin", "main.other"):
+        cluster.token(name, role, grant)
+    with cluster:
+        (node,) = cluster.nodes
+        sql(node, "create table pauses as select 0 as seconds")
+        sql(node, "create materialized view slow with (refresh = 'full') as select pg_sleep(seconds) is null as n from pauses")
+        sql(node, "insert into pauses values (100)")
+        background(sql, node, "refresh materialized view slow")
+        listing = "select pid from marble.activity where kind = 'refresh' and state = 'active'"
+        owner = cluster.caller("owner", node)
+        [(pid,)] = wait_until(lambda: owner.sql(listing), 30, "the refresh is listed")
+        for name in "writer", "stranger":
+            caller = cluster.caller(name, node)
+            assert caller.sql(listing) == []
+            for function in "pg_cancel_backend", "pg_terminate_backend":
+                with pytest.raises(DENIED, match="no signal was sent"):
+                    caller.sql(f"select {function}({pid})")
+        assert owner.sql(f"select pg_terminate_backend({pid}, 30000)") == [(True,)]
 
 
 @pytest.mark.slow
