@@ -3,6 +3,8 @@ internal import MarbleQuery
 
 /// Nested values as JSON. Lists and tuples are arrays; structs, maps and unions are objects; what JSON lacks is a string of its text.
 enum JSONDocument {
+    private static let freeEscapeCount: Int = 1 << 20
+
     static func write(
         _ column: ArrowArray, _ row: Int, by encoder: ValueEncoder, to output: inout ValueWriter
     ) throws(ValueFlaw) {
@@ -37,9 +39,7 @@ enum JSONDocument {
             let (entries, parts) = (column.list(at: row), encoder.children[0].children)
             for entry in entries.offset..<entries.offset + entries.length {
                 if output.count > start { output.write(",") }
-                let key = output.count
-                try parts[0].writeText(entries.children[0], entry, to: &output)
-                output.quote(from: key, escapesControls: true)
+                try write(key: entries.children[0], entry, by: parts[0], to: &output)
                 output.write(":")
                 try write(entries.children[1], entry, by: parts[1], to: &output)
             }
@@ -51,6 +51,20 @@ enum JSONDocument {
             }
         }
         output.write(isArray ? "]" : "}")
+    }
+
+    /// A key within a key is quoted again, which doubles its escapes. Two such levels at most quadruple a text, and always pass.
+    private static func write(
+        key column: ArrowArray, _ row: Int, by encoder: ValueEncoder, to output: inout ValueWriter
+    ) throws(ValueFlaw) {
+        let start = output.count
+        try encoder.writeText(column, row, to: &output)
+        let end = output.count
+        output.quote(from: start, escapesControls: true)
+        guard encoder.kind == .document else { return }
+        output.keyEscapeCount += output.count - end
+        let plainCount = max(output.count - output.keyEscapeCount, 0)
+        guard output.keyEscapeCount <= freeEscapeCount + 3 * plainCount else { throw .nestedKeys }
     }
 
     private static func write(

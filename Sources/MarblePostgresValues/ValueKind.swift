@@ -105,7 +105,7 @@ extension ArrowField {
 
 /// Why a value can't be read or written. Its column's codec turns that into an error for the client.
 package enum ValueFlaw: Error {
-    case malformed, outOfRange, invalidUTF8, nanoseconds, unknownZone
+    case malformed, outOfRange, invalidUTF8, nanoseconds, unknownZone, nestedKeys
 
     package func error(_ field: ArrowField, format: ValueFormat, shown: String) -> WireError {
         let type = PostgresType(field)
@@ -133,6 +133,11 @@ package enum ValueFlaw: Error {
         case .unknownZone:
             WireError(
                 .invalidParameterValue, "the time zone of \(shown) is unknown; specify an offset")
+        case .nestedKeys:
+            WireError(
+                .programLimitExceeded,
+                "\(shown) has maps within the keys of maps, and is too large as JSON, which quotes such keys repeatedly; select map_entries() or the map's parts instead"
+            )
         }
     }
 }

@@ -4,6 +4,8 @@ package struct ValueWriter: ~Copyable {
     private var capacity: Int
     package private(set) var count: Int = 0
     var zone: ZoneRules = .utc
+    /// How many of the bytes were added by quoting the nested keys of maps.
+    var keyEscapeCount: Int = 0
 
     package init(capacity: Int = 64) {
         (base, self.capacity) = (.allocate(byteCount: capacity, alignment: 1), capacity)
