@@ -50,9 +50,7 @@ package struct IngestRun: Sendable {
             if let schema = access.filtered(message.dataHeader) { message.dataHeader = schema }
             return message
         }
-        return try await sql.guardingRetries(of: ingest.transaction ?? driverTransaction) {
-            try await sql.showingOwnNames { try await write(permitted) }
-        }
+        return try await sql.showingOwnNames { try await write(permitted) }
     }
 
     private func write(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64
@@ -68,8 +66,12 @@ package struct IngestRun: Sendable {
         }
         // A client that has run a changing statement has to commit anyway. Any other may rely on an immediate commit.
         let joined = isNamed || transaction?.hasChangingStatement == true ? transaction : nil
+        var hasSchema: Bool = false
         func forward(_ send: (FlightData) async throws -> Void) async throws {
-            for try await data in messages { try await send(data) }
+            for try await data in messages {
+                if data.dataHeader.readableBytes > 0 { hasSchema = true }
+                try await send(data)
+            }
         }
         switch (isThere, ingest.ifThere, ingest.ifMissing) {
         case (true, .fail, _), (true, .unspecified, .create):
@@ -111,7 +113,22 @@ package struct IngestRun: Sendable {
                     messages, in: joined, mayCommitAlone: true, createsTable: true)
             }
         }
-        return try await define(in: transaction) { try await load(forward) }
+        return try await define(in: transaction) {
+            do { return try await load(forward) } catch  where hasSchema && !isTemporary {
+                throw failure(error, afterCreatingIn: transaction)
+            }
+        }
+    }
+
+    /// The error of a stream whose schema may have created the table, which then remains.
+    private func failure(_ error: any Error, afterCreatingIn transaction: SQLTransaction?)
+        -> any Error
+    {
+        let effect: String = LastingEffects.creation(of: ingest.table)
+        transaction?.noteLastingEffect(effect)
+        let status: FlightError = sql.host.status(of: error)
+        let isRepeatable: Bool = ingest.ifThere == .append || ingest.ifThere == .replace
+        return status.reason == .overloaded && !isRepeatable ? status.afterEffect(effect) : error
     }
 
     /// Whether the ingestion names its transaction.
@@ -214,7 +231,11 @@ package struct IngestRun: Sendable {
         while let data = try await iterator.next(isolation: #isolation) {
             if isMissing, data.dataHeader.readableBytes > 0 {
                 // The creation of the table can't be rolled back.
-                _ = try await load { try await $0(data) }
+                try await mark(transaction)
+                do { _ = try await load { try await $0(data) } } catch {
+                    throw failure(error, afterCreatingIn: transaction)
+                }
+                transaction.noteLastingEffect("an ingestion had created table \"\(ingest.table)\"")
                 try await adoptIfMissing(in: transaction)
                 isMissing = false
             }

@@ -132,8 +132,10 @@ package struct SQLSession: Sendable {
         _ request: IngestRequest, _ parts: some AsyncSequence<ArrowStreamPart, any Error>,
         driverTransaction: String? = nil
     ) async throws -> Int64 {
-        try await IngestRun(self, ingest: request, driverTransaction: driverTransaction)
-            .perform(parts.map { $0.message })
+        try await sql.guardingRetries(of: request.transaction ?? driverTransaction) {
+            try await IngestRun(self, ingest: request, driverTransaction: driverTransaction)
+                .perform(parts.map { $0.message })
+        }
     }
 
     /// A portal from which a statement's rows are fetched in steps. The first fetch runs the statement.

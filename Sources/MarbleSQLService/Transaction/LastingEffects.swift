@@ -1,6 +1,11 @@
 /// What a transaction has done that no rollback undoes. A client that repeated the transaction would do it twice.
 struct LastingEffects: Sendable {
     static let definition: String = "CREATE, ALTER or DROP had already taken effect"
+    static let unknown: String = "a part of the transaction may have taken effect"
+
+    static func creation(of table: String) -> String {
+        "an ingestion may have created table \"\(table)\""
+    }
 
     static func ingestion(into table: String) -> String {
         "an ingestion into table \"\(table)\" ran outside the transaction"

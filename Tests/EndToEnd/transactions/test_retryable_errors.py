@@ -114,6 +114,17 @@ def test_a_driver_does_not_repeat_an_ingestion_that_committed_at_once(node, tabl
             connection.commit()
 
 
+def test_a_driver_does_not_repeat_an_ingestion_that_created_its_table(node, table):
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        cursor.execute(UPDATE.format(t=table))
+        cursor.fetchall()
+        cursor.adbc_ingest(f"{table}_new", pa.table({"price": [7]}), mode="create")
+        disturb(node, table, "write")
+        with pytest.raises(adbc.Error, match="only in part: an ingestion had created"):
+            connection.commit()
+    assert sql(node, f"from {table}_new") == []
+
+
 @pytest.mark.parametrize("fault", ["write", "rollback", "loss"])
 @pytest.mark.parametrize("definition", [MIGRATION, HARMLESS[0]])
 def test_transact_runs_ddl_once(node, table, definition, fault):
