@@ -54,6 +54,11 @@ struct EffectMarking: Sendable {
         )
     }
 
+    /// Like `checkUnmarked`, but by this node's replica alone, without waiting for the leader.
+    func isMarkedElsewhere(_ name: String) -> Bool {
+        !transactions.isOpen(name) && !transactions.settled.contains(name) && isMarked(name)
+    }
+
     private func isMarked(_ name: String) -> Bool {
         EffectMarker.exists(for: name, in: host.database.catalog.positions)
     }

@@ -59,6 +59,14 @@ package final class SQLTransactions: Sendable {
         package var changedByteCount: Int { transaction.byteCount }
     }
 
+    /// The `SQLTransaction.lastingEffect` of an open transaction, and who has begun it.
+    struct Effect: Sendable {
+        let description: String
+        let transaction: String
+        let address: SocketAddress?
+        let owners: [SQLClient]
+    }
+
     /// It applies separately to readers, so that they can't keep writers from beginning transactions.
     private static let countMax = 1000
     /// The share of one caller with grants, which leaves the rest to other teams.
@@ -213,6 +221,17 @@ package final class SQLTransactions: Sendable {
     func lastingEffect(of name: String) -> String? {
         entries.withLockedValue { $0[name]?.transaction }?.lastingEffect
             ?? effects.withLockedValue { $0.effect(ofAborted: name) }
+    }
+
+    /// Those of a user's open transactions.
+    func lastingEffects(of user: String?) -> [Effect] {
+        entries.withLockedValue { $0.values.filter { $0.user == user } }.compactMap { entry in
+            entry.transaction.lastingEffect.map {
+                Effect(
+                    description: $0, transaction: entry.transaction.name, address: entry.address,
+                    owners: entry.owners)
+            }
+        }
     }
 
     /// See `LastingEffects.settled`.

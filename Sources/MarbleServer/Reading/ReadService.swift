@@ -56,7 +56,8 @@ final class ReadService: Sendable {
                 kind, request, to: FlightSink(writer: writer, allowance: allowance(of: writer)))
         }
         let request =
-            try await RequestAdmission(ticket.bytes, context)?.request(subject: "the ticket")
+            try await RequestAdmission(ticket.bytes, context, flightSQL)?.request(
+                subject: "the ticket")
             ?? FlightRequest(json: ticket.bytes, subject: "the ticket")
         try request.refuseTemporaryTable()
         try await access(context).check(request)
@@ -137,7 +138,8 @@ final class ReadService: Sendable {
         _ descriptor: FlightDescriptor, isForSchema: Bool, _ context: FlightCallContext
     ) async throws -> FlightInfo {
         let request =
-            try await RequestAdmission(descriptor, context)?.request(subject: "the command")
+            try await RequestAdmission(descriptor, context, flightSQL)?.request(
+                subject: "the command")
             ?? FlightRequest(descriptor)
         try request.refuseTemporaryTable()
         try await access(context).check(request)

@@ -136,7 +136,7 @@ struct DatabaseFlightService: FlightService {
         {
             throw await WitnessProxy(router: services.router).needsTables("SQL")
         }
-        try await RequestAdmission(action.body, context)?.waitToParse()
+        try await RequestAdmission(action.body, context, services.flightSQL)?.waitToParse()
         if let result = try await services.pins.performStandard(action, context) { return [result] }
         let tickets = TicketService(services.flightSQL, context)
         if let results = try await FlightSQLService(tickets).perform(action) { return results }

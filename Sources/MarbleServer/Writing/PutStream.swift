@@ -78,7 +78,10 @@ final class PutStream: InputRefusalDelegate, @unchecked Sendable {
         switch state {
         case .writing(let write): write.endInput(refusal: error.engineError)
         case .sql(let put): put.inputRefused(error)
-        case .waiting, .authorizing: end(error)
+        case .waiting:
+            // The refused message may be a statement.
+            end(services.flightSQL.status(of: error, beforeParsing: nil, FlightCallContext(call)))
+        case .authorizing: end(error)
         case .ended: break
         }
     }

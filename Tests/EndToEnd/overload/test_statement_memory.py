@@ -18,6 +18,8 @@ from rig.cluster import Cluster
 from rig.memory_limits import limited
 from rig.monitoring import metrics_of, value
 from rig.processes import wait_until
+from rig.reasons import get, reason_of
+from rig.sql import begin
 
 from .client import Client, Outcome, Refusal
 
@@ -116,6 +118,17 @@ def test_a_result_counts_the_names_that_its_format_repeats(client):
     assert peak_bytes(client.node) - before < 200 * MIB
 
 
+def test_keys_within_keys_are_refused_once_their_quotes_dominate(client):
+    def nested(depth):
+        return "select " + "map([" * depth + "'a'" + "], [1])" * depth
+
+    session = client.postgres()
+    assert session.execute(nested(2)).fetchone() == ({'{"a":1}': 1},)
+    assert session.execute(nested(8)).rowcount == 1
+    with pytest.raises(psycopg.errors.ProgramLimitExceeded, match="within the keys"):
+        session.execute(nested(22))
+
+
 @pytest.mark.parametrize("protocol", ["simple", "extended"])
 def test_a_statement_that_waits_for_memory_can_be_cancelled(client, protocol):
     session = client.postgres()
@@ -138,6 +151,23 @@ def test_refused_parameters_invite_no_retry_of_committed_ddl(client, table, meth
         with pytest.raises(adbc.Error) as refusal:
             getattr(cursor, method)(sql.format(table), rows)
         assert client.outcome_of(refusal.value) == Outcome.UNKNOWN
+
+
+@pytest.mark.slow
+def test_a_request_that_is_refused_unparsed_invites_no_retry_of_committed_ddl(client, table):
+    node, harmless, lasting = client.node, begin(client.node), begin(client.node)
+    get_rows = {name: get(sql="select 1", params=[1] * 40_000, transaction=name) for name in (harmless, lasting)}
+    client.get(sql=f"create table {table} (id int)", transaction=lasting).read_all()
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        cursor.execute(f"alter table {table} add n int")
+        occupy(client)
+        # Each request fits as bytes, but not once it is parsed.
+        with pytest.raises(adbc.Error) as refusal:
+            cursor.execute(f"select 1 /*{'x' * (3 * MIB)}*/")
+        assert client.outcome_of(refusal.value) == Outcome.UNKNOWN
+        assert [reason_of(node, call) for call in get_rows.values()] == ["overloaded", "outcome_unknown"]
+    for name in get_rows:
+        client.get(sql="rollback", transaction=name).read_all()
 
 
 def test_a_ticket_is_refused_by_its_values(client):
