@@ -5,7 +5,9 @@ import Testing
 @testable import MarbleStore
 
 @Suite struct RetainedMemtablesTests {
-    @Test func `moved rows stay the same, and their indexes are limited`() throws {
+    @Test func `a failed move is delayed, moved rows stay the same, and their indexes are limited`()
+        throws
+    {
         var configuration = StoreConfiguration(hashSeed: 1)
         let directory = TableDirectory(fileSystem: VirtualFileSystem(), path: "tables")
         configuration.files = TableFilesConfiguration(directory: directory, tableID: 1)
@@ -16,7 +18,8 @@ import Testing
         }
         table.upsert(StoreFixtures.batch(rows.reversed()), version: 1)
         let capture = table.capture()
-        let chunk = try #require(capture.chunks.compactMap { $0?.rows }.first)
+        let chunks: [ChunkRows] = capture.chunks.compactMap { $0?.rows }
+        let chunk = try #require(chunks.first)
         let memtable = try #require(chunk.memtableRows)
         func read() throws {
             let keys = StoreFixtures.keys([rows[77].key, "none"])
@@ -34,6 +37,11 @@ import Testing
         try read()
         #expect(!review(lasting: 0, current: [capture]))
         #expect(review(lasting: 0))
+        for pauseCount in [4, 8, 16, 32, 64, 128, 128] {
+            retained.noteFailure()
+            let skippedCount: Int? = (0...200).first { _ in review(lasting: 0) }
+            #expect(skippedCount == pauseCount)
+        }
         try retained.spill(to: directory)
         let filterByteCount = memtable.indexByteCount
         #expect(memtable.file != nil && (1..<2 * rows.count).contains(filterByteCount))

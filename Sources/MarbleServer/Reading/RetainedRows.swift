@@ -1,3 +1,4 @@
+internal import Logging
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -16,7 +17,15 @@ enum RetainedRows {
         ) { spiller in
             node.database.changes.trimHistory()
             guard spiller.review() else { return }
-            try await worker.run { [spiller] in try spiller.spill() }
+            do {
+                try await worker.run { [spiller] in try spiller.spill() }
+            } catch {
+                try Task.checkCancellation()
+                spiller.noteFailure()
+                node.logger.warning(
+                    "rows that slow readers retain stay in memory, because they can't be moved to the disk; check the data directory, or stop those readers",
+                    metadata: ["error": "\(error)"])
+            }
         }
     }
 }

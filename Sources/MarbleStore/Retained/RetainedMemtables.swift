@@ -6,9 +6,14 @@ package struct RetainedMemtables: Sendable {
     private var excessCount: Int = 0
     /// The rows that are due to move, the oldest first.
     private var due: [MemtableChunks.Reference] = []
+    /// For how many more reviews no spill is due, and how long the last such pause was.
+    private var pausedCount: Int = 0
+    private var pauseCount: Int = 0
 
     /// Most readers end within so many reviews, so writing their rows would be wasted.
     private static let patienceCount: Int = 8
+    /// The reviews that pass after a failed spill.
+    private static let pauseCounts: ClosedRange<Int> = 4...128
     /// A file takes its space until its last chunk is released.
     private static let fileByteCountMax: Int = 16 << 20
 
@@ -37,10 +42,22 @@ package struct RetainedMemtables: Sendable {
         }
         let byteCount = Self.byteCount(of: retained)
         excessCount = byteCount > lasting ? excessCount + 1 : 0
+        if byteCount <= lasting { (pausedCount, pauseCount) = (0, 0) }
+        guard pausedCount == 0 else {
+            pausedCount -= 1
+            return false
+        }
         guard byteCount > brief || excessCount > Self.patienceCount else { return false }
         due = retained.map { MemtableChunks.Reference(rows: $0) }
         excessCount = 0
         return true
+    }
+
+    /// Delays the next spill. The pause doubles with each failure, until the retained rows are within their limit again.
+    package mutating func noteFailure() {
+        pauseCount = min(
+            max(2 * pauseCount, Self.pauseCounts.lowerBound), Self.pauseCounts.upperBound)
+        pausedCount = pauseCount
     }
 
     /// Writes the rows that the last review has found, unless they were freed meanwhile. It blocks.

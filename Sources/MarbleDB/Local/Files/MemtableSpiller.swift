@@ -20,6 +20,9 @@ package struct MemtableSpiller: Sendable {
         ) { catalog.withLock { Array($0.byID.values) }.map { $0.store.capture() } }
     }
 
+    /// Delays the next attempt after `spill` has failed.
+    package mutating func noteFailure() { retained.noteFailure() }
+
     /// Moves the retained rows into temporary files. It blocks. After an error, the remaining rows stay in memory.
     package func spill() throws {
         if let directory = database.storage.files?.directory { try retained.spill(to: directory) }
