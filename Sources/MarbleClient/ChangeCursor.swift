@@ -73,6 +73,8 @@ package struct ChangeCursor {
     package private(set) var snapshotIndex: UInt64?
     /// Whether a node has reported a position or begun a snapshot.
     package private(set) var hasBegun: Bool = false
+    /// Whether the current stream has got anywhere: it has sent new rows or reported a position. A schema or repeated rows don't count.
+    private(set) var isServed: Bool = false
     /// The warnings in the last message. There are some while the table is a view whose rows are outdated by a failure.
     package private(set) var notices: [String] = []
     /// The number of delivered rows of each entry after `index`.
@@ -90,7 +92,7 @@ package struct ChangeCursor {
     /// Returns the ticket of the next stream. An incomplete snapshot starts again, so the caller must void its rows.
     package mutating func resume() throws(FlightError) -> FlightTicket {
         if request.details.contains(.snapshot), index == nil { deliveredCounts = [:] }
-        snapshotIndex = nil
+        (snapshotIndex, isServed) = (nil, false)
         decoder = FlightBatchDecoder()
         repeatedCount = deliveredCounts.values.reduce(0, +)
         return try request.ticket(after: index, isTruncated: truncationIndex > index ?? .max)
@@ -101,7 +103,10 @@ package struct ChangeCursor {
         _ message: FlightData
     ) throws(FlightError) -> (rows: ArrowRecordBatch?, isLast: Bool) {
         var rows: ArrowRecordBatch?
-        if let batch = try decoder.decode(message) { rows = newRows(of: batch) }
+        if let batch = try decoder.decode(message) {
+            rows = newRows(of: batch)
+            if rows != nil || batch.rowCount == 0 { isServed = true }
+        }
         let metadata = Data(message.appMetadata.readableBytesView)
         guard let progress = try? JSONDecoder().decode(Progress.self, from: metadata) else {
             return (rows, false)
@@ -109,6 +114,7 @@ package struct ChangeCursor {
         notices = progress.notices ?? []
         if let snapshot = progress.snapshot { (hasBegun, snapshotIndex) = (true, snapshot) }
         if let complete = progress.columnsChanged ?? progress.index {
+            if complete != index { isServed = true }
             (hasBegun, snapshotIndex, index) = (true, nil, complete)
             deliveredCounts = deliveredCounts.filter { $0.key > complete }
         }

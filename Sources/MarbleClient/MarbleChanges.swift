@@ -144,7 +144,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
         private var snapshotReset: MarbleChange?
         private var ready: [MarbleChange] = []
         private var position = 0
-        /// When the database could first not be reached, since it last could.
+        /// When the subscription first failed, since a node last served it.
         private var failedSince: ContinuousClock.Instant?
 
         init(changes: MarbleChanges) {
@@ -187,8 +187,8 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             guard let data = try await messages?.next(isolation: actor) else {
                 throw FlightError(.unavailable, "the node has ended the subscription")
             }
-            failedSince = nil
             let (rows, isLast) = try cursor.receive(data)
+            if cursor.isServed { failedSince = nil }
             notices.report(cursor.notices)
             if let rows { take(rows) }
             if isLast { messages = nil }

@@ -27,6 +27,20 @@ struct KeyedCursorTests {
         let index: UInt64
     }
 
+    @Test func `a schema and repeated rows don't show that a stream is served`() throws {
+        var cursor = ChangeCursor(ChangeRequest(table: "v", after: 7))
+        for (operations, isServed) in [(["delete"], true), (["delete"], false)] {
+            _ = try resume(&cursor, with: operations)
+            #expect(cursor.isServed == isServed)
+        }
+        let schema: ArrowSchema = try #require(cursor.schema)
+        _ = try cursor.resume()
+        _ = try cursor.receive(FlightData(schema: schema))
+        #expect(!cursor.isServed)
+        _ = try cursor.receive(FlightData(batch: .empty(schema)))
+        #expect(cursor.isServed)
+    }
+
     @Test func `an interrupted build starts again only if it becomes a truncation`() throws {
         var request = ChangeRequest(table: "v", after: 7)
         request.details = .keyed
