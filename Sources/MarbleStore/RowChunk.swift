@@ -133,6 +133,8 @@ final class ChunkRows: Sendable {
     /// By column, once a statement has needed them. The first chunk of a file has those of the whole file.
     let outlines: Mutex<[Int: ColumnOutline?]> = Mutex([:])
     let indexes: ChunkIndexes = ChunkIndexes()
+    /// The most that one row has in the columns without a fixed width; negative until `StoredRowSizes` has measured it.
+    let widestByteCount: Atomic<Int> = Atomic(-1)
 
     /// Rows in memory.
     ///

@@ -74,10 +74,12 @@ final class BatchValidator: @unchecked Sendable {
             messages.append(next)
             byteCount += next.byteCount
         } while byteCount < stepByteCountMax && messages.count < countMax
-        guard needsDuckDB || isLarge || byteCount > Self.promptByteCountMax else {
-            let output: StreamEvaluator.Output = evaluator.validate(messages)
-            finishStep(output)
-            return accept(encode(output.batches))
+        if !needsDuckDB, !isLarge, byteCount <= Self.promptByteCountMax {
+            let output: StreamEvaluator.Output = evaluator.validate(messages, mayBlock: false)
+            if output.messageCount > 0 || output.failure != nil {
+                finishStep(output)
+                return accept(encode(output.batches))
+            }
         }
         isBusy = true
         @Sendable func complete(_ output: StreamEvaluator.Output) {

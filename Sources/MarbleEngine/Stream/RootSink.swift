@@ -94,15 +94,24 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
     private func encodeWaiting(_ streamID: UInt64?) throws(DatabaseError) -> ByteBuffer? {
         while validator.canStep {
             let message: StreamMessage = stream.buffer[waiting: 0]
+            var needsTurn: Bool = !validator.needsDuckDB
             if !validator.needsDuckDB,
                 streamID == nil || message.body.readableBytes <= WriteStream.largeByteCountMin
             {
                 do throws(DatabaseError) {
-                    let command: ByteBuffer? = try validator.writer.encode(
-                        dataHeader: message.header, dataBody: message.body,
-                        appMetadata: message.appMetadata, streamID: streamID)
-                    stream.buffer.take(message)
-                    if let command { return command } else { continue }
+                    let writer: TableWriter = validator.writer
+                    let checked: TableWriter.Checked? = try writer.checked(
+                        forOneEntry: message, mayBlock: false)
+                    if checked?.awaitsLookup == true {
+                        needsTurn = false
+                    } else {
+                        var command: ByteBuffer?
+                        if let checked {
+                            command = try writer.command(of: checked, streamID: streamID)
+                        }
+                        stream.buffer.take(message)
+                        if let command { return command } else { continue }
+                    }
                 } catch {
                     // Decompressed, or with its dictionaries' values, a batch can be larger than its message.
                     guard streamID != nil, error.code == .resourceExhausted,
@@ -111,7 +120,7 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
                 }
             }
             // The turn comes first, so that the node decodes only one large batch at a time.
-            guard validator.needsDuckDB || takeTurn() else { break }
+            guard !needsTurn || takeTurn() else { break }
             validator.step(isLarge: !validator.needsDuckDB) {
                 $0
             } accept: { [self] in

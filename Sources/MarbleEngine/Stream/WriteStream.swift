@@ -231,7 +231,7 @@ package final class WriteStream: @unchecked Sendable {
         switch route {
         case .leader(let leader): sink = try ForwardingSink(self, to: leader)
         case .here(let writer, let index, let term):
-            writer.charge(memory)
+            writer.charge(memory, copies: .perBatch)
             let validator = BatchValidator(self, writer: writer, preparedAt: index)
             guard writer.preparation == nil else { return sink = FirstBatchSink(validator) }
             if !writer.isContinued { request.tableID = writer.writeID }

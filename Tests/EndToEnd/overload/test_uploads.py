@@ -195,6 +195,39 @@ def test_small_streams_wait_for_the_memory_of_computed_defaults_and_preserved_va
 
 
 @pytest.mark.usefixtures("wide_tables")
+def test_a_merge_reserves_rows_that_are_far_wider_than_the_mean(node):
+    sql(node, "insert into documents select range, 0, 'short' from range(2, 20000)")
+    assert outcome_of(node, lambda client: merge(client, 140)) == Outcome.TOO_LARGE
+    assert sql(node, "select max(views) from documents")[0][0] == 0
+    narrow = pa.table({"id": range(1, 20000), "views": [7] * 19999})
+    assert outcome_of(node, lambda client: put_batch(client, "documents", narrow, "merge")) == Outcome.DONE
+    assert sql(node, "select min(views), max(length(body)) from documents")[0] == (7, MIB)
+
+
+def test_small_writes_reserve_the_previous_values_of_a_journal(node):
+    def replace(client):
+        write_tables(client, ids(40).append_column("body", pa.array([""] * 40)), "journaled")
+
+    def delete(client):
+        put_batch(client, "journaled", ids(40), "delete")
+
+    sql(node, "create table journaled (id bigint primary key, body varchar) with (keep_changes = '1 hour')")
+    try:
+        sql(node, f"insert into journaled select range, repeat('x', {MIB}) from range(40)")
+        with ThreadPoolExecutor(1) as pool:
+            wait_until(lambda: reserved(node) == 0, 10, "the statement's memory is returned")
+            with stall(node, 127 * MIB):
+                wait_until(lambda: reserved(node) > 190 * MIB, 10, "the message is reserved")
+                assert outcome_of(node, replace) == Outcome.BUSY
+                outcome = pool.submit(outcome_of, node, delete)
+                wait_until(lambda: waiters(node) == 1, 10, "the delete waits")
+            assert outcome.result() == Outcome.DONE
+        assert sql(node, "select count(*) from journaled")[0][0] == 0
+    finally:
+        sql(node, "drop table journaled")
+
+
+@pytest.mark.usefixtures("wide_tables")
 @pytest.mark.parametrize("kind", ["constant", "computed", "many-writes", "transaction", "copy"])
 def test_a_small_request_is_refused_while_the_memory_of_its_defaults_is_in_use(node, kind):
     def in_transaction(client):

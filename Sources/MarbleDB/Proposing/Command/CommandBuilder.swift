@@ -141,7 +141,10 @@ package final class CommandBuilder: Sendable {
             configuration: configuration, features: features, input: input, continued: continued,
             isRefused: isRefused, isApplied: sequencer.hasApplied,
             reuse: sequencer.reuse(session:sequence:tableID:),
-            currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
+            currentTable: { [catalog] in catalog.current.byID[$0] },
+            journaledRowByteCount: { [catalog, name = table.name] in
+                catalog.withLock { $0.journals[name]?.rowByteCount }
+            }, tableIDs: tableIDs)
     }
 
     /// Whether a session's sequence was refused, and all members can try it again.
@@ -688,7 +691,7 @@ package final class CommandBuilder: Sendable {
         let schema: ArrowSchema = try Self.schema(message, ofStreamTo: table.name)
         let result: TableWriter = try writer(
             to: table, schema: schema, input: write.input(for: table))
-        result.charge(write.memory)
+        result.charge(write.memory, copies: .perRequest)
         return result
     }
 

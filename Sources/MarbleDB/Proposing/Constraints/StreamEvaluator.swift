@@ -43,11 +43,19 @@ package struct StreamEvaluator: Sendable {
     }
 
     /// Validates the first of some consecutive messages, up to the first that is refused.
-    package func validate(_ messages: [StreamMessage]) -> Output {
+    ///
+    /// - Parameter mayBlock: if false, it also stops before a message whose rows have to be looked up, even the first.
+    package func validate(_ messages: [StreamMessage], mayBlock: Bool = true) -> Output {
         var output = Output()
         output.batches.reserveCapacity(messages.count)
         for message in messages where !output.isComplete {
-            do { output.append(try writer.checked(message)) } catch { output.failure = error }
+            do {
+                let checked: TableWriter.Checked? = try writer.checked(message, mayBlock: mayBlock)
+                if checked?.awaitsLookup == true { break }
+                output.append(checked)
+            } catch {
+                output.failure = error
+            }
         }
         return output
     }

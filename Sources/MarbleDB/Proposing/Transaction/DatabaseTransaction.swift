@@ -60,6 +60,8 @@ package struct DatabaseTransaction: Sendable {
 
         /// What counts towards the size from which changes are committed in parts.
         var weight: Int { max(byteCount, previousByteCount) }
+        /// By how much the previous values may yet exceed `previousByteCount` before they are looked up.
+        var toleratedByteCount: Int = CopyEstimate.toleratedByteCount
     }
 
     /// A write in the form that the table stores, with the remote rows that decide its outcome.
@@ -156,9 +158,22 @@ package struct DatabaseTransaction: Sendable {
         changes.byteCount += batch.byteCount
         changes.overheadByteCount +=
             256 * (1 + batch.columns.count) + (table.isKeyed ? 16 * batch.rowCount : 0)
-        changes.previousByteCount += database.drafting.previousByteCount(
+        var previousByteCount: Int = database.drafting.previousByteCount(
             of: write.isDelete ? .delete : write.change == .insert ? .insert : .upsert,
             rowCount: batch.rowCount, in: table.name)
+        if table.isKeyed, write.change != .insert, !isOnlyWriter,
+            database.drafting.defersJournal(of: table.name)
+        {
+            var credit: Int = 0
+            let found: CopyEstimate.Amount = CopyEstimate.amount(
+                ofRowsWith: keys, keyColumns: Array(keys.columns.indices),
+                columns: Array(table.schema.fields.indices),
+                in: StoredRowSizes(capture, schema: table.schema),
+                tolerated: changes.toleratedByteCount, credit: &credit)
+            changes.toleratedByteCount -= found.errorByteCount
+            previousByteCount = max(previousByteCount, found.byteCount)
+        }
+        changes.previousByteCount += previousByteCount
         // An insert stays one, so that a concurrent insert of its key is reported as a duplicate. After a delete, the table may
         // still have the key until the commit.
         let staysInsert = write.change == .insert && changes.deletedKeys.isEmpty

@@ -25,8 +25,10 @@ package final class StreamMemory: Sendable {
         /// The room that the stream has last asked for, which the next batch probably needs too.
         var wantedByteCount: Int = 0
         var isRefused: Bool = false
-        /// Whether a merge needs the room until it is applied.
-        var hasMerge: Bool = false
+        /// Whether a batch needs the room for stored values until it is applied.
+        var hasCopies: Bool = false
+        /// How many more stored bytes the further writes of a request may copy without reserving them.
+        var toleratedByteCount: Int = CopyEstimate.toleratedByteCount
         /// What the converted writes of a request have gained.
         var keptByteCount: Int = 0
         /// The sizes of decompressed dictionaries, by ID.
@@ -69,8 +71,8 @@ package final class StreamMemory: Sendable {
     package func hold(_ byteCount: Int, keepsRoom: Bool, isWriting: Bool = false) -> Bool {
         state.withLock { state in
             state.bufferedByteCount = byteCount
-            if !keepsRoom, !(isWriting && state.hasMerge) {
-                (state.roomByteCount, state.hasMerge) = (0, false)
+            if !keepsRoom, !(isWriting && state.hasCopies) {
+                (state.roomByteCount, state.hasCopies) = (0, false)
             }
             return reservation.hold(state.heldByteCount + state.roomByteCount)
         }
@@ -119,11 +121,18 @@ package final class StreamMemory: Sendable {
         _ = try enlargeRoom(toAtLeast: byteCount, wanting: max(byteCount, 2 * room), upTo: .max)
     }
 
-    /// Makes room for the stored values that a merge copies when it is applied.
-    func requireRoom(forMerging byteCount: Int, messageByteCount: Int) throws(DatabaseError) {
+    /// Makes room for the stored values that a batch copies when it is applied.
+    func requireRoom(forCopying byteCount: Int, messageByteCount: Int) throws(DatabaseError) {
         guard byteCount > 2 * messageByteCount + freeByteCount else { return }
         try requireRoom(byteCount)
-        state.withLock { $0.hasMerge = true }
+        state.withLock { $0.hasCopies = true }
+    }
+
+    var toleratedByteCount: Int { state.withLock { $0.toleratedByteCount } }
+
+    /// Notes the stored values that a write of a request may copy beyond what it has reserved.
+    func tolerate(_ byteCount: Int) {
+        state.withLock { $0.toleratedByteCount = max($0.toleratedByteCount - byteCount, 0) }
     }
 
     /// Replaces the room by what a conversion has added to a write, because a request keeps all its writes until it commits.
@@ -173,7 +182,7 @@ package final class StreamMemory: Sendable {
     private static func tooLarge(_ byteCountMax: Int) -> DatabaseError {
         DatabaseError(
             .resourceExhausted,
-            "the rows need more than \(byteText(byteCountMax)) of memory once they are decompressed and have all columns; send smaller batches, or raise memory_budget_bytes",
+            "the rows need more than \(byteText(byteCountMax)) of memory once they are decompressed and have all columns, including the stored values that they preserve or replace; send smaller batches, or raise memory_budget_bytes",
             reason: .outOfMemory)
     }
 }

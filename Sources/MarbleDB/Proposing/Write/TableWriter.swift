@@ -24,6 +24,16 @@ public final class TableWriter: Sendable {
         case tested
     }
 
+    /// For how long the writer reserves the stored values that replicas copy.
+    package enum CopyReservation: Sendable {
+        /// Its batches aren't proposed.
+        case never
+        /// A stream's batches are applied one by one.
+        case perBatch
+        /// All writes of a request are applied together.
+        case perRequest
+    }
+
     /// What makes the table as the stream needs it; nil if it is. Until that has been applied, and another
     /// writer made, `encode` only checks batches: what it returns is not to be proposed.
     package let preparation: TablePreparation?
@@ -54,8 +64,10 @@ public final class TableWriter: Sendable {
     private let streamSchema: ArrowSchema
     /// What has come of the stream's dictionaries.
     private let dictionaries: Mutex<ArrowDictionaries>
-    private let chargedMemory: Mutex<StreamMemory?> = Mutex(nil)
-    private let mergeEstimate: Mutex<MergeEstimate> = Mutex(MergeEstimate())
+    private let charged: Mutex<(memory: StreamMemory, copies: CopyReservation)?> = Mutex(nil)
+    private let copyEstimate: Mutex<CopyEstimate> = Mutex(CopyEstimate())
+    /// The mean size of a row according to the table's journal; nil without a journal.
+    private let journaledRowByteCount: @Sendable () -> Int?
     /// The IDs of tables that a write depends on.
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
@@ -75,6 +87,7 @@ public final class TableWriter: Sendable {
         isApplied: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         reuse: @escaping @Sendable (String, UInt64, UInt64) -> DatabaseError? = { _, _, _ in nil },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
+        journaledRowByteCount: @escaping @Sendable () -> Int? = { nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
         let schema: ArrowSchema = continued?.schema ?? stream
@@ -87,6 +100,7 @@ public final class TableWriter: Sendable {
             ? CheckEnforcer(table.options.checks, schema: table.typedSchema, table: table.name)
             : nil
         self.currentTable = currentTable
+        self.journaledRowByteCount = journaledRowByteCount
         self.preparation = preparation
         self.features = features
         target = table
@@ -194,19 +208,24 @@ public final class TableWriter: Sendable {
     }
 
     /// Validates a batch of any size; nil for a dictionary batch.
+    ///
+    /// - Parameter mayBlock: if false, the result can be one that `awaitsLookup`.
     package func checked(
         _ message: StreamMessage, hasDuckDB: Bool = false,
-        evaluatedDefaults: ArrowRecordBatch? = nil
+        evaluatedDefaults: ArrowRecordBatch? = nil, mayBlock: Bool = true
     ) throws(DatabaseError) -> Checked? {
         try check(
             (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
-            hasDuckDB: hasDuckDB, evaluatedDefaults: evaluatedDefaults)
+            hasDuckDB: hasDuckDB, evaluatedDefaults: evaluatedDefaults, mayBlock: mayBlock)
     }
 
     /// The same for a batch that must fit into one entry.
-    func checked(forOneEntry message: StreamMessage) throws(DatabaseError) -> Checked? {
+    package func checked(forOneEntry message: StreamMessage, mayBlock: Bool = true)
+        throws(DatabaseError) -> Checked?
+    {
         try check(
-            (message.header, message.body), message.appMetadata, byteCountMax: entryByteCountMax)
+            (message.header, message.body), message.appMetadata, byteCountMax: entryByteCountMax,
+            mayBlock: mayBlock)
     }
 
     /// Divides a batch of a partitioned table among the shards.
@@ -252,6 +271,8 @@ public final class TableWriter: Sendable {
         var untested: [TableCheck] = []
         /// Whether it is an upsert that has become a merge.
         var keepsIdentities: Bool = false
+        /// Whether it must be validated again, on a thread that may block.
+        package var awaitsLookup: Bool = false
 
         package var byteCount: Int { message.header.readableBytes + message.body.readableBytes }
     }
@@ -283,7 +304,7 @@ public final class TableWriter: Sendable {
     ///   - evaluatedDefaults: the batch's values of `evaluatedColumns`.
     private func check(
         _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int, hasDuckDB: Bool = false,
-        evaluatedDefaults: ArrowRecordBatch? = nil
+        evaluatedDefaults: ArrowRecordBatch? = nil, mayBlock: Bool = true
     ) throws(DatabaseError) -> Checked? {
         guard try hasBatch(message, appMetadata) else { return nil }
         if streamSchema.hasDictionaries, try readDictionary(message) { return nil }
@@ -339,12 +360,11 @@ public final class TableWriter: Sendable {
                 layout = .someColumns(Array(target.schema.fields.indices), initial: kept)
             }
         }
-        if options.operation == .merge {
-            try reserveMerge(of: message, rowCount: batch.rowCount, layout: layout)
-        }
-        return Checked(
+        var checked: Checked = Checked(
             batch: batch, message: message, layout: layout, options: options, untested: untested,
             keepsIdentities: layout != way.layout)
+        checked.awaitsLookup = try !reserveCopies(of: checked, mayBlock: mayBlock)
+        return checked
     }
 
     private func lacksDuckDB(for subject: String) -> DatabaseError {
@@ -387,22 +407,47 @@ public final class TableWriter: Sendable {
     }
 
     /// Makes batches reserve the memory that they expand to.
-    package func charge(_ memory: StreamMemory?) { chargedMemory.withLock { $0 = memory } }
+    package func charge(_ memory: StreamMemory?, copies: CopyReservation = .never) {
+        charged.withLock { $0 = memory.map { ($0, copies) } }
+    }
 
     /// Nil unless the writer serves a client.
-    var memory: StreamMemory? { chargedMemory.withLock { $0 } }
+    var memory: StreamMemory? { charged.withLock { $0?.memory } }
 
-    /// Replicas can't refuse a merge for lack of memory, so the node that proposes it reserves what it will copy.
-    private func reserveMerge(of message: Message, rowCount: Int, layout: BatchLayout)
-        throws(DatabaseError)
-    {
-        guard let memory else { return }
-        let byteCount: Int = mergeEstimate.withLock { estimate in
-            estimate.byteCount(ofRows: rowCount, layout: layout, in: target.schema) {
-                current?.store.capture().meanRowByteCount ?? 0
-            }
+    /// Replicas can't refuse a write for lack of memory, so the node that proposes it reserves the stored values that it will copy.
+    ///
+    /// - Returns: false if that needs a lookup, although `mayBlock` is false.
+    private func reserveCopies(of checked: Checked, mayBlock: Bool) throws(DatabaseError) -> Bool {
+        guard target.isKeyed, checked.options.operation != .insert,
+            let (memory, copies) = charged.withLock({ $0 }), copies != .never
+        else { return true }
+        let write: CopyEstimate.Write = CopyEstimate.Write(
+            rows: checked.batch, layout: checked.layout,
+            isMerge: checked.options.operation == .merge, isJournaled: isJournaled(checked))
+        guard write.isMerge || write.isJournaled else { return true }
+        let messageByteCount: Int = checked.message.body.readableBytes
+        // A lookup must not hold the lock.
+        var estimate: CopyEstimate = copyEstimate.withLock { $0 }
+        let amount: CopyEstimate.Amount? = estimate.amount(
+            for: write, to: target, tolerated: memory.toleratedByteCount + 2 * messageByteCount,
+            mayBlock: mayBlock, current: { current })
+        copyEstimate.withLock { [estimate] in $0 = estimate }
+        guard let amount else { return false }
+        if copies == .perBatch {
+            try memory.requireRoom(forCopying: amount.byteCount, messageByteCount: messageByteCount)
+        } else {
+            memory.tolerate(amount.errorByteCount)
+            try memory.keep(amount.byteCount)
         }
-        try memory.requireRoom(forMerging: byteCount, messageByteCount: message.body.readableBytes)
+        return true
+    }
+
+    /// Whether a journal copies the rows that a batch replaces. It refuses a delete of very many rows, or records a gap instead.
+    private func isJournaled(_ checked: Checked) -> Bool {
+        guard let rowByteCount = journaledRowByteCount() else { return false }
+        return checked.options.operation != .delete
+            || checked.batch.rowCount <= JournalWriter.previousByteCountMax / max(rowByteCount, 1)
+                + 1
     }
 
     private func expanding<Value>(
