@@ -202,6 +202,8 @@ struct RefreshRound {
                 refresher.progress.claimant != nil || refresher.progress.report != nil
                 || members[number].plan.recomputation != nil
                 || catalog.backlogTime(of: refresher.view, at: refresher.progress.position) != nil
+                || catalog.hasUnreportedCleanup(
+                    for: refresher.view, at: refresher.progress.position)
                 || members[number].plan.followsClock && !refresher.view.isPublished
             members[number].isIdle =
                 time != nil && !members[number].hasBacklog
@@ -279,7 +281,11 @@ struct RefreshRound {
             }
             (members[number].staleIndex, members[number].failure) = (index, source.failure)
         }
-        let hasChanges = members[number].hasBacklog || outputs.values.contains(where: \.hasChanges)
+        let hasChanges =
+            members[number].hasBacklog
+            || outputs.values.contains {
+                $0.hasChanges || $0.cleanups.contains { $0.isNew(to: refresher.progress.position) }
+            }
         guard hasChanges || refresher.view.readsClock else { return end(number, .done) }
         guard !hasChanges || !plan.isProbe else { return end(number, .outdated) }
         members[number].isIdle = !hasChanges

@@ -115,12 +115,27 @@ final class RollupTracker: Sendable {
         // One fast clock would freeze open buckets.
         if !isComplete || isStale { end = max(end, try await viewClock.confirm(watermark)) }
         let backlog = RollupBacklog(
-            rows: changes.rows, hasGap: !isComplete, endTime: end, isStale: isStale,
+            rows: changes.rows, looseRows: changes.looseRows, hasGap: !isComplete, endTime: end,
+            isStale: isStale,
             progress: history.position.rollup)
         // The build can retain the buckets that were frozen by then, which no longer match the stages.
         next.frozenMicroseconds = next.frozenMicroseconds.map { max($0, end.microseconds) }
         if backlog.hasReset { next.rollup?.noteExpiry(before: end) }
         return backlog
+    }
+
+    /// Nil unless the refresh may apply a cleanup to a bucket that was frozen.
+    ///
+    /// - Parameters:
+    ///   - looseRows: those of the changes that the refresh applies or skips.
+    ///   - uncommitted: the cleanups of the views that the round has refreshed.
+    func doubts(about looseRows: WeightedRows?, and uncommitted: [DelayedCleanup]) -> RollupDoubts?
+    {
+        guard readsView, let history else { return nil }
+        let stored = node.database.catalog.upstreamCleanups(of: view)
+        return RollupDoubts(
+            changes: looseRows,
+            cleanups: (stored + uncommitted).compactMap { $0.remainder(after: history.position) })
     }
 
     /// Nil if there is nothing to prune or recompute.

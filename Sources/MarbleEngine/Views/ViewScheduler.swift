@@ -92,6 +92,7 @@ struct ViewScheduler: Sendable {
             let isBehind =
                 !view.isPublished || progress?.report != nil
                 || progress.flatMap { catalog.backlogTime(of: view, at: $0.position) } != nil
+                || progress.map { catalog.hasUnreportedCleanup(for: view, at: $0.position) } == true
             schedule.observe(
                 progress, isBehind: isBehind, readsClock: view.readsClock && view.isPublished,
                 at: now, previous: previous, wallTime: wallTime)

@@ -266,6 +266,7 @@ package final class ViewService: Sendable {
             hasReached
                 || progress.report?.error == nil
                     && catalog.backlogTime(of: current, at: progress.position) == nil
+                    && !catalog.hasUnreportedCleanup(for: current, at: progress.position)
         else { return nil }
         return progress.positionEntry
     }

@@ -16,6 +16,8 @@ package final class SQLViewEvaluator: ViewEvaluator {
     private let diagnoses:
         BoundedCache<String, (message: String, expiry: ContinuousClock.Instant)> = BoundedCache(
             costMax: 1000)
+    /// By the ID of a rollup's program: its `freeze_after` in microseconds.
+    private let freezeDelays: BoundedCache<String, Int64> = BoundedCache(costMax: 10_000)
 
     /// The searches of retries take at most a twentieth of the time.
     private static let diagnosisLifetimeFactor: Int = 20
@@ -47,7 +49,9 @@ package final class SQLViewEvaluator: ViewEvaluator {
     package func evaluate(_ refresh: ViewRefresh) async throws {
         do {
             try await SQLWork.$view.withValue(refresh.view.name) {
+                let doubtful = try await CleanupCheck(sql: sql).doubtfulTimes(of: refresh)
                 try await refresh.changes == nil ? build(refresh) : advance(refresh)
+                refresh.lateTimes = LateSQL.range(of: doubtful, and: refresh.lateTimes)
                 try await FrozenBuckets(of: refresh, sql: sql)?.maintain()
             }
         } catch var error as FlightError {
@@ -94,6 +98,18 @@ package final class SQLViewEvaluator: ViewEvaluator {
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
         ).joined().compactMap { Int64($0 ?? "") }
         return times.first.map { CommitTime(microseconds: $0 + 1) }
+    }
+
+    package func lastCleanup(during lag: RefreshLag) async throws -> CommitTime? {
+        let delays = try lag.rollups.compactMap { rollup -> Int64? in
+            if let known = freezeDelays[rollup.programID] { return known }
+            guard let delay = try ViewProgram(rollup).plan?.freeze?.microseconds else { return nil }
+            freezeDelays.insert(delay, for: rollup.programID)
+            return delay
+        }
+        guard let delay = delays.min() else { return nil }
+        return try await CleanupCheck(sql: sql).lastCleanup(
+            during: lag, freezeAfter: .microseconds(delay))
     }
 
     private func advance(_ refresh: ViewRefresh) async throws {
@@ -184,7 +200,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
 }
 
 extension ViewRefresh {
-    fileprivate func table(_ name: String) throws -> PlanRun.Table {
+    func table(_ name: String) throws -> PlanRun.Table {
         (name, try state.outline(of: name).schema.fields.map(\.name))
     }
 }

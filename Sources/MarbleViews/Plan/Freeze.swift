@@ -70,6 +70,13 @@ extension Freeze {
 
     /// The condition that a stage's row belongs to a bucket that was frozen at a time.
     func isFrozen(inStage stage: Node, at time: Int64, in plan: ViewPlan) -> String {
+        bucket(inStage: stage, of: plan).map {
+            "\($0) < (\(firstOpenBucket(at: "\(time)", in: plan)))"
+        } ?? "false"
+    }
+
+    /// The key of a stage that has the bucket; nil if none has.
+    func bucket(inStage stage: Node, of plan: ViewPlan) -> Column? {
         var buckets = [plan.root: plan[plan.root].columns[outputPosition]]
         for node in plan.operators.indices.reversed() where node > stage {
             var own = buckets[node]
@@ -79,8 +86,8 @@ extension Freeze {
             for input in plan[node].inputs { buckets[input] = own }
         }
         guard let key = buckets[stage], plan[stage].stageKeys?.contains(key) == true else {
-            return "false"
+            return nil
         }
-        return "\(key) < (\(firstOpenBucket(at: "\(time)", in: plan)))"
+        return key
     }
 }

@@ -20,6 +20,11 @@ struct OperatorSQL {
 
     func relation(_ table: String) -> String { relations[table] ?? table.quotedName }
 
+    /// The `clock` that has one time, in microseconds since 1970.
+    static func clock(at time: Int64) -> String {
+        "(SELECT CAST(\(time) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
+    }
+
     static func select(_ items: [String], weight: String = "marble_w", from source: String)
         -> String
     {

@@ -26,8 +26,7 @@ package struct PlanRun {
         pruningMicroseconds: Int64?
     ) async throws -> RollupBuild.Findings? {
         var sql = sql
-        sql.clock =
-            "(SELECT CAST(\(microseconds) AS BIGINT) AS marble_microseconds, CAST(1 AS TINYINT) AS marble_w)"
+        sql.clock = OperatorSQL.clock(at: microseconds)
         for stage in StageSQL.all(of: plan) {
             // DuckDB can run out of memory if several operators of one query spill.
             let input = sql.rows(of: plan[stage.node].inputs[0])

@@ -2,6 +2,8 @@
 package struct RollupBacklog: Sendable {
     /// The source's time column, the time of each change, and its weight. A truncation has the weight 0.
     package let rows: WeightedRows
+    /// See `SourceChanges.looseRows`.
+    package let looseRows: WeightedRows?
     /// Whether the journal lacks some of the changes.
     package let hasGap: Bool
     /// No change has a later time, including those that `rows` lacks.
@@ -12,10 +14,12 @@ package struct RollupBacklog: Sendable {
     package let progress: RollupProgress?
 
     package init(
-        rows: WeightedRows, hasGap: Bool, endTime: CommitTime, isStale: Bool,
+        rows: WeightedRows, looseRows: WeightedRows?, hasGap: Bool, endTime: CommitTime,
+        isStale: Bool,
         progress: RollupProgress?
     ) {
         self.rows = rows
+        self.looseRows = looseRows
         self.hasGap = hasGap
         self.endTime = endTime
         self.isStale = isStale

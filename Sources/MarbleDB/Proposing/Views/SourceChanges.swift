@@ -23,11 +23,18 @@ package struct SourceChanges: Sendable {
     package private(set) var cutoff: CommitTime?
     /// The last change's time in `rows`.
     package private(set) var lastRowTime: CommitTime?
+    /// The commit time of the last delete, which excludes the expiry of a table's rows.
+    package private(set) var lastDeleteTime: CommitTime?
+    /// Nil unless the view is a rollup with a clock.
+    private var loose: LooseChanges?
     /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
     package var listsTruncations: Bool = false
     private let columnCount: Int
     private let isKeyed: Bool
     private let followsExpiry: Bool
+
+    /// See `LooseChanges.rows`.
+    package var looseRows: WeightedRows? { loose?.rows }
 
     /// The changes after an entry, and up to a snapshot of the source.
     package init(
@@ -48,6 +55,11 @@ package struct SourceChanges: Sendable {
         (columnCount, isKeyed, followsExpiry) = (
             source.columns.count, table.isKeyed, view.freeze == nil
         )
+        if clock != nil,
+            let column = fields.firstIndex(where: { $0.name == view.freeze?.timeColumn })
+        {
+            loose = try LooseChanges(of: fields[column], at: column, in: database)
+        }
         let catalog: Catalog = database.catalog.current
         let journal: ChangeJournal? = catalog.journals[source.table]
         isComplete =
@@ -88,22 +100,29 @@ package struct SourceChanges: Sendable {
         for (operation, run) in try JournalColumns.runs(in: stored) {
             switch operation {
             case .upsert, .insert: inserted.append(run)
-            case .delete: if !isKeyed { removed.append(run) }
+            case .delete:
+                if !isKeyed { removed.append(run) }
+                lastDeleteTime = Self.time(at: run.upperBound - 1, in: committed)
             case .expired: if followsExpiry { removed.append(run) }
             case .expire: if !followsExpiry { noteCutoffs(in: run, of: stored) }
             case .truncate:
-                for row in run { try addTruncation(at: Self.time(at: row, in: stored)) }
+                for row in run {
+                    try addTruncation(
+                        at: Self.time(at: row, in: stored),
+                        committed: Self.time(at: row, in: committed))
+                }
             case .former, .current: if !listsTruncations { isComplete = false }
             case .gap: isComplete = false
             }
         }
         let first: Int = JournalColumns.fixedFields.count
-        try append(inserted, of: stored, from: first, weight: 1)
-        try append(removed, of: stored, from: first, weight: -1)
+        try append(inserted, of: stored, committed, from: first, weight: 1)
+        try append(removed, of: stored, committed, from: first, weight: -1)
         guard isKeyed else { return }
         let existed: ArrowArray = stored.columns[JournalColumns.hasPrevious]
         try append(
             (0..<stored.rowCount).filter { existed.bool(at: $0) }.map { $0..<$0 + 1 }, of: stored,
+            committed,
             from: first + columnCount, weight: -1)
     }
 
@@ -113,7 +132,10 @@ package struct SourceChanges: Sendable {
         let judged = clock?.advance(toChangeAt: .max, committed: output.origin) ?? time
         (firstTime, firstRowTime) = (firstTime ?? time, firstRowTime ?? judged)
         lastRowTime = judged
-        guard let changes = output.changes else { return try addTruncation(at: judged) }
+        guard let changes = output.changes else {
+            return try addTruncation(at: judged, committed: time)
+        }
+        if changes.removedCount > 0 { lastDeleteTime = time }
         let columns = rows.schema.fields.prefix(columnCount).compactMap {
             changes.schema.index(of: $0.name)
         }
@@ -122,7 +144,13 @@ package struct SourceChanges: Sendable {
             columns.insert(
                 try .repeating(judged.microseconds, batch.rowCount, as: JournalColumns.timeType),
                 at: columnCount)
-            try rows.append(ArrowRecordBatch(schema: rows.schema, columns: columns))
+            let timed = try ArrowRecordBatch(schema: rows.schema, columns: columns)
+            try rows.append(timed)
+            guard LooseChanges.isLoose(origin: judged, committed: time) else { return }
+            try loose?.add(
+                timed,
+                committed: .repeating(
+                    time.microseconds, batch.rowCount, as: JournalColumns.timeType))
         }
     }
 
@@ -137,9 +165,13 @@ package struct SourceChanges: Sendable {
     }
 
     /// Called after the last `add`. It may block.
-    package mutating func finish() throws { try rows.finish() }
+    package mutating func finish() throws {
+        try rows.finish()
+        try loose?.finish()
+    }
 
-    private mutating func addTruncation(at time: CommitTime) throws {
+    private mutating func addTruncation(at time: CommitTime, committed: CommitTime) throws {
+        try loose?.addTruncation(at: time, committed: committed)
         guard listsTruncations else {
             isComplete = false
             return
@@ -170,7 +202,8 @@ package struct SourceChanges: Sendable {
     }
 
     private mutating func append(
-        _ selected: [Range<Int>], of stored: ArrowRecordBatch, from column: Int, weight: Int8
+        _ selected: [Range<Int>], of stored: ArrowRecordBatch, _ committed: ArrowRecordBatch,
+        from column: Int, weight: Int8
     ) throws {
         guard !selected.isEmpty else { return }
         var values: ArrowRecordBatch = stored.select(
@@ -178,9 +211,16 @@ package struct SourceChanges: Sendable {
         if selected != [0..<values.rowCount] {
             values = try values.take(rows: Array(selected.joined()))
         }
-        try rows.append(
-            ArrowRecordBatch(
-                schema: rows.schema,
-                columns: values.columns + [.repeating(weight, values.rowCount, as: .int8)]))
+        let weighted = try ArrowRecordBatch(
+            schema: rows.schema,
+            columns: values.columns + [.repeating(weight, values.rowCount, as: .int8)])
+        try rows.append(weighted)
+        guard loose != nil,
+            LooseChanges.isLoose(
+                origin: Self.time(at: 0, in: stored),
+                committed: Self.time(at: committed.rowCount - 1, in: committed))
+        else { return }
+        let times = try committed.select([JournalColumns.time]).take(rows: Array(selected.joined()))
+        try loose?.add(weighted, committed: times.columns[0])
     }
 }

@@ -7,6 +7,8 @@ package struct ViewOutput: Sendable {
     let changes: WeightedRows?
     /// See `ChangeOrigins`.
     package let origin: CommitTime
+    /// Those of this refresh, and of the uncommitted ones upstream.
+    package let cleanups: [DelayedCleanup]
 
     package var hasChanges: Bool { changes?.rowCount != 0 }
 

@@ -23,6 +23,8 @@ package protocol ViewEvaluator: Sendable {
 
     /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
+    /// The time of the last cleanup that a view's refresh may hide from the rollups behind it; nil if it hides none.
+    func lastCleanup(during lag: RefreshLag) async throws -> CommitTime?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
@@ -34,6 +36,8 @@ extension ViewEvaluator {
         _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error { error }
+
+    package func lastCleanup(during lag: RefreshLag) async throws -> CommitTime? { nil }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.
@@ -56,6 +60,8 @@ package final class ViewRefresh: Sendable {
     package let times: (old: CommitTime, new: CommitTime)
     /// Nil unless the view has `freeze_after`.
     package let rollup: RollupWork?
+    /// Nil unless a cleanup may count as punctual for a rollup, although it was late.
+    package let doubts: RollupDoubts?
     private let sourceChanges: Mutex<[String: WeightedRows]?>
     private let recordsChanges: Atomic<Bool> = Atomic(false)
     private let lateRange: Mutex<ClosedRange<Int64>?> = Mutex(nil)
@@ -72,9 +78,9 @@ package final class ViewRefresh: Sendable {
         appended: [String: AppendedRows],
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
         times: (old: CommitTime, new: CommitTime), rollup: RollupWork?, backlog: RollupBacklog?,
-        transaction: DatabaseTransaction
+        doubts: RollupDoubts?, transaction: DatabaseTransaction
     ) {
-        (self.times, self.rollup) = (times, rollup)
+        (self.times, self.rollup, self.doubts) = (times, rollup, doubts)
         (self.view, self.history) = (view, history)
         self.backlog = backlog
         sourceChanges = Mutex(changes)
@@ -204,12 +210,14 @@ package final class ViewRefresh: Sendable {
     }
 
     /// What the view's readers need of the finished refresh. It may block.
-    package func output(of part: SharedCommitBudget.Part, origin: CommitTime) throws -> ViewOutput {
+    package func output(
+        of part: SharedCommitBudget.Part, origin: CommitTime, cleanups: [DelayedCleanup]
+    ) throws -> ViewOutput {
         var changes = recorded.withLock { $0.take() }
         try changes?.finish()
         return ViewOutput(
             table: view.table, state: try part.state.only([view.table]), changes: changes,
-            origin: origin
+            origin: origin, cleanups: cleanups
         )
     }
 

@@ -25,6 +25,7 @@ package struct ViewProgress: Sendable {
             case staleMicroseconds = "staleMicroseconds"
             case elapsedMicroseconds = "elapsed"
             case confirmedMicroseconds = "confirmed"
+            case cleanup = "cleanup"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -59,6 +60,8 @@ package struct ViewProgress: Sendable {
         package var elapsedMicroseconds: Int64?
         /// For a full refresh: a later time at which its sources were still unchanged (see `ViewConfirmation`).
         package var confirmedMicroseconds: Int64?
+        /// It stays until the rollups behind this view have passed it.
+        package var cleanup: DelayedCleanup?
 
         /// The view has all changes that its sources had at this time.
         var currentTime: CommitTime {
@@ -191,7 +194,7 @@ package struct ViewProgress: Sendable {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
             (next.originMicroseconds, next.earlierOrigins, next.rollup) = (nil, nil, nil)
             (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
-            (next.elapsedMicroseconds, next.confirmedMicroseconds) = (nil, nil)
+            (next.elapsedMicroseconds, next.confirmedMicroseconds, next.cleanup) = (nil, nil, nil)
         }
         return PositionChange(
             name: stored.position.name, expected: stored.position.value, value: next.jsonText)
