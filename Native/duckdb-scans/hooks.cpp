@@ -5,6 +5,7 @@
 #include "duckdb/main/config.hpp"
 #include "duckdb/main/connection.hpp"
 #include "duckdb/optimizer/optimizer_extension.hpp"
+#include "eviction_queues.hpp"
 #include "kept_plans.hpp"
 #include "partial_aggregates.hpp"
 #include "result_stream.hpp"
@@ -92,6 +93,7 @@ bool Install(void *connection, void *function, const marble_scan_callbacks *give
     callbacks = *given;
     OptimizerExtension extension;
     extension.pre_optimize_function = [](OptimizerExtensionInput &input, unique_ptr<LogicalOperator> &) {
+      EvictionQueues::Purge(input.context);
       TruncationGuard::Install(input.optimizer);
     };
     extension.optimize_function = [](OptimizerExtensionInput &input, unique_ptr<LogicalOperator> &plan) {

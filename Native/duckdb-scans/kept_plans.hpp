@@ -5,6 +5,7 @@
 #include "duckdb/execution/physical_plan_generator.hpp"
 #include "duckdb/main/client_data.hpp"
 #include "duckdb/main/prepared_statement_data.hpp"
+#include "eviction_queues.hpp"
 #include "scan_data.hpp"
 #include "statements.hpp"
 
@@ -52,6 +53,8 @@ inline bool ReleaseExecution(void *connection, void *statement) try {
     op->op_state.reset();
     op->sink_state.reset();
   }
+  // A kept plan never passes the optimizer, which does this for other statements.
+  EvictionQueues::Purge(context);
   return true;
 } catch (const std::exception &) {
   return false;
