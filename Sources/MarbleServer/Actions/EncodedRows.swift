@@ -9,7 +9,7 @@ enum EncodedRows {
     /// The batches, their concatenation and the log entry exist at the same time.
     private static let copyCount: Int = 3
 
-    /// - Parameter memory: the request's reservation, which grows if the rows are compressed.
+    /// - Parameter memory: the request's reservation, which grows if the rows are compressed or have dictionaries.
     static func read(_ text: String?, _ name: String, memory: MemoryReservation) throws
         -> ArrowRecordBatch?
     {
@@ -46,8 +46,10 @@ enum EncodedRows {
         var batches: [ArrowRecordBatch] = []
         var byteCount: Int = 0
         while let event = try reader.next() {
-            guard case .recordBatch(let batch) = event else { continue }
-            byteCount += batch.byteCount - sharedByteCount(of: batch, with: batches.last)
+            guard case .recordBatch(let encoded) = event else { continue }
+            // A write is one message, which has no room for dictionaries.
+            let batch = try encoded.decodingDictionaries(byteCountMax: byteCountMax - byteCount)
+            byteCount += batch.byteCount
             guard byteCount <= byteCountMax else {
                 throw ArrowError(.limitExceeded, "its rows exceed \(byteCountMax) bytes")
             }
@@ -56,18 +58,7 @@ enum EncodedRows {
         guard let schema = reader.schema, reader.isAtMessageBoundary else {
             throw ArrowError(.malformed, "the Arrow stream is truncated")
         }
-        return batches.count > 1 ? try .concatenate(batches) : batches.first ?? .empty(schema)
-    }
-
-    /// The size of the dictionaries that a batch has in common with the previous one. Their concatenation shares them too.
-    private static func sharedByteCount(
-        of batch: ArrowRecordBatch, with previous: ArrowRecordBatch?
-    ) -> Int {
-        zip(batch.columns, previous?.columns ?? []).reduce(0) { sum, columns in
-            guard let own = columns.0.dictionary, let other = columns.1.dictionary,
-                own.sharesMemory(with: other)
-            else { return sum }
-            return sum + own.byteCount
-        }
+        return batches.count > 1
+            ? try .concatenate(batches) : batches.first ?? .empty(schema.withoutDictionaries)
     }
 }

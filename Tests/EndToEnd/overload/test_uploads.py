@@ -256,11 +256,11 @@ def test_a_small_request_is_refused_while_the_memory_of_its_defaults_is_in_use(n
     assert outcome_of(node, upload) == Outcome.DONE
 
 
-def test_write_tables_counts_a_shared_dictionary_once(node):
+def test_write_tables_expands_a_shared_dictionary_and_counts_it_once(node):
     lines = pa.array([f"{number:01020}" for number in range(1000)])
     batch = pa.record_batch({"id": [1], "line": pa.DictionaryArray.from_arrays([7], lines)})
     assert attempt(node, "write-tables", pa.Table.from_batches([batch] * 200)) == Outcome.DONE
-    assert row_count(node) == 200
+    assert sql(node, "select line, count(*) from logs group by all") == [(lines[7].as_py(), 200)]
 
 
 def test_write_tables_does_not_blame_memory_for_a_schema_beyond_the_limits(node):
