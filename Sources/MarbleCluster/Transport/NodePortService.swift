@@ -11,7 +11,7 @@ package protocol StateFileRelay: Sendable {
 }
 
 /// A node's port: what peers call is Raft's, all other calls are the clients' service's.
-package struct NodePortService: FlightService {
+package struct NodePortService: RefusingService {
     private let peers: PeerService
     private let clients: (any FlightService)?
 
@@ -37,6 +37,11 @@ package struct NodePortService: FlightService {
             return peers.streamDelegate(for: call)
         }
         return peers.transport.isStarting ? nil : clients?.streamDelegate(for: call)
+    }
+
+    package func status(of refusal: FlightError, for call: FlightCall) -> FlightError {
+        guard !peers.transport.isStarting, !peers.isCalled(call.metadata) else { return refusal }
+        return (clients as? any RefusingService)?.status(of: refusal, for: call) ?? refusal
     }
 
     package func requiredRole(for method: FlightMethod, metadata: FlightMetadata) -> FlightRole {

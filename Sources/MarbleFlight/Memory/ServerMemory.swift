@@ -1,3 +1,9 @@
+/// A service that chooses the error of a call which the server refuses before its request has arrived.
+package protocol RefusingService: FlightService {
+    /// Called on the event loop, possibly before the caller is authenticated.
+    func status(of refusal: FlightError, for call: FlightCall) -> FlightError
+}
+
 /// Decides which memory pays for the input of a server's calls.
 final class ServerMemory: Sendable {
     enum Payer {
@@ -30,6 +36,12 @@ final class ServerMemory: Sendable {
                 || service.requiredRole(for: stream.method, metadata: stream.metadata) == .peer
         else { return .client }
         return stream.method == .doExchange ? .raft : .peer
+    }
+
+    /// The error for a call whose request is refused.
+    func status(of refusal: FlightError, for stream: FlightStream) -> FlightError {
+        (service as? any RefusingService)?.status(of: refusal, for: FlightCall(stream: stream))
+            ?? refusal
     }
 
     /// Reserves the state of a call, and the input that ``InboundMemory`` doesn't count; nil if the call is free.

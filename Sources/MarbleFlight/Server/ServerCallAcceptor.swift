@@ -99,7 +99,7 @@ final class ServerCallAcceptor: Sendable {
             stream.overhead = try limits.memory?.admit(stream, openCallCount: openCallCount)
         } catch {
             stream.inputEnded = endStream
-            stream.fail(error)
+            stream.refuse(error)
             return stream
         }
         if let builtIn = request.builtIn, authentication == nil || builtIn.isOpenToAll {

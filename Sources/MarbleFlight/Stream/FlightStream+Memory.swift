@@ -43,7 +43,7 @@ extension FlightStream {
     func adoptPrepaid() {
         guard let context, let reservation = prepaid.take() else { return }
         do throws(FlightError) { context.adopt(try reservation.reassigned(to: memory)) } catch {
-            fail(error)
+            refuse(error)
         }
     }
 
@@ -99,10 +99,13 @@ extension FlightStream {
         do throws(FlightError) { try unread?.resize(to: byteCount) } catch { refuseInput(error) }
     }
 
+    /// Ends a call whose request the service hasn't seen.
+    func refuse(_ error: FlightError) { fail(limits.memory?.status(of: error, for: self) ?? error) }
+
     private func refuseInput(_ error: FlightError) {
         discardInput()
         guard ending == .none else { return }
-        guard let delegate = delegate as? any InputRefusalDelegate else { return fail(error) }
+        guard let delegate = delegate as? any InputRefusalDelegate else { return refuse(error) }
         delegate.flightStream(self, refusedInput: error)
     }
 

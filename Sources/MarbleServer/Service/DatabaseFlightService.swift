@@ -6,7 +6,7 @@ internal import MarbleSQLService
 internal import NIOCore
 
 /// The Flight service for a node's clients. It only passes each call to the read, write, admin or SQL service.
-struct DatabaseFlightService: FlightService {
+struct DatabaseFlightService: RefusingService {
     let services: NodeServices
 
     /// Calls that one node passes on to another need the role of a peer, whoever made them first. What else a `do_put`
@@ -15,6 +15,10 @@ struct DatabaseFlightService: FlightService {
         guard metadata.first(Forwarding.header) == nil, metadata.first(PromptCall.header) == nil
         else { return .peer }
         return method == .doPut ? .reader : method.requiredRole
+    }
+
+    func status(of refusal: FlightError, for call: FlightCall) -> FlightError {
+        services.flightSQL.status(of: refusal, beforeParsing: nil, FlightCallContext(call))
     }
 
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {

@@ -107,12 +107,20 @@ def test_a_binary_array_is_refused_by_its_inner_arrays(client):
     assert result.error_field(psycopg.pq.DiagnosticField.SQLSTATE) == b"53200"
 
 
-def test_a_result_counts_the_names_that_its_format_repeats(client):
-    name, before = "x" * 4096, peak_bytes(client.node)
-    nested = f"select [{{{name}: true}} for i in range(100000)]"
+NESTED_NAMES = f"select [{{{'x' * 4096}: true}} for i in range(100000)]"
+
+
+def test_a_row_counts_the_names_that_its_format_repeats(client):
+    before = peak_bytes(client.node)
     with too_large(client):
-        client.postgres().execute(nested)
-    for sql in nested, f"select true as {name} from range(100000)":
+        client.postgres().execute(NESTED_NAMES)
+    assert peak_bytes(client.node) - before < 200 * MIB
+
+
+@pytest.mark.slow
+def test_a_json_result_stops_at_its_limit_despite_repeated_names(client):
+    before = peak_bytes(client.node)
+    for sql in NESTED_NAMES, f"select true as {'x' * 4096} from range(100000)":
         with pytest.raises(Refusal, match="as JSON"):
             client.http_sql(sql)
     assert peak_bytes(client.node) - before < 200 * MIB
@@ -166,6 +174,10 @@ def test_a_request_that_is_refused_unparsed_invites_no_retry_of_committed_ddl(cl
             cursor.execute(f"select 1 /*{'x' * (3 * MIB)}*/")
         assert client.outcome_of(refusal.value) == Outcome.UNKNOWN
         assert [reason_of(node, call) for call in get_rows.values()] == ["overloaded", "outcome_unknown"]
+        # This one is refused before it has arrived.
+        with pytest.raises(adbc.Error) as refusal:
+            cursor.execute(f"select 1 /*{'x' * (15 * MIB)}*/")
+        assert client.outcome_of(refusal.value) == Outcome.UNKNOWN
     for name in get_rows:
         client.get(sql="rollback", transaction=name).read_all()
 
