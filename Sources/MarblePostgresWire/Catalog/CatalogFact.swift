@@ -11,7 +11,8 @@ enum CatalogFact: String {
         case .statements: "name statement created:DOUBLE oids:UINT32[]"
         case .cursors: "name statement is_holdable:BOOL"
         case .activity:
-            "datname pid:INT usename application_name client_addr client_port:INT query_start:DOUBLE state query"
+            "datname pid:INT usename application_name client_addr client_port:INT query_start:DOUBLE state query "
+                + "backend_start:DOUBLE xact_start:DOUBLE state_change:DOUBLE"
         case .sizes: "oid:UINT32 own:INT8 staged:INT8 indexed:INT8"
         case .builtins: "oid:UINT32 name"
         case .schemas: "oid:UINT32 name creates:BOOL"

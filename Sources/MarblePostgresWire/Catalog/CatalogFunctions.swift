@@ -97,6 +97,7 @@ enum CatalogFunctions {
         "_pg_char_max_length": "(t, m) AS NULL::INT",
         "pg_relation_is_publishable pg_statistics_obj_is_visible": "(o) AS false",
         "pg_is_in_recovery": "() AS false",
+        "pg_blocking_pids": "(p) AS @using([]::INT[], p)",
         "pg_advisory_unlock_all": "() AS ''",
         "getdatabaseencoding": "() AS 'UTF8'",
         "pg_encoding_to_char": "(e) AS if(e = 6, 'UTF8', '')",

@@ -100,6 +100,9 @@ enum CatalogRelations {
         SELECT oid AS relid, nspname AS schemaname, name AS relname, tuples::INT8 AS n_live_tup
         FROM @classes WHERE kind IN ('r', 'm')
         """,
+        "pg_statio_user_tables": """
+        SELECT oid AS relid, nspname AS schemaname, name AS relname FROM @classes WHERE kind IN ('r', 'm')
+        """,
     ]
 
     private static let server: [String: String] = [
@@ -127,9 +130,11 @@ enum CatalogRelations {
         [getvariable('@type_names')[t] FOR t IN oids] AS parameter_types FROM @statements
         """,
         "pg_stat_activity": """
-        SELECT 5::UINT32 AS datid, * REPLACE (to_timestamp(query_start) AS query_start), 'client backend' AS backend_type,
+        SELECT 5::UINT32 AS datid, datname, pid, usename, application_name, client_addr, client_port,
+        to_timestamp(query_start) AS query_start, state, query, 'client backend' AS backend_type,
         @regrole(usename) AS usesysid, NULL::INT AS leader_pid, \("NULL::UINT32", as: "backend_xid backend_xmin"),
-        \("NULL::TIMESTAMPTZ", as: "backend_start xact_start state_change"), NULL::INT8 AS query_id,
+        to_timestamp(backend_start) AS backend_start, to_timestamp(xact_start) AS xact_start,
+        to_timestamp(state_change) AS state_change, NULL::INT8 AS query_id,
         \("NULL::TEXT", as: "client_hostname wait_event_type wait_event") FROM @activity
         """,
         "pg_cursors": "SELECT *, false AS is_scrollable FROM @cursors",

@@ -21,13 +21,18 @@ final class SessionActivity: Sendable {
             guard session.activity.isAccessible(with: host.access), let settings = session.settings
             else { return nil }
             let login = settings.login
-            let (state, statement) = session.progress
+            let progress = session.progress
+            let times: [Date?] = [
+                progress.statementStart, progress.sessionStart, progress.transactionStart,
+                progress.stateChange,
+            ]
+            let seconds: [String?] = times.map { $0?.timeIntervalSince1970.description }
             return [
                 login.database, "\(login.processID)", settings.user,
                 try? settings.value(of: "application_name"),
                 login.address?.ipAddress, login.address?.port?.description,
-                statement?.started.timeIntervalSince1970.description, state.rawValue,
-                statement?.sql,
+                seconds[0], progress.state.rawValue, progress.sql,
+                seconds[1], seconds[2], seconds[3],
             ]
         }
     }

@@ -19,6 +19,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
         var phase: Phase = .open
         var input: ByteBuffer?
         var lastWrite: NIODeadline = .now()
+        var lastLookup: NIODeadline = .distantPast
         /// Set while the session has answered all its input.
         var lookups: PreparedLookups?
         /// Whether the queue has a request, which further input must not overtake.
@@ -85,6 +86,9 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     var blockedSince: NIODeadline? { state.withLockedValue { $0.blockedSince } }
     /// It is accurate to `pauseTime`.
     var lastWrite: NIODeadline { state.withLockedValue { $0.lastWrite } }
+
+    /// When it last received a request that bypassed the session.
+    var lastLookup: NIODeadline { state.withLockedValue { $0.lastLookup } }
     /// What the client is told in the phase `stopping`.
     var stopReason: WireError { ownStopReason.withLockedValue { $0 } ?? FrameStream.stopping }
 
@@ -266,6 +270,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
                 state.blockedSince == nil, let request = LookupRequest(bytes, among: lookups),
                 queue.add(request, from: self)
             {
+                state.lastLookup = .now()
                 return (state.isLookingUp, state.isLookupCancelled) = (true, false)
             }
             state.lookups = nil

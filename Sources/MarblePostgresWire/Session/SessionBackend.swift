@@ -7,15 +7,38 @@ internal import NIOCore
 
 /// What other sessions can see of a session, and their means to stop it.
 final class SessionBackend: Backend {
+    /// A session's state and times, as PostgreSQL would report them.
+    struct Progress {
+        let state: Activity.State
+        /// The current statement, or else the last one.
+        let sql: String?
+        let sessionStart: Date
+        /// A running statement always has one, even if it commits on its own.
+        let transactionStart: Date?
+        let statementStart: Date?
+        let stateChange: Date
+    }
+
+    /// A time on the monotonic clock, for durations, and on the calendar, for clients.
+    private struct Moment {
+        let instant: NIODeadline = .now()
+        let date: Date = Date()
+
+        /// The date of another instant; unlike one derived from the present, it is the same in every listing.
+        func date(at other: NIODeadline) -> Date {
+            date.addingTimeInterval(Duration(other - instant) / .seconds(1))
+        }
+    }
+
     private struct Status {
         var caller: WireCaller?
         var kind: Activity.Kind = .session
         var state: Activity.State = .idle
         /// The current statement, or else the last one.
         var sql: String?
-        var started: Date = Date()
+        var started: Moment = Moment()
         var since: NIODeadline = .now()
-        var transactionStart: NIODeadline?
+        var transactionStart: Moment?
         var cursorCount: Int = 0
         var isTerminated: Bool = false
     }
@@ -27,6 +50,7 @@ final class SessionBackend: Backend {
     let interruptions: Interruptions = Interruptions()
     private let socket: ClientSocket
     private let user: String
+    private let connected: Date = Date()
     private let status: NIOLockedValueBox<Status> = NIOLockedValueBox(Status())
 
     init(_ socket: ClientSocket, user: String) {
@@ -45,8 +69,8 @@ final class SessionBackend: Backend {
             status.kind = kind
             status.state = .active
             status.sql = excerpt
-            status.started = Date()
-            status.since = .now()
+            status.started = Moment()
+            status.since = status.started.instant
             return status.isTerminated
         }
         if isTerminated { throw Interruptions.termination }
@@ -54,7 +78,10 @@ final class SessionBackend: Backend {
 
     /// Notes the beginning or the end of a transaction.
     func noteTransaction(isOpen: Bool) {
-        status.withLockedValue { $0.transactionStart = isOpen ? .now() : nil }
+        status.withLockedValue { status in
+            guard isOpen else { return status.transactionStart = nil }
+            status.transactionStart = status.state == .active ? status.started : Moment()
+        }
     }
 
     /// Notes that the session waits for its client.
@@ -75,17 +102,22 @@ final class SessionBackend: Backend {
         (status.withLockedValue { $0.caller }?.prelude as? CatalogPrelude)?.settings
     }
 
-    /// The state as PostgreSQL would report it, and the statement that is running.
-    var progress: (state: Activity.State, statement: (sql: String?, started: Date)?) {
+    var progress: Progress {
         let status = status.withLockedValue { $0 }
-        return (status.state, status.state == .active ? (status.sql, status.started) : nil)
+        let started = status.started
+        let lastStart = started.date(at: max(started.instant, socket.lastLookup))
+        return Progress(
+            state: status.state, sql: status.sql, sessionStart: connected,
+            transactionStart: status.transactionStart?.date
+                ?? (status.state == .active ? started.date : nil),
+            statementStart: status.sql == nil ? nil : lastStart,
+            stateChange: started.date(at: stateChange(of: status)))
     }
 
     var activity: Activity {
         let status = status.withLockedValue { $0 }
         let isActive = status.state == .active
-        // Repeated lookups bypass the session, so only the socket knows when it was last used.
-        let since = isActive ? status.since : max(status.since, socket.lastWrite)
+        let since = stateChange(of: status)
         var activity = Activity(
             status.kind, isActive && interruptions.isPending ? .cancelling : status.state,
             for: Duration(.now() - since), user: user, address: socket.address)
@@ -94,10 +126,16 @@ final class SessionBackend: Backend {
         }
         activity.sql = status.sql.map { Activity.excerpt(of: $0) }
         activity.transactionSeconds = status.transactionStart.map {
-            Duration(.now() - $0) / .seconds(1)
+            Duration(.now() - $0.instant) / .seconds(1)
         }
         activity.cursorCount = status.cursorCount
         return activity
+    }
+
+    private func stateChange(of status: Status) -> NIODeadline {
+        guard status.state != .active else { return status.since }
+        // Repeated lookups bypass the session, so only the socket knows when it was last used.
+        return max(status.since, socket.lastWrite, socket.lastLookup)
     }
 
     func receive(_ signal: BackendSignal) {

@@ -168,6 +168,38 @@ def test_the_nodes_sessions_are_listed(cluster, session):
         assert rows(session, query, other.info.backend_pid) == [("bob", "job", "idle in transaction")]
 
 
+def test_sessions_have_their_times_and_last_statement(cluster, session):
+    columns = "backend_start, xact_start, query_start, state_change, query"
+    with psycopg.connect(wire.url(cluster.nodes[0], "bob"), autocommit=True) as other:
+
+        def listed():
+            return rows(session, f"select {columns} from pg_stat_activity where pid = %s", other.info.backend_pid)[0]
+
+        connected, transaction, statement, changed, query = listed()
+        assert (transaction, statement, query) == (None, None, None) and changed is not None
+        other.execute("begin")
+        _, begun, *_ = listed()
+        other.execute("select 1")
+        again, transaction, statement, changed, query = listed()
+        assert (again, transaction, query) == (connected, begun, "select 1")
+        assert connected < transaction < statement < changed
+        other.execute("commit")
+        assert listed()[1] is None
+        other.execute("begin")
+        stop = "select pg_terminate_backend(pid) from pg_stat_activity where state = 'idle in transaction' and pid = %s"
+        for age, expected in ("1 hour", []), ("-1 hour", [(True,)]):
+            assert rows(session, f"{stop} and state_change < now() - interval '{age}'", other.info.backend_pid) == expected
+    own = "select xact_start <= query_start, state_change = query_start from pg_stat_activity where pid = pg_backend_pid()"
+    assert rows(session, own) == [(True, True)]
+
+
+def test_common_queries_for_locks_and_sizes_work(session, table):
+    assert rows(session, "select pid from pg_stat_activity where cardinality(pg_blocking_pids(pid)) > 0") == []
+    session.execute(f"create table {table} as select 1 as id")
+    query = "select pg_total_relation_size(relid) > 0 from pg_catalog.pg_statio_user_tables where relname = %s"
+    assert rows(session, query, table) == [(True,)]
+
+
 def test_the_catalog_has_what_dbeaver_reads(session):
     assert rows(session, "select pg_stat_get_numscans(oid), proargdefaults from pg_proc, pg_aggregate, pg_policies") == []
 
