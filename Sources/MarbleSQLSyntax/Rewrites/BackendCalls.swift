@@ -159,14 +159,18 @@ extension SQLResolvedText {
         func isList(_ stored: String) -> Bool {
             stored == SystemTableName.activity || stored == SystemTableName.statements
         }
-        guard calls != nil || !relations.isEmpty, relations.allSatisfy(isList) else { return false }
+        let sessions = "\(CatalogVocabulary.prefix)pg_stat_activity"
+        let tokens = self.tokens
+        guard relations.allSatisfy(isList),
+            calls != nil || !relations.isEmpty
+                || tokens.tokens.indices.contains(where: {
+                    tokens.isSymbol($0 + 1, "(") && tokens.name($0) == sessions
+                })
+        else { return false }
         let found = TableReferences(tokens, from: 0)
         let tableCount = found.references.count {
             !found.isCommonTable($0.parts, at: $0.range.lowerBound)
         }
-        return tableCount == relations.count
-            && found.calls.allSatisfy {
-                $0.function == "\(CatalogVocabulary.prefix)pg_stat_activity"
-            }
+        return tableCount == relations.count && found.calls.allSatisfy { $0.function == sessions }
     }
 }

@@ -324,6 +324,7 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     assert b"node 3" in query(own, "from marble.activity where false").schema.metadata[b"marble.notices"]
     assert rows(operator, "select pg_cancel_backend(%s)", pid) == [(False,)]
     assert "could not signal" in operator.warnings[-1]
+    assert rows(operator, "select pid from pg_stat_activity where datname = current_database()") == [(operator.info.backend_pid,)]
     terminate(operator, login(own).info.backend_pid)
     # A query can be interrupted while it waits for a leader.
     act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 1})
