@@ -10,6 +10,14 @@ final class StatementRun {
     /// An unfinished result with so many rows counts as large, so that a cursor is refused before its first row.
     private static let largeResultRowCountMin: Int = 8192
 
+    /// Why a statement is run again after it has failed for lack of memory in the serial instance.
+    private enum Repetition {
+        /// Other statements have exhausted that memory.
+        case displaced
+        /// It needs more by itself, as for wide rows, so it is treated like a statement over many rows.
+        case outgrown
+    }
+
     private let request: SQLRequest
     private let parameters: ArrowRecordBatch?
     private let call: SQLCall
@@ -17,8 +25,8 @@ final class StatementRun {
     private let threads: StatementThreads
     private var step: StatementSlots.Step
     private var kind: SQLDatabases.Kind = .serial
-    /// Whether this is the second attempt, because other statements have exhausted the memory of the first.
-    private var isDisplaced: Bool = false
+    /// Nil during the first attempt.
+    private var repetition: Repetition?
     /// Nil until a part of the result has been sent.
     private var sentByteCount: Int?
     private var isResultOpen: Bool = false
@@ -114,7 +122,8 @@ final class StatementRun {
         guard isLarge, isReadByClient else { return }
         let retained = 2 << 20 + 4 * buffer + 2 * byteCount + request.overheadByteCount
         // Idle results must not fill the memory to which other statements are displaced.
-        guard !isDisplaced, service.results.withLockedValue({ $0.open(call, byteCount: retained) })
+        guard repetition != .displaced,
+            service.results.withLockedValue({ $0.open(call, byteCount: retained) })
         else { throw OpenResults.refusal }
         isResultOpen = true
     }
@@ -139,15 +148,20 @@ final class StatementRun {
                 if let file = error.cause as? UnreadableFile {
                     try await service.node.verify(file.path)
                 }
-                guard error.reason == .outOfMemory, kind == .serial, !isDisplaced,
-                    sentByteCount == nil,
-                    step.lane == .ordinary
-                        ? hasOpenResults || service.calls.isMinority(call.caller)
-                        : service.calls.count > 1
+                guard error.reason == .outOfMemory, kind == .serial, repetition == nil,
+                    sentByteCount == nil, let next = possibleRepetition
                 else { throw advising(error) }
-                isDisplaced = true
+                repetition = next
             }
         }
+    }
+
+    /// Nil if a second attempt would take memory that other callers may need.
+    private var possibleRepetition: Repetition? {
+        let isAlone = service.calls.count <= 1
+        guard step.lane == .ordinary else { return isAlone ? nil : .displaced }
+        if hasOpenResults || service.calls.isMinority(call.caller) { return .displaced }
+        return isAlone ? .outgrown : nil
     }
 
     /// Adds that a retry can help, if the statement has had to share its memory.
@@ -160,7 +174,7 @@ final class StatementRun {
 
     /// The instance of DuckDB for the current step, unless it reads many rows.
     private var smallKind: SQLDatabases.Kind {
-        !isDisplaced ? .serial : step.lane == .ordinary ? .parallel : .reserve
+        repetition == nil ? .serial : step.lane == .ordinary ? .parallel : .reserve
     }
 
     /// Parsing decides the lane of a statement, so a short text is parsed in the best lane that it could get.
