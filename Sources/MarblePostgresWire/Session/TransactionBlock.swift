@@ -10,6 +10,8 @@ final class TransactionBlock {
         let state: TransactionState
         let settings: SessionSettings
         let lastPortalNumber: Int
+        /// The memory of this savepoint and the earlier ones.
+        let totalByteCount: Int
     }
 
     private let client: ClientState
@@ -22,6 +24,8 @@ final class TransactionBlock {
     private(set) var transaction: SQLTransaction?
     /// The same as those of `transaction`.
     private var savepoints: [Savepoint] = []
+    /// Nil while the savepoints are small.
+    private var savepointMemory: MemoryReservation?
     /// Nil unless the transaction may have changed a setting.
     private var formerSettings: SessionSettings?
     /// The portals up to this number precede the transaction.
@@ -99,15 +103,13 @@ final class TransactionBlock {
 
     func perform(_ change: SQLSavepointChange) async throws {
         try state.requireBlock(for: "a savepoint")
-        for notice in try client.session.perform(change, in: join(isLast: false)).notices {
+        defer { savepointMemory?.force(to: savepoints.last?.totalByteCount ?? 0) }
+        let name = try join(isLast: false)
+        let defined = change.action == .define ? try reserveSavepoint(named: change.name) : nil
+        for notice in try client.session.perform(change, in: name).notices {
             client.notify(WireError(.warning, notice))
         }
-        guard change.action != .define else {
-            return savepoints.append(
-                Savepoint(
-                    name: change.name, state: state, settings: client.settings,
-                    lastPortalNumber: client.lastPortalNumber))
-        }
+        if let defined { return savepoints.append(defined) }
         guard let position = savepoints.lastIndex(where: { $0.name == change.name }) else {
             preconditionFailure("The SQL service has found the savepoint.")
         }
@@ -118,6 +120,23 @@ final class TransactionBlock {
         applyMode()
         client.portals.removeAll { $0.number > savepoint.lastPortalNumber }
         await client.settings.restore(savepoint.settings, in: client.renewSession())
+    }
+
+    /// Returns the next savepoint, whose memory is reserved.
+    private func reserveSavepoint(named name: String) throws -> Savepoint {
+        let (settings, previous) = (client.settings, savepoints.last)
+        let sharesSettings = previous?.settings.revision == settings.revision
+        let ownByteCount = MemoryLayout<Savepoint>.stride + name.utf8.count
+        let settingsByteCount = sharesSettings ? 0 : settings.memoryByteCount
+        let total = (previous?.totalByteCount ?? 0) + ownByteCount + settingsByteCount
+        if let savepointMemory {
+            try savepointMemory.resize(to: total)
+        } else if total > StatementMemory.freeByteCount {
+            savepointMemory = try client.session.host.memory.reserve(total, for: .transaction)
+        }
+        return Savepoint(
+            name: name, state: state, settings: settings,
+            lastPortalNumber: client.lastPortalNumber, totalByteCount: total)
     }
 
     // MARK: Requests
@@ -185,7 +204,7 @@ final class TransactionBlock {
             }
         }
         client.portals.removeAll { !$0.isHeld || !commits && $0.number > lastPortalNumber }
-        (savepoints, lastPortalNumber) = ([], client.lastPortalNumber)
+        (savepoints, savepointMemory, lastPortalNumber) = ([], nil, client.lastPortalNumber)
         applyMode()
         if let former = formerSettings.take() {
             if !commits { await client.settings.restore(former, in: client.renewSession()) }

@@ -18,6 +18,11 @@ struct SessionSettings: Sendable {
         /// The schemas that `search_path` named when it was set.
         private(set) var schemas: [String] = []
 
+        /// An estimate of the memory of a copy that shares nothing.
+        var memoryByteCount: Int {
+            texts.reduce(64 * schemas.count) { $0 + 160 + $1.key.utf8.count + $1.value.utf8.count }
+        }
+
         mutating func set(_ key: String, to text: String?, schemas: [String] = []) {
             texts[key] = text
             var duration: Duration? {
@@ -37,14 +42,21 @@ struct SessionSettings: Sendable {
     }
 
     private static let byteCountMax: Int = 256 << 10
+    /// Apart from savepoints, a connection keeps the initial and the reported values, the current and the lasting ones, and those
+    /// from before its transaction.
+    private static let versionCountMax: Int = 5
 
     let login: Login
     private let requested: [(name: String, value: String)]
     /// The values that `RESET` restores.
     private var initial: Values = Values()
-    private var current: Values = Values()
+    private var current: Values = Values() { didSet { revision += 1 } }
     /// The values after the transaction; nil without a `SET LOCAL`.
-    private var lasting: Values?
+    private var lasting: Values? { didSet { revision += 1 } }
+    /// Two copies with the same revision share their values.
+    private(set) var revision: Int = 0
+    /// Covers the largest values that the connection has had; nil while those are small.
+    private var reservation: MemoryReservation?
     /// The values that the client knows.
     private var reported: [String: String]?
     /// The mode of the open transaction.
@@ -80,6 +92,9 @@ struct SessionSettings: Sendable {
     var style: TextStyle { TextStyle(timeZone: current.timeZone) }
     var statementTimeout: Duration? { current.statementTimeout }
     var idleInTransactionTimeout: Duration? { current.idleTimeout }
+
+    /// What a copy keeps in memory after the settings have changed.
+    var memoryByteCount: Int { current.memoryByteCount + (lasting?.memoryByteCount ?? 0) }
 
     var defaultMode: SQLTransactionMode {
         get { current.mode }
@@ -255,7 +270,18 @@ struct SessionSettings: Sendable {
         var (values, later) = (current, isLocal ? lasting ?? current : lasting)
         values.set(key, to: text, schemas: schemas)
         if !isLocal { later?.set(key, to: text, schemas: schemas) }
+        try reserve(max(values.memoryByteCount, later?.memoryByteCount ?? 0), in: session)
         try adopt(values, in: session)
         lasting = later
+    }
+
+    private mutating func reserve(_ versionByteCount: Int, in session: SQLSession) throws {
+        let byteCount = Self.versionCountMax * versionByteCount
+        guard byteCount > reservation?.byteCount ?? StatementMemory.freeByteCount else { return }
+        guard let reservation else {
+            self.reservation = try session.host.memory.reserve(byteCount, for: .connection)
+            return
+        }
+        try reservation.resize(to: byteCount)
     }
 }
