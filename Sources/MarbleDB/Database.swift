@@ -20,6 +20,7 @@ public final class Database: RaftStateMachine {
     let configuration: DatabaseConfiguration
     package let catalog = SharedCatalog()
     package let drafting: DraftStorage
+    package let definitionMemory: DefinitionMemory
     let features = MemberFeatures()
     let changeFeed: ChangeFeed
     package let storage: TableStorage
@@ -84,6 +85,8 @@ public final class Database: RaftStateMachine {
         sequencer = WriteSequencer(configuration, rows: rows, catalog: catalog, features: features)
         drafting = DraftStorage(
             configuration, catalog: catalog, features: features, storage: storage)
+        definitionMemory = DefinitionMemory(
+            catalog, byteCountMax: configuration.budget.definitionByteCountMax)
         commands = CommandBuilder(
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
             pins: pins, features: features)

@@ -97,6 +97,11 @@ final class Proposer: RaftProposalOwner {
         if let flaw = proposal.payloads.lazy.compactMap({ CommandValidator.flaw(of: $0) }).first {
             throw DatabaseError(.invalidArgument, "nothing was changed, because \(flaw)")
         }
+        let definitions: DefinitionMemory = node.database.definitionMemory
+        let admission: DefinitionMemory.Admission? = try proposal.payloads.last.flatMap {
+            try definitions.admit($0)
+        }
+        defer { if let admission { definitions.release(admission) } }
         let (answers, continuation) = AsyncStream.makeStream(of: ProposalResults.Results.self)
         submit(
             proposal,

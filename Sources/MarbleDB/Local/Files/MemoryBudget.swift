@@ -11,6 +11,9 @@ package struct MemoryBudget: Sendable, Equatable {
     /// At this size of all memtables, sealed or not, writes are no faster than flushes. A snapshot can retain as much again.
     var unflushedByteCountMax: Int { (byteCount - Self.fixedByteCount) / 2 }
 
+    /// What the definitions of all tables may take. At the smallest budget, it fits 10,000 tables of 20 columns.
+    var definitionByteCountMax: Int { byteCount / 4 }
+
     /// The drafts of a transaction spill at this size.
     var draftByteCountMax: Int { byteCount / 16 }
 

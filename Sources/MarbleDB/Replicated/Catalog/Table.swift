@@ -17,6 +17,7 @@ final class Table: Sendable {
     /// The schema without declared types that aren't in effect, for conditions and SQL.
     let typedSchema: ArrowSchema
     let schemaMessage: ByteBuffer
+    let definitionSize: DefinitionSize
     let primaryKey: [String]
     let options: TableOptions
     let indexes: TableIndexes
@@ -118,6 +119,8 @@ final class Table: Sendable {
         schema = definition.schema
         typedSchema = definition.options.typed(definition.schema)
         schemaMessage = definition.schemaMessage
+        definitionSize = DefinitionSize(
+            definition.schema, message: definition.schemaMessage, history: evolution?.history)
         primaryKey = definition.primaryKey
         options = definition.options
         indexes = TableIndexes(definition)
