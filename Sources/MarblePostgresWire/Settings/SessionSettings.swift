@@ -139,7 +139,8 @@ struct SessionSettings: Sendable {
     private static func unknown(_ name: String) -> WireError {
         WireError(
             .undefinedObject,
-            "unrecognized configuration parameter \"\(name)\"; SHOW ALL lists the parameters")
+            "unrecognized configuration parameter \(Setting.quoted(name)); SHOW ALL lists the parameters"
+        )
     }
 
     var hasUnreported: Bool { reported != current.texts }
@@ -264,7 +265,8 @@ struct SessionSettings: Sendable {
         case "role" where text != "none" && text != user,
             "session_authorization" where text != user:
             throw WireError(
-                .insufficientPrivilege, "a session can't change its user; connect as \"\(text)\"")
+                .insufficientPrivilege,
+                "a session can't change its user; connect as \(Setting.quoted(text))")
         default: break
         }
         var (values, later) = (current, isLocal ? lasting ?? current : lasting)

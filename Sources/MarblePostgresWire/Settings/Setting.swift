@@ -127,8 +127,17 @@ struct Setting: Sendable {
     func refusal(of value: String, _ remedy: String) -> WireError {
         WireError(
             .invalidParameterValue,
-            "invalid or unsupported value for parameter \"\(name)\": \"\(value)\"; \(remedy)")
+            "invalid or unsupported value for parameter \"\(name)\": \(Self.quoted(value)); \(remedy)"
+        )
     }
+
+    /// The beginning of a client's name or value, for an error.
+    static func quoted(_ text: String) -> String {
+        let start: String = String(text.unicodeScalars.prefix(shownScalarCountMax))
+        return "\"\(start)\(start.utf8.count < text.utf8.count ? "…" : "")\""
+    }
+
+    private static let shownScalarCountMax: Int = 256
 
     private static let units: [(name: String, size: Int)] = [
         ("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1),
