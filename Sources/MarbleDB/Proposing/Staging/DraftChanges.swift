@@ -25,6 +25,10 @@ package struct DraftChanges: Sendable {
     var rows: TableDraft
     /// Whether there are only inserts.
     var isInsert: Bool
+    /// What the batches since the last spill take besides their values.
+    var overheadByteCount: Int
+
+    var memoryByteCount: Int { rows.memoryByteCount + overheadByteCount }
 
     package var name: String { table.name }
 
@@ -35,6 +39,7 @@ package struct DraftChanges: Sendable {
         rowCount: Int, remote: ArrowRecordBatch?
     ) {
         if write.change != .insert { isInsert = false }
+        overheadByteCount += RecentWrites.overheadByteCount(of: write.rows)
         return try withTableErrors(name) {
             if write.isDelete, !table.isKeyed {
                 return (write.rows.rowCount, try rows.remove(write.rows))

@@ -94,11 +94,12 @@ package final class DraftStorage: Sendable {
 
     /// Moves the drafts of a transaction to the disk if they take too much memory, and returns whether it did.
     func spillIfDue(_ drafts: inout [DraftChanges]) throws(DatabaseError) -> Bool {
-        guard drafts.reduce(0, { $0 + $1.rows.memoryByteCount }) > memoryByteCountMax else {
+        guard drafts.reduce(0, { $0 + $1.memoryByteCount }) > memoryByteCountMax else {
             return false
         }
         for position in drafts.indices {
             try spilling(drafts[position].name) { try drafts[position].rows.spill(to: directory) }
+            drafts[position].overheadByteCount = 0
         }
         return true
     }

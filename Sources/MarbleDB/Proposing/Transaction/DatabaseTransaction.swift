@@ -46,13 +46,15 @@ package struct DatabaseTransaction: Sendable {
         /// Whether the rows of the snapshot are all removed.
         var isEmptied = false
         /// The chunks that the table's capture has got.
-        var chunks: [(place: Int, operation: RowOperation)] = []
+        var chunks: [RecentWrites.Chunk] = []
         /// With the columns of the key, in the key's order. Without a primary key, whole rows of the snapshot.
         var deletedKeys: [ArrowRecordBatch] = []
         /// The size of these rows.
         var byteCount: Int = 0
         /// An estimate of the memory that their batches and the indexes of their keys take besides.
         var overheadByteCount: Int = 0
+        /// The writes that may yet be joined.
+        var recent: RecentWrites?
         /// See `DraftStorage.previousByteCount`.
         var previousByteCount: Int = 0
         /// Has all changes instead, once they are large.
@@ -112,7 +114,7 @@ package struct DatabaseTransaction: Sendable {
     /// An estimate of the memory of its changes and reads. It includes the copy that a commit makes of rows outside drafts.
     package var memoryByteCount: Int {
         changes.values.reduce(reads.memoryByteCount) {
-            $0 + 2 * $1.byteCount + $1.overheadByteCount + ($1.draft?.rows.memoryByteCount ?? 0)
+            $0 + 2 * $1.byteCount + $1.overheadByteCount + ($1.draft?.memoryByteCount ?? 0)
         }
     }
 
@@ -155,9 +157,15 @@ package struct DatabaseTransaction: Sendable {
         try database.drafting.check(byteCount: changedByteCount, unstagedMax: byteCountMax)
         if let draft = changes[table.name]?.draft { return try apply(prepared, to: draft) }
         var changes = changes[table.name] ?? Changes()
+        var recent: RecentWrites =
+            changes.recent.take()
+            ?? RecentWrites(
+                after: capture, chunkCount: changes.chunks.count,
+                deleteCount: changes.deletedKeys.count)
+        recent.add(batch)
         changes.byteCount += batch.byteCount
         changes.overheadByteCount +=
-            256 * (1 + batch.columns.count) + (table.isKeyed ? 16 * batch.rowCount : 0)
+            RecentWrites.overheadByteCount(of: batch) + (table.isKeyed ? 16 * batch.rowCount : 0)
         var previousByteCount: Int = database.drafting.previousByteCount(
             of: write.isDelete ? .delete : write.change == .insert ? .insert : .upsert,
             rowCount: batch.rowCount, in: table.name)
@@ -228,6 +236,19 @@ package struct DatabaseTransaction: Sendable {
         if let remoteRows { remote?.hide(rows: remoteRows, of: table) }
         if !write.isDelete {
             changes.chunks.append((capture.chunkCount - 1, staysInsert ? .insert : .upsert))
+        }
+        // A delete without a key removes rows by their places, so the writes up to it stay as they are.
+        if table.isKeyed || !write.isDelete {
+            if recent.isComplete {
+                try withTableErrors(table.name) {
+                    let savedByteCount: Int = try recent.join(
+                        in: &capture, chunks: &changes.chunks, deletedKeys: &changes.deletedKeys,
+                        keyColumns: table.keyPositions)
+                    changes.overheadByteCount -= savedByteCount
+                }
+            } else {
+                changes.recent = recent
+            }
         }
         reads.formUnion(written)
         byteCount = changedByteCount
@@ -383,7 +404,10 @@ package struct DatabaseTransaction: Sendable {
         reads.add(definitionOf: try state.outline(of: name))
         let isInsert: Bool =
             earlier.deletedKeys.isEmpty && earlier.chunks.allSatisfy { $0.operation == .insert }
-        install(DraftChanges(table: table, rows: rows, isInsert: isInsert))
+        install(
+            DraftChanges(
+                table: table, rows: rows, isInsert: isInsert,
+                overheadByteCount: earlier.overheadByteCount))
     }
 
     private mutating func install(_ draft: DraftChanges) {
