@@ -10,6 +10,9 @@ struct RowChangeShortcuts {
 
     private static let functionPrefixes: [String] = ["current_", "localtime", "session_user"]
 
+    /// From this size of an insert's rows, the memory that its parsing has freed is worth returning to the system.
+    private static let trimmedByteCountMin: Int = 8 << 20
+
     private var table: DatabaseState.TableOutline { run.plan.table }
 
     func match() async throws -> (ArrowRecordBatch, SQLRowSearch.Write)? {
@@ -19,13 +22,13 @@ struct RowChangeShortcuts {
             let byteCount = insert.rowByteCount(for: table, run.parameters)
             try await run.scope.memory(forWeight: byteCount)?.hold(
                 batchOf: byteCount, weight: byteCount)
-            let rows =
+            let inserted =
                 insert.values?.isLong == true
-                ? try await BlockingExecutor.run { insert.rows(for: table, run.parameters) }
+                ? try await BlockingExecutor.run { self.rows(ofLong: insert, byteCount: byteCount) }
                 : insert.rows(for: table, run.parameters)
-            guard let rows else { return nil }
+            guard let inserted else { return nil }
             return (
-                rows,
+                inserted,
                 .init(
                     operation: insert.isReplacing ? .upsert : .insert,
                     dropsLateRows: insert.isReplacing)
@@ -36,6 +39,13 @@ struct RowChangeShortcuts {
             return rows.map { ($0, .init(operation: operation)) }
         case .replace: return nil
         }
+    }
+
+    /// It blocks. The allocator would keep the freed copies of the text beside those that the commit makes of the rows.
+    private func rows(ofLong insert: SQLInsert, byteCount: Int) -> ArrowRecordBatch? {
+        let rows = insert.rows(for: table, run.parameters)
+        if byteCount >= Self.trimmedByteCountMin { FlightAllocator.trim() }
+        return rows
     }
 
     /// The updated rows or deleted keys of a `SQLPointChange`, without DuckDB.
