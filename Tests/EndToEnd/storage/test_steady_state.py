@@ -3,7 +3,8 @@
 import psycopg
 import pyarrow as pa
 import pytest
-from rig.client import create_table, read, write
+from pyarrow import flight
+from rig.client import connected, create_table, read
 from rig.memory_limits import anonymous_bytes
 from rig.monitoring import metrics_of, value
 
@@ -34,5 +35,11 @@ def test_overwritten_rows_do_not_accumulate(cluster, row_count):
     node, name = cluster.leader(), f"overwritten_{row_count}"
     rows = pa.record_batch({"id": range(row_count)})
     create_table(node, name, rows.schema, ["id"])
-    write(node, name, [rows] * (36_000 // row_count))
+    with connected(node) as client:
+        writer, results = client.do_put(flight.FlightDescriptor.for_path(name), rows.schema)
+        with writer:
+            for _ in range(36_000 // row_count):
+                # Batches that arrive together would be joined into one chunk, which only later writes merge.
+                writer.write_batch(rows)
+                assert results.read() is not None
     assert value(metrics_of(node), "table_bytes", table=name) <= 25 * rows.nbytes
