@@ -189,6 +189,8 @@ def test_sessions_have_their_times_and_last_statement(cluster, session):
         stop = "select pg_terminate_backend(pid) from pg_stat_activity where state = 'idle in transaction' and pid = %s"
         for age, expected in ("1 hour", []), ("-1 hour", [(True,)]):
             assert rows(session, f"{stop} and state_change < now() - interval '{age}'", other.info.backend_pid) == expected
+        # Leaving the block would commit, which races with the termination.
+        other.close()
     own = "select xact_start <= query_start, state_change = query_start from pg_stat_activity where pid = pg_backend_pid()"
     assert rows(session, own) == [(True, True)]
 
