@@ -55,15 +55,8 @@ def test_a_leader_with_a_lease_that_stood_still_misses_no_write(make_cluster, ro
 
 
 def test_a_killed_leader_is_replaced_long_before_the_election_timeout(make_cluster):
-    # Each follower has one early attempt. If the two collide, which is rare, they wait for the ordinary timeout.
-    for remaining in reversed(range(3)):
-        cluster = make_cluster(flags=["--election-timeout-ms", "60000", "--heartbeat-interval-ms", "100"])
-        cluster.leader().kill()
-        try:
-            successor = cluster.leader(seconds=30)
-            break
-        except TimeoutError:
-            if not remaining:
-                raise
+    cluster = make_cluster(flags=["--election-timeout-ms", "60000", "--heartbeat-interval-ms", "100"])
+    cluster.leader().kill()
+    successor = cluster.leader(seconds=30)
     write(successor, "rows", events(0, 1))
     assert ids(successor) == [0]
