@@ -29,8 +29,23 @@ extension RaftCore {
         guard configuration.preVote, mayVote, isElector, role == .follower,
             !configuration.isWitness, !configuration.honorsLeases
         else { return }
-        let wait = heartbeatNanoseconds + random.next(below: max(1, heartbeatNanoseconds))
-        electionDeadline = min(electionDeadline, now.advanced(byNanoseconds: wait))
+        campaignSoon(after: heartbeatNanoseconds, now: now)
+    }
+
+    /// Repeats a fast election that a peer has rejected, as in a split vote. The wait doubles with
+    /// each rejection, until it reaches the election timeout.
+    private mutating func repeatFastElection(now: RaftInstant) {
+        guard let wait = fastElectionWaitNanoseconds, wait < electionTimeoutNanoseconds / 2 else {
+            return
+        }
+        campaignSoon(after: 2 * wait, now: now)
+    }
+
+    /// Campaigns after a random time between `wait` and twice that, unless the timer ends earlier.
+    private mutating func campaignSoon(after wait: UInt64, now: RaftInstant) {
+        fastElectionWaitNanoseconds = wait
+        let deadline = now.advanced(byNanoseconds: wait + random.next(below: max(1, wait)))
+        electionDeadline = min(electionDeadline, deadline)
     }
 
     /// Prevents this node from voting, campaigning and counting toward quorums, because it has lost
@@ -133,6 +148,7 @@ extension RaftCore {
     private mutating func becomeLeader(now: RaftInstant) {
         role = .leader
         leader = nodeID
+        fastElectionWaitNanoseconds = nil
         for position in peers.indices {
             peers[position].resetForLeadership(nextIndex: lastIndex + 1)
         }
@@ -216,12 +232,14 @@ extension RaftCore {
     ) {
         guard role == .preCandidate, responseTerm == (granted ? term + 1 : term) else { return }
         peers[sender].vote = granted
+        if !granted { repeatFastElection(now: now) }
         tally(now: now)
     }
 
     mutating func takeVoteResponse(_ sender: Int, granted: Bool, now: RaftInstant) {
         guard role == .candidate, hasDrainedVoteRequests else { return }
         peers[sender].vote = granted
+        if !granted { repeatFastElection(now: now) }
         tally(now: now)
     }
 }

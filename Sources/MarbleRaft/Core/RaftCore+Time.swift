@@ -52,6 +52,7 @@ extension RaftCore {
     mutating func noteLeaderContact(now: RaftInstant) {
         lastLeaderContact = now
         postponedCampaignCount = 0
+        fastElectionWaitNanoseconds = nil
         electionDeadline = now.advanced(byNanoseconds: randomizedTimeoutNanoseconds)
     }
 

@@ -56,6 +56,8 @@ public struct RaftCore: Sendable {
     var electionDeadline: RaftInstant
     var randomizedTimeoutNanoseconds: UInt64 = 0
     var lastLeaderContact: RaftInstant?
+    /// The shortest wait before the latest attempt of a fast election. It is nil once there is a leader.
+    var fastElectionWaitNanoseconds: UInt64?
     let startedAt: RaftInstant
     /// Election timeouts that this node, impaired, has let pass since it heard a leader.
     var postponedCampaignCount = 0

@@ -71,6 +71,32 @@ struct PreVoteTests {
         #expect(bound.core.nextDeadline >= bound.now.advanced(by: .milliseconds(1000)))
     }
 
+    @Test(
+        "a fast election that is rejected is repeated before the election timeout",
+        arguments: [false, true])
+    func rejectedFastElectionIsRepeated(isSplitVote: Bool) {
+        var node = CoreFixture(terms: [1])
+        node.step(.heartbeat(commitIndex: 0, readSequence: 1), from: 2, term: 1)
+        node.core.peerHasEnded(2, now: node.now)
+        node.timeOut()
+        #expect(node.core.nextDeadline >= node.now.advanced(by: .milliseconds(1000)))
+        if isSplitVote {
+            node.step(.preVoteResponse(granted: true), from: 3, term: 2)
+            _ = node.drain()
+            node.step(.voteResponse(granted: false), from: 3, term: 2)
+        } else {
+            node.step(.preVoteResponse(granted: false), from: 3, term: 1)
+        }
+        #expect(node.core.nextDeadline < node.now.advanced(by: .milliseconds(400)))
+
+        // The waits grow, so that a node that cannot win returns to the election timeout.
+        for _ in 0..<3 {
+            node.timeOut()
+            node.step(.preVoteResponse(granted: false), from: 3, term: node.core.term)
+        }
+        #expect(node.core.nextDeadline >= node.now.advanced(by: .milliseconds(1000)))
+    }
+
     @Test("9.6: a pre-vote binds nobody: two may be granted in a term, and none is written down")
     func preVotesAreFree() {
         var node = CoreFixture()
