@@ -284,7 +284,11 @@ struct RefreshRound {
         let hasChanges =
             members[number].hasBacklog
             || outputs.values.contains {
-                $0.hasChanges || $0.cleanups.contains { $0.isNew(to: refresher.progress.position) }
+                $0.hasChanges
+                    || refresher.view.freeze != nil
+                        && $0.cleanups.contains {
+                            $0.remainder(after: refresher.progress.position) != nil
+                        }
             }
         guard hasChanges || refresher.view.readsClock else { return end(number, .done) }
         guard !hasChanges || !plan.isProbe else { return end(number, .outdated) }

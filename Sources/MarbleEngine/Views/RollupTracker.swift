@@ -128,14 +128,18 @@ final class RollupTracker: Sendable {
     ///
     /// - Parameters:
     ///   - looseRows: those of the changes that the refresh applies or skips.
-    ///   - uncommitted: the cleanups of the views that the round has refreshed.
-    func doubts(about looseRows: WeightedRows?, and uncommitted: [DelayedCleanup]) -> RollupDoubts?
+    ///   - outputs: by name, those of the views that the round has refreshed.
+    func doubts(about looseRows: WeightedRows?, after outputs: [String: ViewOutput])
+        -> RollupDoubts?
     {
-        guard readsView, let history else { return nil }
-        let stored = node.database.catalog.upstreamCleanups(of: view)
+        let catalog = node.database.catalog
+        guard let history, let source = view.sources.first,
+            let lastRemoval = catalog.lastRemoval(inView: source.table, outputs: outputs)
+        else { return nil }
         return RollupDoubts(
-            changes: looseRows,
-            cleanups: (stored + uncommitted).compactMap { $0.remainder(after: history.position) })
+            changes: looseRows, lastRemoval: lastRemoval,
+            cleanups: catalog.upstreamCleanups(of: view) + outputs.values.flatMap(\.cleanups),
+            after: history.position)
     }
 
     /// Nil if there is nothing to prune or recompute.

@@ -191,11 +191,15 @@ final class ViewRefresher: Sendable {
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
             rollup?.recordLateRows(of: refresh, in: &next)
             let part = try await refresh.finish(within: budget)
-            let cleanups = outputs.values.flatMap(\.cleanups) + [next.cleanup].compactMap(\.self)
+            let removals = next.removals
+            let cleanups =
+                outputs.values.flatMap(\.cleanups) + [removals.cleanup].compactMap(\.self)
             return Evaluation(
                 commit: part.commit, position: next,
                 output: hasReaders
-                    ? try refresh.output(of: part, origin: origin, cleanups: cleanups) : nil,
+                    ? try refresh.output(
+                        of: part, origin: origin, lastRemoval: removals.last, cleanups: cleanups)
+                    : nil,
                 reservation: part.reservation)
         }
     }
@@ -232,16 +236,21 @@ final class ViewRefresher: Sendable {
         if clock != nil { snapshot.forgetAppendedRows() }
         var changes: [String: WeightedRows]? = builds ? nil : [:]
         var firstTimes: [CommitTime] = []
-        var deleteTimes: [CommitTime?] = []
+        var removalTimes: [String: CommitTime?] = [:]
         var looseRows: WeightedRows?
         // The rows of a stale view can lack writes that its journals don't show.
         let isStale = progress.position.staleMicroseconds != nil
         for source in view.sources where changes != nil || history != nil {
-            if changes != nil, snapshot.appended[source.table] != nil { continue }
+            if changes != nil, snapshot.appended[source.table] != nil {
+                removalTimes.updateValue(nil, forKey: source.table)
+                continue
+            }
             let own: SourceChanges = try await self.changes(
                 of: source, through: snapshot.state, and: outputs[source.table], clock: clock)
             (clock, looseRows) = (own.clock, own.looseRows)
-            deleteTimes.append(own.lastDeleteTime)
+            if own.isComplete, !isStale {
+                removalTimes.updateValue(own.lastRemovalTime, forKey: source.table)
+            }
             if own.isComplete || own.firstTime != nil {
                 firstTimes.append(own.firstTime ?? started)
             }
@@ -263,17 +272,10 @@ final class ViewRefresher: Sendable {
         // A stale full refresh has the time of its last refresh. If it reads only tables, nothing was lacking while it seemed current.
         let hasHiddenBacklog = isStale && (view.isIncremental || !watermarks.isEmpty)
         let origin: CommitTime = min(hasHiddenBacklog ? backlog : first, upstream, started)
-        next.cleanup = catalog.pendingCleanup(of: view, at: progress.position)
-        if progress.position.index > 0,
-            let lag = RefreshLag(
-                of: view, from: isStale && view.isIncremental ? backlog : first,
-                to: changes == nil ? started : deleteTimes.compactMap(\.self).max(),
-                changes: changes, in: catalog),
-            let end = try await evaluator.lastCleanup(during: lag)
-        {
-            next.cleanup = DelayedCleanup(start: origin.microseconds, end: end.microseconds).merged(
-                with: next.cleanup)
-        }
+        let storedOrigin = replacedWatermark.map { rollup?.history?.time ?? $0 } ?? origin
+        let removals = catalog.removals(
+            of: view, after: progress.position, origin: storedOrigin, now: node.runtime.wallTime,
+            journaled: removalTimes, outputs: outputs)
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         // A view that expiry has overtaken loses rows, so all changes that it ignores count.
         let isOvertaken = expired.map { $0 > origin } ?? false
@@ -296,16 +298,15 @@ final class ViewRefresher: Sendable {
             times: (progress.position.clock ?? started, next.clock ?? started),
             rollup: work, backlog: skipped,
             doubts: rollup?.doubts(
-                about: changes == nil ? skipped?.looseRows : looseRows,
-                and: outputs.values.flatMap(\.cleanups)),
+                about: changes == nil ? skipped?.looseRows : looseRows, after: outputs),
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1
         if changes == nil { next.buildCount &+= 1 }
-        next.originMicroseconds =
-            (replacedWatermark.map { rollup?.history?.time ?? $0 } ?? origin).microseconds
+        next.originMicroseconds = storedOrigin.microseconds
         next.earlierOrigins = catalog.earlierOrigins(of: view, after: progress)
+        if let removals { next.earlierOrigins = removals.entries + (next.earlierOrigins ?? []) }
         if isOvertaken, progress.position.index > 0 {
             node.logger.warning(
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",

@@ -16,8 +16,6 @@ package final class SQLViewEvaluator: ViewEvaluator {
     private let diagnoses:
         BoundedCache<String, (message: String, expiry: ContinuousClock.Instant)> = BoundedCache(
             costMax: 1000)
-    /// By the ID of a rollup's program: its `freeze_after` in microseconds.
-    private let freezeDelays: BoundedCache<String, Int64> = BoundedCache(costMax: 10_000)
 
     /// The searches of retries take at most a twentieth of the time.
     private static let diagnosisLifetimeFactor: Int = 20
@@ -98,18 +96,6 @@ package final class SQLViewEvaluator: ViewEvaluator {
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
         ).joined().compactMap { Int64($0 ?? "") }
         return times.first.map { CommitTime(microseconds: $0 + 1) }
-    }
-
-    package func lastCleanup(during lag: RefreshLag) async throws -> CommitTime? {
-        let delays = try lag.rollups.compactMap { rollup -> Int64? in
-            if let known = freezeDelays[rollup.programID] { return known }
-            guard let delay = try ViewProgram(rollup).plan?.freeze?.microseconds else { return nil }
-            freezeDelays.insert(delay, for: rollup.programID)
-            return delay
-        }
-        guard let delay = delays.min() else { return nil }
-        return try await CleanupCheck(sql: sql).lastCleanup(
-            during: lag, freezeAfter: .microseconds(delay))
     }
 
     private func advance(_ refresh: ViewRefresh) async throws {

@@ -94,19 +94,20 @@ def test_a_cleanup_under_a_lagging_upstream_view_is_reported(db, clock, clauses)
     clock.set(LATER)
     db.run(CLEANUP, "alter materialized view copied resume")
     assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
-    assert not is_reported(db, START + timedelta(hours=1))
+    assert not is_reported(db, LATER - timedelta(hours=2))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("clauses", [RARELY, FULL, ""], ids=["incremental", "full", "overdue"])
-def test_a_lag_without_a_cleanup_is_not_reported(db, clock, clauses):
+def test_a_lag_without_a_cleanup_is_only_reported_for_a_full_refresh(db, clock, clauses):
     db.create("copied", "from t", clauses)
     count_two_rows(db, "copied")
     db.run("alter materialized view copied pause", "update t set taken = taken + interval 1 second", "insert into t values (now())")
     clock.set(LATER)
     db.run("insert into t values (now())", "alter materialized view copied resume")
     assert sorted(count for _, count in db.refreshed("v")) == [1, 3]
-    assert db.status()["late_from"] is None
+    # No journal shows a full refresh that these writes didn't also insert a row, and delete it after the freeze.
+    assert is_reported(db, START) if clauses == FULL else db.status()["late_from"] is None
 
 
 @pytest.mark.slow
@@ -169,3 +170,105 @@ def test_a_cleanup_before_a_restart_and_a_full_refresh_is_reported(db, clock):
     with db.on(db.node) as own:
         own.run("alter materialized view copied resume")
         assert own.refreshed("v") == COUNTS or is_reported(own, START)
+
+
+# Short lags
+
+FROZEN = COUNTS[0][0] + timedelta(hours=3)
+OLD = f"'{START}'::timestamptz"
+SUMS = "select date_trunc('hour', taken) as start, sum(n)::int from {} group by 1"
+MINUTES = "select date_trunc('minute', taken) as taken, count(*) as n from t group by 1"
+
+
+def lag_across_the_freeze(db, clock, view, punctual, late):
+    """Has one refresh of a view take a write from before the first bucket's freeze, and one from after it."""
+    db.run(f"alter materialized view {view} pause")
+    clock.set(FROZEN - timedelta(minutes=10))
+    db.run(punctual)
+    clock.set(FROZEN + timedelta(minutes=10))
+    db.run(late, f"alter materialized view {view} resume", f"refresh materialized view {view}")
+
+
+@pytest.mark.quick_cases("incremental")
+@pytest.mark.parametrize("clauses", [RARELY, FULL], ids=["incremental", "full"])
+def test_a_late_delete_that_only_changes_an_upstream_aggregate_is_reported(db, clock, clauses):
+    db.create("minutes", MINUTES, clauses)
+    db.create("v", SUMS.format("minutes"), FREEZE)
+    db.run(f"insert into t values ({OLD}), ({OLD} + interval 1 second)")
+    assert db.refreshed("v") == COUNTS
+    lag_across_the_freeze(db, clock, "minutes", "insert into t values (now())", f"delete from t where taken = {OLD}")
+    assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
+    assert not is_reported(db, START + timedelta(hours=1))
+
+
+@pytest.mark.slow
+def test_a_late_overwrite_of_a_key_is_reported(db, clock):
+    db.run("create table k (id int primary key, taken timestamptz, n int)")
+    db.create("copied", "from k", RARELY)
+    db.create("v", SUMS.format("copied"), FREEZE)
+    db.run("insert into k values (1, now(), 2)")
+    assert db.refreshed("v") == COUNTS
+    lag_across_the_freeze(db, clock, "copied", "insert into k values (2, now(), 1)", f"insert or replace into k values (1, {OLD}, 0)")
+    assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("lagging", ["early", "late"])
+@pytest.mark.parametrize("clauses", [RARELY, FULL], ids=["incremental", "full"])
+def test_a_row_that_came_and_went_around_the_freeze_is_reported(db, clock, clauses, lagging):
+    db.create("early", "from t", clauses)
+    db.create("late", "from early", "with (refresh_interval = '29 days')")
+    count_two_rows(db, "late")
+    db.run(f"alter materialized view {lagging} pause")
+    for minutes, statement in [(-10, f"insert into t values ({OLD} - interval 1 minute)"), (10, f"delete from t where taken < {OLD}")]:
+        clock.set(FROZEN + timedelta(minutes=minutes))
+        db.run(statement)
+        if lagging == "late":
+            db.run("refresh materialized view early")
+    db.run(f"alter materialized view {lagging} resume")
+    assert db.refreshed("v") == [(COUNTS[0][0], 3)] or is_reported(db, START)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "change",
+    ["alter materialized view copied set (refresh_interval = '28 days')", "create or replace materialized view copied as from t"],
+    ids=["altered", "replaced"],
+)
+def test_a_change_of_the_upstream_view_keeps_the_report(db, clock, change):
+    db.create("copied", "from t", RARELY)
+    db.create("v", "select date_trunc('hour', taken) as start, count(*) from copied group by 1", FREEZE)
+    db.run("alter materialized view v pause", "alter materialized view copied pause", "insert into t values (now())")
+    clock.set(LATER)
+    db.run(CLEANUP, "alter materialized view copied resume", "refresh materialized view copied")
+    db.run(change, "alter materialized view v resume")
+    assert db.refreshed("v") == []
+    assert is_reported(db, START)
+
+
+@pytest.mark.slow
+def test_a_delete_shortly_after_the_freeze_spares_the_bucket_if_no_view_lags(db, clock):
+    db.create("copied", "from t")
+    count_two_rows(db, "copied")
+    clock.set(FROZEN + timedelta(seconds=1))
+    db.run("delete from t where taken < now()")
+    assert db.refreshed("v") == COUNTS
+
+
+@pytest.mark.slow
+def test_a_healthy_chain_is_not_reported(db, clock):
+    db.run("alter table t set (retention = '4 hours', retention_column = 'taken')")
+    db.create("minutes", MINUTES)
+    db.create("copied", "from minutes")
+    db.create("v", SUMS.format("copied"), FREEZE)
+    for hours in range(7):
+        clock.set(START + timedelta(hours=hours))
+        db.run("insert into t select now() - to_minutes(range) from range(3)")
+        db.run("delete from t where taken = (select max(taken) from t)")
+        db.run("update t set taken = taken + interval 1 second where taken > now() - interval 90 minutes")
+        # The leader schedules expiry by its monotonic clock, or when the period changes.
+        db.run(f"alter table t set (retention = '{4 * 3600 + hours + 1} seconds', retention_column = 'taken')")
+        db.refreshed("v")
+    db.wait_count("t", 8)
+    assert [count for _, count in db.refreshed("v")] == [2] * 7
+    assert db.status()["late_from"] is None

@@ -45,6 +45,20 @@ struct ChangeOriginsTests {
         #expect(times == [150, 250, 300, 300, 950])
     }
 
+    @Test func `a record of removals is stored among the origins, and is none of them`() {
+        let record: RemovalRecord = RemovalRecord(
+            last: CommitTime(microseconds: 9), cleanup: DelayedCleanup(start: 2, end: 7))
+        var position: ViewProgress.Position = ViewProgress.Position()
+        position.microseconds = 50
+        position.earlierOrigins = [entry(1)]
+        #expect(position.removals == RemovalRecord(last: CommitTime(microseconds: 50)))
+        let origins: ChangeOrigins = ChangeOrigins(entries: record.entries + [entry(1)])
+        position.earlierOrigins = origins.entries
+        #expect(position.removals == record)
+        #expect(origins.time(from: 1)?.microseconds == 100)
+        #expect(origins.unconsumed(byViewsAt: [0]) == [entry(1)])
+    }
+
     @Test func `the request for a build has only the members that every release writes`() throws {
         let view: MaterializedView = MaterializedView(id: "id", name: "v", stagingTable: "s")
         var positions: NamedPositions = NamedPositions()

@@ -26,7 +26,7 @@ struct LooseChanges: Sendable {
 
     /// Takes rows of `SourceChanges`, and their commit times. It may block.
     mutating func add(_ changes: ArrowRecordBatch, committed: ArrowArray) throws {
-        // The new rows of a full refresh are many, and remove nothing.
+        // The new rows of a full refresh are many, and their truncation already covers all buckets.
         let kept: [Int] = (0..<changes.rowCount).filter { committed.int64(at: $0) != truncated }
         guard !kept.isEmpty else { return }
         let last: Int = changes.columns.count - 1

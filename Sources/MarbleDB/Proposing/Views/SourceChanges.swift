@@ -23,8 +23,8 @@ package struct SourceChanges: Sendable {
     package private(set) var cutoff: CommitTime?
     /// The last change's time in `rows`.
     package private(set) var lastRowTime: CommitTime?
-    /// The commit time of the last delete, which excludes the expiry of a table's rows.
-    package private(set) var lastDeleteTime: CommitTime?
+    /// The commit time of the journal's last change that deletes or overwrites a row, which excludes expiry.
+    package private(set) var lastRemovalTime: CommitTime?
     /// Nil unless the view is a rollup with a clock.
     private var loose: LooseChanges?
     /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
@@ -102,7 +102,7 @@ package struct SourceChanges: Sendable {
             case .upsert, .insert: inserted.append(run)
             case .delete:
                 if !isKeyed { removed.append(run) }
-                lastDeleteTime = Self.time(at: run.upperBound - 1, in: committed)
+                noteRemoval(at: run.upperBound - 1, in: committed)
             case .expired: if followsExpiry { removed.append(run) }
             case .expire: if !followsExpiry { noteCutoffs(in: run, of: stored) }
             case .truncate:
@@ -120,10 +120,11 @@ package struct SourceChanges: Sendable {
         try append(removed, of: stored, committed, from: first, weight: -1)
         guard isKeyed else { return }
         let existed: ArrowArray = stored.columns[JournalColumns.hasPrevious]
+        let replaced: [Int] = (0..<stored.rowCount).filter { existed.bool(at: $0) }
+        if let row = replaced.last { noteRemoval(at: row, in: committed) }
         try append(
-            (0..<stored.rowCount).filter { existed.bool(at: $0) }.map { $0..<$0 + 1 }, of: stored,
-            committed,
-            from: first + columnCount, weight: -1)
+            replaced.map { $0..<$0 + 1 }, of: stored, committed, from: first + columnCount,
+            weight: -1)
     }
 
     /// Takes the changes that the source, a view, has yet to commit. They follow those of the journal.
@@ -135,7 +136,6 @@ package struct SourceChanges: Sendable {
         guard let changes = output.changes else {
             return try addTruncation(at: judged, committed: time)
         }
-        if changes.removedCount > 0 { lastDeleteTime = time }
         let columns = rows.schema.fields.prefix(columnCount).compactMap {
             changes.schema.index(of: $0.name)
         }
@@ -185,6 +185,11 @@ package struct SourceChanges: Sendable {
                     .repeating(time.microseconds, 1, as: JournalColumns.timeType),
                     .repeating(Int8(0), 1, as: .int8),
                 ]))
+    }
+
+    private mutating func noteRemoval(at row: Int, in committed: ArrowRecordBatch) {
+        let time: CommitTime = Self.time(at: row, in: committed)
+        lastRemovalTime = max(time, lastRemovalTime ?? time)
     }
 
     /// The row of an expiry has a value only in the retention column.

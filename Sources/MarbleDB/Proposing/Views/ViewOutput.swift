@@ -7,6 +7,8 @@ package struct ViewOutput: Sendable {
     let changes: WeightedRows?
     /// See `ChangeOrigins`.
     package let origin: CommitTime
+    /// See `RemovalRecord.last`.
+    let lastRemoval: CommitTime
     /// Those of this refresh, and of the uncommitted ones upstream.
     package let cleanups: [DelayedCleanup]
 

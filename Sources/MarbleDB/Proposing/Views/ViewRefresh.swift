@@ -23,8 +23,6 @@ package protocol ViewEvaluator: Sendable {
 
     /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
-    /// The time of the last cleanup that a view's refresh may hide from the rollups behind it; nil if it hides none.
-    func lastCleanup(during lag: RefreshLag) async throws -> CommitTime?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
@@ -36,8 +34,6 @@ extension ViewEvaluator {
         _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error { error }
-
-    package func lastCleanup(during lag: RefreshLag) async throws -> CommitTime? { nil }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.
@@ -211,13 +207,14 @@ package final class ViewRefresh: Sendable {
 
     /// What the view's readers need of the finished refresh. It may block.
     package func output(
-        of part: SharedCommitBudget.Part, origin: CommitTime, cleanups: [DelayedCleanup]
+        of part: SharedCommitBudget.Part, origin: CommitTime, lastRemoval: CommitTime,
+        cleanups: [DelayedCleanup]
     ) throws -> ViewOutput {
         var changes = recorded.withLock { $0.take() }
         try changes?.finish()
         return ViewOutput(
             table: view.table, state: try part.state.only([view.table]), changes: changes,
-            origin: origin, cleanups: cleanups
+            origin: origin, lastRemoval: lastRemoval, cleanups: cleanups
         )
     }
 

@@ -181,9 +181,7 @@ struct ViewFollower {
         // Release 0.5.0 omits these members here, and must store the same text. It never applies a pause.
         let isPause = view.isPaused != known.isPaused
         if !isPause { position.elapsedMicroseconds = nil }
-        if !isPause, known.isPaused != true {
-            (position.confirmedMicroseconds, position.cleanup) = (nil, nil)
-        }
+        if !isPause, known.isPaused != true { position.confirmedMicroseconds = nil }
         if !isPause || progress.hasUnstoredCensus { position.rollup?.census = nil }
         if let staleAt {
             // Only journals show the same backlog on all replicas.

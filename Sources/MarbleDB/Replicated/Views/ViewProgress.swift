@@ -25,7 +25,6 @@ package struct ViewProgress: Sendable {
             case staleMicroseconds = "staleMicroseconds"
             case elapsedMicroseconds = "elapsed"
             case confirmedMicroseconds = "confirmed"
-            case cleanup = "cleanup"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -42,7 +41,7 @@ package struct ViewProgress: Sendable {
         package var rollup: RollupProgress?
         /// The origin of this refresh (see `ChangeOrigins`); nil if an earlier release committed it.
         package var originMicroseconds: Int64?
-        /// The origins of the earlier refreshes that other views have yet to consume.
+        /// The origins of the earlier refreshes that other views have yet to consume, after the entries of a `RemovalRecord`.
         package var earlierOrigins: [ChangeOrigins.Entry]?
         /// For a rollup with a `FreezeClock`: the clock's time, before which it never judges a change again.
         package var frozenMicroseconds: Int64?
@@ -60,8 +59,6 @@ package struct ViewProgress: Sendable {
         package var elapsedMicroseconds: Int64?
         /// For a full refresh: a later time at which its sources were still unchanged (see `ViewConfirmation`).
         package var confirmedMicroseconds: Int64?
-        /// It stays until the rollups behind this view have passed it.
-        package var cleanup: DelayedCleanup?
 
         /// The view has all changes that its sources had at this time.
         var currentTime: CommitTime {
@@ -194,7 +191,7 @@ package struct ViewProgress: Sendable {
             // Each replica encodes the request for a build itself, and release 0.4.0 doesn't know these members.
             (next.originMicroseconds, next.earlierOrigins, next.rollup) = (nil, nil, nil)
             (next.frozenMicroseconds, next.sourceIndexes, next.upstreamIndex) = (nil, nil, nil)
-            (next.elapsedMicroseconds, next.confirmedMicroseconds, next.cleanup) = (nil, nil, nil)
+            (next.elapsedMicroseconds, next.confirmedMicroseconds) = (nil, nil)
         }
         return PositionChange(
             name: stored.position.name, expected: stored.position.value, value: next.jsonText)
