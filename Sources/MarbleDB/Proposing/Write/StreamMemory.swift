@@ -157,7 +157,8 @@ package final class StreamMemory: Sendable {
         }
     }
 
-    private var grantedByteCountMax: Int {
+    /// The most that a batch or a request can reserve.
+    var grantedByteCountMax: Int {
         min(reservation.batchByteCountMax, expansionByteCountMax)
     }
 

@@ -19,6 +19,8 @@ struct WriteOptions: Sendable {
     var unchangedTables: [String]?
     /// The same for the log, made of these.
     var condition: WriteCondition?
+    /// See `WriteCommand.mergedByteCountMax`. The proposer sets it, not the client.
+    var mergedByteCountMax: Int?
 
     init() {}
 

@@ -20,7 +20,8 @@ struct UnknownOutcomes: Sendable {
         let doubts: TableFailure.Doubts = failure.doubts
         let readsRows: Bool =
             !table.isDistributed && write.operation != .delete
-            && (write.needsVerdict(in: table) || !table.indexes.unique.isEmpty)
+            && (write.needsVerdict(in: table) || !table.indexes.unique.isEmpty
+                || write.mergedByteCountMax != nil && write.part?.role != .goesOn)
         let followsDoubt: Bool =
             doubts.isDefinitionUnknown || write.streamID.map(doubts.streamIDs.contains) == true
         return readsRows || followsDoubt || mayExceedJournalLimit(write) ? failure : nil
