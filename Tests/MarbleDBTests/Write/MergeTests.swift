@@ -95,62 +95,6 @@ import Testing
         }
     }
 
-    /// Grants batches of up to 1 MiB, or another size.
-    private struct Reservation: WriteReservation {
-        var batchByteCountMax: Int = 1 << 20
-
-        func hold(_ byteCount: Int) -> Bool { true }
-        func reserve(_ byteCount: Int) -> Bool { true }
-        func wait(toHold byteCount: Int) async throws {}
-    }
-
-    /// A client's merge that repeats the key 1.
-    private func chargedMerge(rowCount: Int, to reservation: Reservation = Reservation()) throws
-        -> ByteBuffer
-    {
-        let prices: [Double?] = Array(repeating: 2, count: rowCount)
-        let ids: [Int] = Array(repeating: 1, count: rowCount)
-        let batch: ArrowRecordBatch = try ArrowRecordBatch(["price": prices, "id": ids])
-        let writer: TableWriter = try log.database.writer(
-            table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema))
-        writer.charge(StreamMemory(reservation), copies: .perBatch)
-        let message = DatabaseFixtures.message(batch)
-        let payload: ByteBuffer? = try writer.encode(
-            dataHeader: message.header, dataBody: message.body,
-            appMetadata: ByteBuffer(string: #"{"operation": "merge"}"#))
-        return try #require(payload)
-    }
-
-    @Test func `replicas refuse a merge of wide rows that its proposer has not seen`() throws {
-        try log.create(primaryKey: ["id"])
-        let large: ByteBuffer = try chargedMerge(rowCount: 40)
-        let small: ByteBuffer = try chargedMerge(rowCount: 3)
-        try log.write([Row(region: String(repeating: "x", count: 1 << 20), id: 1, price: 1)])
-        let error = #expect(throws: DatabaseError.self) { try log.commit(large) }
-        #expect(error?.code == .resourceExhausted)
-        #expect(try log.rows().map(\.price) == [1])
-        try log.commit(small)
-        #expect(try log.rows().map(\.price) == [2])
-        #expect(log.database.failure == nil)
-    }
-
-    @Test func `a merge has a limit only if the budget is small and all members know limits`()
-        throws
-    {
-        try log.create(primaryKey: ["id"])
-        let limited: ByteBuffer = try chargedMerge(rowCount: 1)
-        let roomy: ByteBuffer = try chargedMerge(
-            rowCount: 1, to: Reservation(batchByteCountMax: 1 << 30))
-        log.database.setMemberFeatures { RaftFeatures.database.subtracting(.mergeLimits) }
-        let mixed: ByteBuffer = try chargedMerge(rowCount: 1)
-        let plain: ByteBuffer = try merge([1], [2])
-        #expect(roomy == plain)
-        #expect(mixed == plain)
-        #expect(Database.flaw(of: limited) == nil)
-        #expect(Database.needsStrictReader(limited))
-        #expect(!Database.needsStrictReader(plain))
-    }
-
     @Test func `a session's merge takes effect once`() throws {
         try log.create(primaryKey: ["id"])
         let first: ByteBuffer = try merge([1], [1], options: #", "session": "s", "sequence": 0"#)

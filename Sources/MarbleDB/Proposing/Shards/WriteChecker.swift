@@ -320,9 +320,7 @@ package struct WriteChecker: Sendable {
             .captures.map { isEmptied ? .empty : $0 }
         var after: [TableCapture] = before
         var steps: [Int: [RowWrite]] = [:]
-        var deletedCount: Int = 0
-        // A merge is the only write of its command.
-        var byteCountMax: Int = all.first?.merge?.byteCountMax ?? Table.batchByteCountMax
+        var (deletedCount, byteCountMax): (Int, Int) = (0, Table.batchByteCountMax)
         do throws(StoreError) {
             for rows in RowWrite.ordered(all, by: \.operation) {
                 if let merge = rows.merge {

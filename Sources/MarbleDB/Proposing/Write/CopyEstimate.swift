@@ -39,7 +39,7 @@ struct CopyEstimate: Sendable {
     /// The preserved columns of `layout`, the size of those with a fixed width, and whether there are others.
     private var preserved: [Int] = []
     private var fixedByteCount: Int = 0
-    private(set) var hasVariableWidth: Bool = false
+    private var hasVariableWidth: Bool = false
     private var measurement: Measurement = Measurement()
     private var credit: Int = 0
 

@@ -157,8 +157,7 @@ package final class StreamMemory: Sendable {
         }
     }
 
-    /// The most that a batch or a request can reserve.
-    var grantedByteCountMax: Int {
+    private var grantedByteCountMax: Int {
         min(reservation.batchByteCountMax, expansionByteCountMax)
     }
 

@@ -364,7 +364,6 @@ public final class TableWriter: Sendable {
             batch: batch, message: message, layout: layout, options: options, untested: untested,
             keepsIdentities: layout != way.layout)
         checked.awaitsLookup = try !reserveCopies(of: checked, mayBlock: mayBlock)
-        checked.options.mergedByteCountMax = mergeLimit(of: checked)
         return checked
     }
 
@@ -441,20 +440,6 @@ public final class TableWriter: Sendable {
             try memory.keep(amount.byteCount)
         }
         return true
-    }
-
-    /// The size at which replicas refuse a merge, because it preserves wider rows than `reserveCopies` has seen. It is the most that
-    /// this node could have accepted, so it doesn't depend on the rows. Nil if the general limit is enough.
-    private func mergeLimit(of checked: Checked) -> Int? {
-        guard checked.options.operation == .merge,
-            let (memory, copies) = charged.withLock({ $0 }), copies != .never,
-            copyEstimate.withLock({ $0.hasVariableWidth }), features?.contains(.mergeLimits) == true
-        else { return nil }
-        // The completed rows have the batch's own values, and its copies may exceed their estimate by twice its size.
-        let limit: Int =
-            min(memory.grantedByteCountMax, Table.batchByteCountMax)
-            + CopyEstimate.toleratedByteCount + 3 * checked.message.body.readableBytes
-        return limit < Table.batchByteCountMax ? limit : nil
     }
 
     /// Whether a journal copies the rows that a batch replaces. It refuses a delete of very many rows, or records a gap instead.

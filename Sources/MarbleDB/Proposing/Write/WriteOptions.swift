@@ -19,8 +19,6 @@ struct WriteOptions: Sendable {
     var unchangedTables: [String]?
     /// The same for the log, made of these.
     var condition: WriteCondition?
-    /// See `WriteCommand.mergedByteCountMax`. The proposer sets it, not the client.
-    var mergedByteCountMax: Int?
 
     init() {}
 

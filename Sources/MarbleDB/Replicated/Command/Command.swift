@@ -112,8 +112,6 @@ struct WriteCommand {
     var part: BatchPart?
     /// nil if it takes effect whatever else was written.
     var condition: WriteCondition?
-    /// The size above which the completed rows of a merge are refused; nil for `Table.batchByteCountMax`.
-    var mergedByteCountMax: Int?
     var rowCount: Int
     /// The client's bytes as they came.
     var header: ArrowBuffer

@@ -18,7 +18,6 @@ enum CommandDecoder {
         var condition: WriteCondition?
         /// The columns of a merge.
         var columns: [Int]?
-        var mergedByteCountMax: Int?
         var rowCount: Int
         var text: Range<Int>
         var header: Range<Int>
@@ -181,11 +180,6 @@ enum CommandDecoder {
             ? try condition(of: bytes, at: streamEnd) : nil
         var textStart = streamEnd + (condition?.byteCount ?? 0)
         let columns: [Int]? = operation == .merge ? try columns(of: bytes, at: &textStart) : nil
-        let flags: UInt8 =
-            bytes[CommandFormat.layoutOffset]
-            & (CommandFormat.mergeLimitFlag | CommandFormat.piecesFlag)
-        let hasLimit: Bool = operation == .merge && flags == CommandFormat.mergeLimitFlag
-        let limit: Int? = hasLimit ? try mergeLimit(of: bytes, at: &textStart) : nil
         let headerStart =
             textStart + textByteCount + CommandFormat.padding(after: textByteCount)
         let bodyStart =
@@ -198,7 +192,6 @@ enum CommandDecoder {
             tableID: load(bytes, CommandFormat.tableIDOffset, as: UInt64.self),
             sequence: load(bytes, CommandFormat.sequenceOffset, as: UInt64.self),
             streamID: streamID, part: part, condition: condition, columns: columns,
-            mergedByteCountMax: limit,
             rowCount: Int(load(bytes, CommandFormat.rowCountOffset, as: UInt32.self)),
             text: textStart..<textStart + textByteCount,
             header: headerStart..<headerStart + headerByteCount, body: bodyStart..<bytes.count)
@@ -264,17 +257,6 @@ enum CommandDecoder {
         return columns
     }
 
-    /// The size limit that follows a merge's columns. Advances the position.
-    private static func mergeLimit(of bytes: ArrowBuffer, at position: inout Int)
-        throws(DatabaseError) -> Int
-    {
-        guard bytes.count >= position + 8 else { throw undecodable("it ends before its limit") }
-        let limit: UInt64 = load(bytes, position, as: UInt64.self)
-        guard limit < Table.batchByteCountMax else { throw undecodable("its limit is invalid") }
-        position += 8
-        return Int(limit)
-    }
-
     /// The name of a write's session.
     static func session(_ prefix: borrowing Prefix, _ bytes: ArrowBuffer) throws(DatabaseError)
         -> String?
@@ -289,10 +271,9 @@ enum CommandDecoder {
         _ prefix: Prefix, _ bytes: ArrowBuffer
     ) throws(DatabaseError) -> WriteCommand {
         let flag = CommandFormat.retriesRefusedFlag
-        let limitFlag: UInt8 = prefix.mergedByteCountMax == nil ? 0 : CommandFormat.mergeLimitFlag
         guard
             let layout = BatchLayout(
-                rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag | limitFlag),
+                rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag),
                 columns: prefix.columns)
         else {
             throw undecodable("its layout \(prefix.layout) is unknown")
@@ -302,8 +283,7 @@ enum CommandDecoder {
             session: try session(prefix, bytes),
             sequence: prefix.sequence, retriesRefused: prefix.layout & flag != 0,
             streamID: prefix.streamID, part: prefix.part,
-            condition: prefix.condition, mergedByteCountMax: prefix.mergedByteCountMax,
-            rowCount: prefix.rowCount,
+            condition: prefix.condition, rowCount: prefix.rowCount,
             header: bytes.slice(offset: prefix.header.lowerBound, count: prefix.header.count),
             body: bytes.slice(offset: prefix.body.lowerBound, count: prefix.body.count))
     }

@@ -11,19 +11,14 @@ enum CommandEncoder {
         rowCount: Int, header: ByteBuffer, body: ByteBuffer, spareByteCount: Int = 0
     ) -> ByteBuffer {
         let textByteCount = options.session?.utf8.count ?? 0
-        var flags: UInt8 =
-            (options.retriesRefused ? CommandFormat.retriesRefusedFlag : 0)
-            | (options.hasPieces ? CommandFormat.piecesFlag : 0)
-        var columns: [UInt64] = layout.columnWords
-        if operation == .merge, !options.hasPieces, let limit = options.mergedByteCountMax {
-            flags |= CommandFormat.mergeLimitFlag
-            columns.append(UInt64(limit))
-        }
         var buffer = prefix(
-            operation: operation, layout: layout.rawValue | flags,
+            operation: operation,
+            layout: layout.rawValue
+                | (options.retriesRefused ? CommandFormat.retriesRefusedFlag : 0)
+                | (options.hasPieces ? CommandFormat.piecesFlag : 0),
             tableID: tableID, sequence: options.sequence, streamID: options.streamID,
             part: options.part,
-            condition: options.condition, columns: columns,
+            condition: options.condition, columns: layout.columnWords,
             rowCount: rowCount, headerByteCount: header.readableBytes,
             textByteCount: textByteCount, bodyByteCount: body.readableBytes + spareByteCount)
         if let session = options.session {

@@ -58,9 +58,6 @@ enum CommandFormat {
     static let retriesRefusedFlag: UInt8 = 1 << 7
     /// In a write's layout byte: its rows are in pieces, which went through shards. All members must have `RaftFeatures.shards`.
     static let piecesFlag: UInt8 = 1 << 6
-    /// In a merge's layout byte: a size limit follows its columns. All members must have `RaftFeatures.mergeLimits`.
-    /// A write with pieces can't have it, because the kind of its entry wouldn't stop a lenient release.
-    static let mergeLimitFlag: UInt8 = 1 << 5
 
     /// Nil if the payload is too short, or the operation is unknown.
     static func operation(of payload: ByteBuffer) -> CommandOperation? {

@@ -137,13 +137,7 @@ struct CommandTraits {
     /// Whether a command, inside any envelopes, is newer than release 0.3.
     static func needsStrictReader(_ payload: ByteBuffer) -> Bool {
         if CommitTime.mayOpenTail(payload) { return true }
-        let command: ByteBuffer = Verdict.command(in: payload)
-        let operation: CommandOperation? = CommandFormat.operation(of: command)
-        if operation == .merge {
-            let flags: UInt8? = command.getInteger(
-                at: command.readerIndex + CommandFormat.layoutOffset)
-            return (flags ?? 0) & CommandFormat.mergeLimitFlag != 0
-        }
+        let operation: CommandOperation? = CommandFormat.operation(of: Verdict.command(in: payload))
         if operation?.isWrite == false, operation?.traits.fields.contains(.followed) == true,
             (try? CommandDecoder.decode(payload))?.isFollowed == true
         {

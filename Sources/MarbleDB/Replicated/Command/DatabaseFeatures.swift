@@ -91,9 +91,6 @@ extension RaftFeatures {
     /// Positions of rollups with a census of the source.
     package static let rollupCensus: RaftFeatures = RaftFeatures(rawValue: 1 << 39)
 
-    /// Merges that carry a limit for the size of their completed rows.
-    package static let mergeLimits: RaftFeatures = RaftFeatures(rawValue: 1 << 42)
-
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -101,7 +98,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
-        .rollupCensus, .pausedViews, .mergeLimits,
+        .rollupCensus, .pausedViews,
     ]
 }
 

@@ -20,8 +20,7 @@ struct UnknownOutcomes: Sendable {
         let doubts: TableFailure.Doubts = failure.doubts
         let readsRows: Bool =
             !table.isDistributed && write.operation != .delete
-            && (write.needsVerdict(in: table) || !table.indexes.unique.isEmpty
-                || write.mergedByteCountMax != nil && write.part?.role != .goesOn)
+            && (write.needsVerdict(in: table) || !table.indexes.unique.isEmpty)
         let followsDoubt: Bool =
             doubts.isDefinitionUnknown || write.streamID.map(doubts.streamIDs.contains) == true
         return readsRows || followsDoubt || mayExceedJournalLimit(write) ? failure : nil

@@ -18,9 +18,6 @@ struct MergeResolver {
     /// In a distributed table, a merge of more rows needs a verdict, because only the shards know how large its result is.
     private static let uncheckedRowCountMax: Int = 4096
 
-    /// The size above which the completed rows are refused.
-    let byteCountMax: Int
-
     private let table: Table
     private let merge: RowMerge
     /// The table's positions of the batch's columns, and of those among them that only new rows take.
@@ -35,7 +32,6 @@ struct MergeResolver {
         guard case .someColumns(let given, let initial) = layout
         else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
         (self.table, self.given, self.initial) = (table, given, initial)
-        byteCountMax = command.mergedByteCountMax ?? Table.batchByteCountMax
         merge = RowMerge(
             given, initial: initial, of: table.schema, keyColumns: table.keyPositions,
             versionColumn: table.versionPosition)
@@ -51,7 +47,7 @@ struct MergeResolver {
     func rows(for batch: ArrowRecordBatch, in store: any ShardStore) throws(StoreError)
         -> RowMerge.Merged
     {
-        var byteCountMax: Int = self.byteCountMax
+        var byteCountMax: Int = Table.batchByteCountMax
         let parts: [RowMerge.Merged] = try merge.rows(
             for: batch, in: store, byteCountMax: &byteCountMax)
         guard parts.count > 1 else { return parts.first ?? (.empty(table.schema), 0) }
@@ -136,7 +132,7 @@ struct MergeResolver {
         -> ShardedWrite
     {
         // Nodes with different shards must not refuse by themselves; the verdict has checked the size.
-        var byteCountMax: Int = table.isDistributed ? .max : self.byteCountMax
+        var byteCountMax: Int = table.isDistributed ? .max : Table.batchByteCountMax
         var write: ShardedWrite = partial
         (write.pieces, write.deferredMerge) = ([], merge)
         write.byteCount += partial.rowCount * merge.estimatedByteCount
