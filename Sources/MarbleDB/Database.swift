@@ -235,6 +235,21 @@ public final class Database: RaftStateMachine {
         changeFeed.setAlarm(for: Set(ids), signal: signal)
     }
 
+    /// Has this node note when its tables lose rows, for the refreshes that read no journal.
+    package func timeRemovals(by clock: @escaping @Sendable () -> CommitTime) {
+        changeFeed.setWallClock(clock)
+    }
+
+    /// They cover all entries that a snapshot can have; nil if this node can't tell. It may block.
+    func removalTimes(of name: String) -> RemovalTimes? {
+        progress.betweenEntries {
+            guard let table = catalog.withLock({ $0.byName[name] }), table.failure == nil else {
+                return nil
+            }
+            return changeFeed.removalTimes(of: table.writeID)
+        }
+    }
+
     /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
     /// write. Nil for a session that has written nothing, or is forgotten.
     package func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {

@@ -36,6 +36,10 @@ package final class NodeContext: Sendable {
         leader = LeaderLocator(raft: raft, runtime: runtime, electionTimeout: electionTimeout)
         barrier = ReadBarrier(leader)
         directory = ShardDirectory(raft: raft, runtime: runtime)
+        // The runtime can own the database.
+        database.timeRemovals { [weak self] in
+            self?.runtime.wallTime ?? CommitTime(microseconds: .max)
+        }
     }
 
     package var id: RaftNodeID { raft.nodeID }

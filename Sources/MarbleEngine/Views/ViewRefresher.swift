@@ -273,9 +273,10 @@ final class ViewRefresher: Sendable {
         let hasHiddenBacklog = isStale && (view.isIncremental || !watermarks.isEmpty)
         let origin: CommitTime = min(hasHiddenBacklog ? backlog : first, upstream, started)
         let storedOrigin = replacedWatermark.map { rollup?.history?.time ?? $0 } ?? origin
-        let removals = catalog.removals(
-            of: view, after: progress.position, origin: storedOrigin, now: node.runtime.wallTime,
-            journaled: removalTimes, outputs: outputs)
+        let removals = try await RemovalTracker(view, after: progress.position, in: node.database)?
+            .record(
+                origin: storedOrigin, now: node.runtime.wallTime, journaled: removalTimes,
+                changes: changes, outputs: outputs, by: evaluator)
         if changes == nil || snapshot.hasManyChanges { try await releaseSealedRows(of: &snapshot) }
         // A view that expiry has overtaken loses rows, so all changes that it ignores count.
         let isOvertaken = expired.map { $0 > origin } ?? false

@@ -98,6 +98,10 @@ package final class SQLViewEvaluator: ViewEvaluator {
         return times.first.map { CommitTime(microseconds: $0 + 1) }
     }
 
+    package func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord? {
+        try await CleanupCheck(sql: sql).lateRemovals(among: removals)
+    }
+
     private func advance(_ refresh: ViewRefresh) async throws {
         do { try await applyChanges(of: refresh) } catch let error as FlightError {
             guard let repair = try await RollupRepair(of: refresh, after: error, sql: sql) else {

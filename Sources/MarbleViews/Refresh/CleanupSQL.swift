@@ -1,6 +1,6 @@
 /// Writes the queries for the buckets that a cleanup may have changed after they froze (`docs/internals/view-rollups.md`).
 ///
-/// Each query returns `LateSQL.bounds`, and all times are in microseconds since 1970.
+/// All times are in microseconds since 1970. Except for `lateRemovals`, each query returns `LateSQL.bounds`.
 package struct CleanupSQL {
     private let plan: ViewPlan
     private let freeze: Freeze
@@ -35,6 +35,34 @@ package struct CleanupSQL {
             """,
             range(from: first, to: end, clauses: #"FROM \#(changes) WHERE "marble:weight" = 0"#),
         ])
+    }
+
+    /// Examines the changes of a base table whose bucket was open at one time, and frozen at both their commit and the last removal.
+    ///
+    /// The query returns the time of the last such change, and the start and end of a period in which their buckets froze. All three are
+    /// strings, and null without such a change. New rows count too, because an update can move a row into a bucket.
+    ///
+    /// - Parameters:
+    ///   - changes: has the table's columns, and `"marble:time"`.
+    ///   - time: the expression of those columns that gives the rollup's time (see `ConfinedColumns`).
+    package func lateRemovals(
+        among changes: String, time: String, openAt earliest: Int64, lastRemoval: Int64
+    ) -> String {
+        let (bucket, written) = ("(\(freeze.sourceBucket))", #""marble:written""#)
+        let rows = """
+            SELECT CAST(\(time) AS \(plan.type(of: freeze.column))) AS \(freeze.timeColumn.quotedName), \
+            least(epoch_us("marble:time"), \(lastRemoval)) AS \(written) FROM \(changes)
+            """
+        let start = "\(freeze.sourceMicroseconds) + \(freeze.microseconds)"
+        let frozen = "\(start) + CAST(\(freeze.bucketSeconds * 1e6) AS BIGINT)"
+        // A clock change can make a bucket longer than usual.
+        let end =
+            "CASE WHEN \(bucket) < \(open(at: frozen)) THEN least(\(frozen) + \(grace), \(written)) ELSE \(written) END"
+        return """
+            SELECT CAST(max(\(written)) AS VARCHAR) AS marble_last, CAST(min(\(start)) AS VARCHAR) AS marble_start, \
+            CAST(max(\(end)) AS VARCHAR) AS marble_end FROM (\(rows)) \
+            WHERE \(bucket) >= \(open(at: "\(earliest)")) AND \(bucket) < \(open(at: "\(written) - \(grace)"))
+            """
     }
 
     /// The times from the start of one bucket to the start of another.

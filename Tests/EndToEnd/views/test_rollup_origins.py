@@ -94,20 +94,20 @@ def test_a_cleanup_under_a_lagging_upstream_view_is_reported(db, clock, clauses)
     clock.set(LATER)
     db.run(CLEANUP, "alter materialized view copied resume")
     assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
-    assert not is_reported(db, LATER - timedelta(hours=2))
+    # A full refresh knows only when rows were deleted, so they may have been those of any bucket that had frozen by then.
+    assert not is_reported(db, LATER - timedelta(hours=2) if clauses == FULL else START + timedelta(hours=1))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("clauses", [RARELY, FULL, ""], ids=["incremental", "full", "overdue"])
-def test_a_lag_without_a_cleanup_is_only_reported_for_a_full_refresh(db, clock, clauses):
+def test_a_lag_without_a_cleanup_is_not_reported(db, clock, clauses):
     db.create("copied", "from t", clauses)
     count_two_rows(db, "copied")
     db.run("alter materialized view copied pause", "update t set taken = taken + interval 1 second", "insert into t values (now())")
     clock.set(LATER)
     db.run("insert into t values (now())", "alter materialized view copied resume")
     assert sorted(count for _, count in db.refreshed("v")) == [1, 3]
-    # No journal shows a full refresh that these writes didn't also insert a row, and delete it after the freeze.
-    assert is_reported(db, START) if clauses == FULL else db.status()["late_from"] is None
+    assert db.status()["late_from"] is None
 
 
 @pytest.mark.slow
@@ -272,3 +272,85 @@ def test_a_healthy_chain_is_not_reported(db, clock):
     db.wait_count("t", 8)
     assert [count for _, count in db.refreshed("v")] == [2] * 7
     assert db.status()["late_from"] is None
+
+
+# Healthy pipelines with long intervals
+
+
+def create_keyed_source(db, query, clauses):
+    """The rollup `v` sums the column `n` of a query over the table `k`, whose first bucket has two rows."""
+    db.run("create table k (id int primary key, taken timestamptz, n int)")
+    db.create("upstream", query, clauses)
+    db.create("v", SUMS.format("upstream"), FREEZE)
+    db.run("insert into k values (1, now(), 1), (2, now(), 1)")
+    assert db.refreshed("v") == COUNTS
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "punctual",
+    ["insert into k values (3, now(), 0)", "update k set n = id * 2 - 2", "delete from k where id = 2"],
+    ids=["insert", "update", "delete"],
+)
+def test_a_full_refresh_is_not_reported_if_only_inserts_follow_the_freeze(db, clock, punctual):
+    create_keyed_source(db, "from k", FULL)
+    lag_across_the_freeze(db, clock, "upstream", punctual, "insert into k values (4, now(), 1)")
+    assert sorted(db.refreshed("v")) == sorted(db.sql(SUMS.format("k")))
+    assert db.status()["late_from"] is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "late",
+    [f"insert or replace into k values (1, {OLD}, 0)", "update k set n = 0", "truncate k"],
+    ids=["overwrite", "update", "truncate"],
+)
+def test_a_full_refresh_is_reported_if_a_removal_follows_the_freeze(db, clock, late):
+    create_keyed_source(db, "from k", FULL)
+    lag_across_the_freeze(db, clock, "upstream", "insert into k values (3, now(), 1)", late)
+    assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
+
+
+@pytest.mark.slow
+def test_the_replacement_of_a_lagging_view_is_not_reported_after_inserts(db, clock):
+    create_keyed_source(db, "from k", RARELY)
+    db.run("insert into k values (3, now(), 1)")
+    clock.set(LATER)
+    db.replace("upstream", "from k where n > 0", RARELY)
+    assert db.refreshed("v") == [(COUNTS[0][0], 3)]
+    assert db.status()["late_from"] is None
+
+
+UPSTREAM = {
+    "aggregate": "select date_trunc('minute', taken) as taken, sum(n)::int as n from k group by 1",
+    "projection": "select taken, n from k",
+    "filter": "from k where n >= 0",
+}
+
+
+@pytest.mark.quick_cases("aggregate")
+@pytest.mark.parametrize("query", UPSTREAM.values(), ids=UPSTREAM.keys())
+def test_updates_and_deletes_of_recent_rows_are_not_reported(db, clock, query):
+    create_keyed_source(db, query, RARELY)
+    db.run("alter materialized view upstream pause")
+    clock.set(FROZEN - timedelta(minutes=10))
+    db.run("update k set n = 5 where id = 1", "insert into k values (3, now(), 1), (4, now(), 1)")
+    clock.set(FROZEN + timedelta(minutes=10))
+    db.run("update k set n = 7 where id = 3", "delete from k where id = 4", "alter materialized view upstream resume")
+    assert [total for _, total in sorted(db.refreshed("v"))] == [6, 7]
+    assert db.status()["late_from"] is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "query",
+    [
+        "select min(taken) as taken, sum(n)::int as n from k group by id > 0",
+        "select date_trunc('day', taken) as taken, sum(n)::int as n from k group by 1",
+    ],
+    ids=["extreme", "day"],
+)
+def test_a_delete_of_a_recent_row_is_reported_if_it_reaches_a_frozen_bucket(db, clock, query):
+    create_keyed_source(db, query, RARELY)
+    lag_across_the_freeze(db, clock, "upstream", "insert into k values (3, now(), 1)", "delete from k where id = 3")
+    assert db.refreshed("v") == [(COUNTS[0][0], 3)] or is_reported(db, START)

@@ -23,6 +23,8 @@ package protocol ViewEvaluator: Sendable {
 
     /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
+    /// The record of the removals that were late for the buckets of their rows; nil if none was.
+    func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
@@ -34,6 +36,10 @@ extension ViewEvaluator {
         _ error: any Error, of refresh: ViewRefresh, after duration: Duration, isRetry: Bool,
         readChanges: @escaping SourceChangeReader
     ) async -> any Error { error }
+
+    package func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord? {
+        .unconfined(removals.last)
+    }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.

@@ -55,6 +55,20 @@ final class ChangeFeed: Sendable {
         /// Grants the memory beyond `byteCountMax`, which only lagging subscribers need.
         var lease: MemoryLease = { $0 }
         var leasedByteCount: Int = 0
+        /// The clock of `RemovalTimes`.
+        var wallClock: (@Sendable () -> CommitTime)?
+        /// Any table may have lost rows until this time; nil without a clock.
+        var unknownUntil: CommitTime?
+
+        mutating func noteTime(of operation: TableChange.Operation, in tableID: UInt64) {
+            guard let wallClock else { return }
+            histories[tableID]?.removalTimes.note(operation, at: wallClock)
+        }
+
+        mutating func noteUnknownRemovals() {
+            guard let now = wallClock?() else { return }
+            unknownUntil = max(unknownUntil ?? now, now)
+        }
 
         var commitByteCountMax: Int { max(min(byteCountMax, 1 << 40) * 2, 128 << 20) }
 
@@ -119,6 +133,13 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    func setWallClock(_ clock: @escaping @Sendable () -> CommitTime) {
+        state.withLock { state in
+            state.wallClock = clock
+            state.noteUnknownRemovals()
+        }
+    }
+
     /// Discards the changes that subscribers have stopped waiting for, even if nothing is written. Call it regularly.
     func trim() {
         state.withLock { state in
@@ -159,6 +180,7 @@ final class ChangeFeed: Sendable {
         state.withLock { state in
             state.effective.add(first...change.index)
             state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
+            state.noteTime(of: change.operation, in: tableID)
             state.byteCount += change.byteCount
             if !state.subscribers.isEmpty || state.alarm?.tableIDs.contains(tableID) == true {
                 state.unannounced.insert(tableID)
@@ -213,6 +235,7 @@ final class ChangeFeed: Sendable {
             state.byteCount -= state.histories[tableID]?.byteCount ?? 0
             state.histories[tableID, default: ChangeHistory(after: state.begin)].skip(index)
             if removesRows { state.histories[tableID]?.lastRemoval = index }
+            state.noteTime(of: removesRows ? .delete : .upsert, in: tableID)
             state.unannounced.insert(tableID)
         }
     }
@@ -240,7 +263,12 @@ final class ChangeFeed: Sendable {
         state.withLock { $0.histories[tableID]?.cutoffs ?? ExpiryCutoffs(after: $0.begin) }
     }
 
-    func noteLoss(at index: RaftIndex) { state.withLock { $0.lastLoss = index } }
+    func noteLoss(at index: RaftIndex) {
+        state.withLock { state in
+            state.lastLoss = index
+            state.noteUnknownRemovals()
+        }
+    }
 
     /// Records that lost shards were replaced. The subscribers of partitioned tables can't continue across this entry.
     func noteRecovery(at index: RaftIndex) {
@@ -256,6 +284,17 @@ final class ChangeFeed: Sendable {
     /// An entry after which only expiries have removed rows of a table.
     func lastRemoval(from tableID: UInt64) -> RaftIndex {
         state.withLock { max($0.histories[tableID]?.lastRemoval ?? $0.begin, $0.lastLoss) }
+    }
+
+    /// Upper bounds for the writes that this node has applied to a table; nil without a clock.
+    func removalTimes(of tableID: UInt64) -> RemovalTimes? {
+        state.withLock { state in
+            guard let unknown = state.unknownUntil else { return nil }
+            let own: RemovalTimes = state.histories[tableID]?.removalTimes ?? RemovalTimes()
+            return RemovalTimes(
+                removal: max(own.removal, unknown), upsert: max(own.upsert, unknown),
+                expiry: max(own.expiry, unknown))
+        }
     }
 
     /// Whether all changes of a table after an entry are kept.
@@ -288,6 +327,7 @@ final class ChangeFeed: Sendable {
     func begin(_ tableID: UInt64, at index: RaftIndex, isNew: Bool) {
         state.withLock { state in
             state.histories[tableID] = ChangeHistory(after: index, isWhole: isNew)
+            state.noteTime(of: .truncate, in: tableID)
             if !isNew { state.effective.breaks[tableID] = index }
         }
     }
@@ -337,6 +377,7 @@ final class ChangeFeed: Sendable {
                 Self.end(&state, [forgotten], .forgotten(after: 0, begin: begin))
             }
             state.histories[newID] = new
+            state.noteTime(of: .former, in: newID)
             state.unannounced.insert(tableID)
         }
     }
@@ -380,6 +421,7 @@ final class ChangeFeed: Sendable {
         state.withLock { state in
             state.effective = effective ?? EffectiveEntries(after: index)
             state.histories = [:]
+            state.noteUnknownRemovals()
             state.replaced = FormerViewRows()
             state.byteCount = 0
             state.unannounced = []

@@ -74,6 +74,14 @@ struct ChangeHistory {
             index = changes.entries[changes.entries.count - 1].index
             byteCount = changes.entries.reduce(0) { $0 + $1.byteCount }
         }
+
+        /// Joined changes count as upserts.
+        var operation: TableChange.Operation {
+            switch content {
+            case .single(let change), .void(let change): change.operation
+            case .joined: .upsert
+            }
+        }
     }
 
     /// Nil for the columns that the table has.
@@ -95,6 +103,7 @@ struct ChangeHistory {
     /// No later entry has deleted or reordered rows, other than by an expiry.
     var lastRemoval: RaftIndex
     var cutoffs: ExpiryCutoffs
+    var removalTimes: RemovalTimes = RemovalTimes()
 
     init(after begin: RaftIndex, isWhole: Bool = false) {
         self.begin = begin

@@ -1,11 +1,13 @@
-/// A period in which a removal was written that rollups judge as of the period's start (`docs/internals/view-rollups.md`).
+/// A period in which buckets froze that a later removal may still reach (`docs/internals/view-rollups.md`).
 ///
 /// Both times are in microseconds since 1970.
 package struct DelayedCleanup: Sendable, Equatable {
-    /// The origin of the refresh.
+    /// The affected buckets were open at this time.
     package var start: Int64
-    /// The removal was no later.
+    /// They had been frozen for `RollupDoubts.grace` at this time.
     package var end: Int64
+
+    package init(start: Int64, end: Int64) { (self.start, self.end) = (start, end) }
 
     /// The period that covers both.
     func merged(with other: DelayedCleanup?) -> DelayedCleanup {

@@ -2,10 +2,19 @@
 ///
 /// A *removal* deletes or overwrites rows of a base table.
 package struct RemovalRecord: Sendable, Equatable {
-    /// The view has no removal that was written later.
+    /// The view has no later removal that a rollup could wrongly count as punctual.
     package var last: CommitTime
     /// It stays until the rollups behind the view have passed it.
     package var cleanup: DelayedCleanup?
+
+    package init(last: CommitTime, cleanup: DelayedCleanup? = nil) {
+        (self.last, self.cleanup) = (last, cleanup)
+    }
+
+    /// The record of a removal that may affect any bucket that froze before it.
+    package static func unconfined(_ time: CommitTime) -> RemovalRecord {
+        RemovalRecord(last: time, cleanup: DelayedCleanup(start: 0, end: time.microseconds))
+    }
 
     /// Its stored form. No refresh has the index 0, so these entries are the origin of no change.
     package var entries: [ChangeOrigins.Entry] {
