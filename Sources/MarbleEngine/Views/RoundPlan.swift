@@ -19,13 +19,12 @@ struct RoundPlan: Sendable {
         var hasFailed: Bool
         /// See `ViewGroups.followsClock`.
         var followsClock: Bool
+        /// Whether it can be refreshed from a source that lacks writes.
+        var acceptsStaleSource: Bool
         var deferral: Deferral?
         var recomputation: BucketRecomputation?
 
         var expectedDuration: Duration { max(usualDuration, deferral?.duration ?? .zero) }
-
-        /// Whether it can be refreshed from a source that lacks writes.
-        var acceptsStaleSource: Bool { view.sources.count == 1 && !followsClock }
     }
 
     var id: Int

@@ -46,7 +46,7 @@ struct ViewGroups: Sendable {
 
     /// Whether a view may be refreshed only at an index whose writes all its upstream views have.
     func needsCurrentSources(_ view: MaterializedView) -> Bool {
-        isEnabled && view.sources.count > 1 || followsClock(view)
+        isEnabled && views.rejectsStaleSources(view) || followsClock(view)
     }
 
     /// The members of a round, each after its sources: some views, their groups, and the upstream views that any of those need.
@@ -103,5 +103,15 @@ struct ViewGroups: Sendable {
             components.append(component)
         }
         return components
+    }
+}
+
+extension MaterializedViews {
+    /// Whether a source that lacks writes could give a view rows that its query never had.
+    ///
+    /// A volatile query can select a rollup's buckets by their age, and would then present incomplete ones as final.
+    func rejectsStaleSources(_ view: MaterializedView) -> Bool {
+        view.sources.count > 1
+            || view.isVolatile && withUpstream(sourceViews(of: view)).contains { $0.freeze != nil }
     }
 }

@@ -214,7 +214,10 @@ struct ViewScheduler: Sendable {
                     view: $0, currentAt: lastCurrent($0.id),
                     usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
                     hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0,
-                    followsClock: groups.followsClock($0), deferral: schedules[$0.id]?.deferral)
+                    followsClock: groups.followsClock($0),
+                    acceptsStaleSource: !groups.views.rejectsStaleSources($0)
+                        && !groups.followsClock($0),
+                    deferral: schedules[$0.id]?.deferral)
             }, isGrouped: groups.isEnabled, isRequested: isRequested,
             isProbe: isProbe, claims: members.count > 1 && isContested && !isProbe,
             definitionChanges: changes)

@@ -184,7 +184,7 @@ package final class ViewService: Sendable {
         guard views.firstPaused(behind: known) != nil, let view = views[id: known.id] else {
             return false
         }
-        return view.isPublished || view.isPaused == true || view.sources.count > 1
+        return view.isPublished || view.isPaused == true || views.rejectsStaleSources(view)
             || views.withUpstream([view]).contains(where: \.readsClock)
     }
 

@@ -110,6 +110,23 @@ def test_a_final_window_waits_for_its_rollup(db):
     assert db.changes("v", start) == [(3, "upsert")]
 
 
+def test_a_volatile_full_refresh_waits_for_its_rollup(db):
+    db.run("create table raw (taken timestamptz, reading varchar)")
+    sums = "select time_bucket(interval 1 second, taken) as bucket, sum(reading::int)::int as n from raw group by all"
+    db.create("sums", sums, "with (freeze_after = '1 hour', refresh_interval = '30 days')")
+    db.create("v", "select n, now() as seen from sums", "with (refresh = 'full', refresh_interval = '30 days')")
+    db.run("insert into raw values (now(), '1')")
+    before = db.refreshed()
+    db.run("insert into raw select taken, 'n/a' from raw")
+    db.refuses("refresh materialized view v", "n/a")
+    # This follows the round that has failed.
+    db.refuses("refresh materialized view sums", "n/a")
+    assert db.sql("from v") == before
+    db.run("delete from raw where reading = 'n/a'", "refresh materialized view v")
+    db.run("alter materialized view v set (refresh_interval = '100 ms')", "insert into raw select taken, '2' from raw")
+    db.wait_count("v where n = 3", 1)
+
+
 def test_an_idle_view_does_not_hold_back_expiry_for_its_rollup(db):
     db.run("create table raw (taken timestamptz) with (retention = '200 ms', retention_column = 'taken')")
     db.create("v", "select taken from raw where taken > now() - interval 1 hour")
