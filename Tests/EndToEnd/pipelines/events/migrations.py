@@ -31,6 +31,8 @@ def add_column(pipeline, random):
     name = f"extra{random.randrange(10**6)}" if "quantity" in table.columns else "quantity"
     default = random.choice([None, 500, 500])
     table.columns[name] = "int"
+    if not default:
+        table.unfilled.add(name)
     table.migrate(lambda row: row | {name: default})
     # The source fills in an upstream default with a copy, which can also combine deletes with new rows.
     disruption = "migration" if table.input == "postgres" and default else "added column"

@@ -41,6 +41,8 @@ class Table:
     columns: dict = field(default_factory=_FIRST_COLUMNS.copy)
     #: The current name of the column `quantity`, which migrations rename.
     quantity: str = "quantity"
+    #: The columns that were added without a default, which changes no row.
+    unfilled: set = field(default_factory=set)
     #: The result of the acknowledged writes, including the rows that have expired.
     rows: list = field(default_factory=list)
     #: The changes since the last check.

@@ -140,7 +140,7 @@ class KeyedKafkaSink(KafkaSink):
         compacted = {each.key(): each.value() for each in self.kafka.consume(self.topic)}
         expected = self.pipeline.oracle.rows(self.relation)
         # A new column without a default changes no row, so earlier messages lack it.
-        added = {name: None for row in expected for name in row if name.startswith("extra")}
+        added = dict.fromkeys(self.relation.unfilled if self.relation.kind == "table" else ())
         problem = difference([added | from_json(each) for each in compacted.values() if each], expected)
         require(not problem, f"{self.label} {problem}")
 
