@@ -294,6 +294,9 @@ def create_keyed_source(db, query, clauses):
 )
 def test_a_full_refresh_is_not_reported_if_only_inserts_follow_the_freeze(db, clock, punctual):
     create_keyed_source(db, "from k", FULL)
+    # Without this refresh, the lag would begin before the freezes of earlier buckets.
+    clock.set(FROZEN - timedelta(minutes=20))
+    db.run("insert into k values (5, now(), 1)", "refresh materialized view v")
     lag_across_the_freeze(db, clock, "upstream", punctual, "insert into k values (4, now(), 1)")
     assert sorted(db.refreshed("v")) == sorted(db.sql(SUMS.format("k")))
     assert db.status()["late_from"] is None
