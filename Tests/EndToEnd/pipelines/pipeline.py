@@ -27,6 +27,7 @@ class Pipeline:
         cleanup.callback(self.deployment.stop)
         self.deployment.start()
         self.sql = Session(self.deployment, record)
+        cleanup.callback(self.sql.close)
         self.writer = Writer(self)
         self.expiry = Expiry(self)
         for table in design.tables:

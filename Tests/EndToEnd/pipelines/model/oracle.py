@@ -16,6 +16,8 @@ class Oracle:
         self.now = now
         self._database = duckdb.connect(config={"threads": 1})
         self._fixed_buckets = defaultdict(dict)
+        #: By query, time zone and the contents of the sources. Checks repeat most queries on the same rows.
+        self._results = {}
 
     def rows(self, relation):
         """The rows once all that is due has expired."""
@@ -84,9 +86,23 @@ class Oracle:
         return result
 
     def _query(self, query, zone, sources):
+        query = query.replace("now()", f"timestamptz '{self.now}'")
+        key = (query, zone, *((name, _serialized(rows)) for name, rows in sources.items()))
+        if key not in self._results:
+            self._results[key] = self._run(query, zone, sources)
+        return self._results[key]
+
+    def _run(self, query, zone, sources):
         for name, rows in sources.items():
             self._database.register(name, rows)
         self._database.execute(f"set TimeZone = '{zone}'")
         # An error in a streamed result would arrive as Arrow's OSError.
-        self._database.execute("create or replace table result as " + query.replace("now()", f"timestamptz '{self.now}'"))
+        self._database.execute(f"create or replace table result as {query}")
         return pa.table(self._database.table("result"))
+
+
+def _serialized(rows):
+    stream = pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, rows.schema) as writer:
+        writer.write_table(rows)
+    return stream.getvalue().to_pybytes()

@@ -1,5 +1,6 @@
 """SQL over PostgreSQL's protocol, with the retries that docs/reference/errors.md prescribes."""
 
+import contextlib
 import time
 
 import psycopg
@@ -35,11 +36,17 @@ class Session:
         self.warnings = []
         #: Its other notices.
         self.notices = []
+        #: The idle connections, by the process of their node and by time zone.
+        self._idle = {}
 
-    def connect(self, zone="UTC"):
-        url = f"postgresql://test@{self._deployment.next_node().endpoint}/marble?sslmode=disable&gssencmode=disable"
+    def close(self):
+        while self._idle:
+            self._idle.popitem()[1].close()
+
+    def connect(self, zone="UTC", node=None):
+        url = f"postgresql://test@{(node or self._deployment.next_node()).endpoint}/marble?sslmode=disable&gssencmode=disable"
         options = f"-cTimeZone={zone} -cstatement_timeout={max(PATIENCE_SECONDS, 60)}s"
-        connection = psycopg.connect(url, autocommit=True, row_factory=dict_row, options=options)
+        connection = psycopg.connect(url, autocommit=True, prepare_threshold=None, row_factory=dict_row, options=options)
         connection.add_notice_handler(self._note)
         return connection
 
@@ -50,7 +57,7 @@ class Session:
             self.warnings = []
             self.notices = []
             try:
-                with self.connect(zone) as connection:
+                with self._borrow(zone) as connection:
                     cursor = connection.execute(repetition if may_be_done and repetition else statement)
                     return [in_utc(each) for each in cursor.fetchall()] if cursor.description else []
             except psycopg.Error as error:
@@ -72,6 +79,19 @@ class Session:
         except psycopg.Error as error:
             return error
         return None
+
+    @contextlib.contextmanager
+    def _borrow(self, zone):
+        """A connection to the next node. It is reused unless the statement fails."""
+        node = self._deployment.next_node()
+        key = (node.process, zone)
+        connection = self._idle.pop(key, None) or self.connect(zone, node)
+        try:
+            yield connection
+        except BaseException:
+            connection.close()
+            raise
+        self._idle[key] = connection
 
     def _note(self, notice):
         if notice.severity_nonlocalized == "WARNING":
