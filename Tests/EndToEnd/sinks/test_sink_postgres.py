@@ -52,7 +52,9 @@ TYPES = [
 
 @pytest.fixture
 def mirror(cluster, server):
-    return Mirror(cluster, server)
+    yield (mirror := Mirror(cluster, server))
+    # Deleting its files takes much longer once they have reached the disk.
+    server.database.sql(f"drop database if exists {mirror.name} with (force)")
 
 
 def sink_names(mirror):
