@@ -87,14 +87,31 @@ package struct RemovalTracker: Sendable {
         return RemovalRecord(last: min(parts.map(\.last).max() ?? now, now), cleanup: pending)
     }
 
-    /// An expiry is harmless only if each rollup's time comes from the table, so that the expiry waits for the rollup.
+    /// An expiry is harmless if the time of each rollup that it reaches comes from the table, because it then waits for the rollup.
     private func hasHarmfulExpiry(_ table: String) -> Bool {
-        catalog.byName[table]?.options.retention != nil
-            && !rollups.allSatisfy { rollup in
-                catalog.retentions(of: rollup.view).contains {
-                    $0.rule.table == table && $0.rule.column != nil
-                }
+        guard catalog.byName[table]?.options.retention != nil, view.freeze == nil else {
+            return false
+        }
+        return nearestRollups().contains { rollup in
+            !catalog.retentions(of: rollup).contains {
+                $0.rule.table == table && $0.rule.column != nil
             }
+        }
+    }
+
+    /// The rollups that depend on the view without another rollup in between.
+    private func nearestRollups() -> [MaterializedView] {
+        var (found, seen): ([MaterializedView], Set<String>) = ([], [])
+        var pending: [MaterializedView] = catalog.views.readers(of: published.table)
+        while let reader = pending.popLast() {
+            guard seen.insert(reader.id).inserted else { continue }
+            if reader.freeze == nil {
+                pending += catalog.views.readers(of: reader.table)
+            } else if rollups.contains(where: { $0.view.id == reader.id }) {
+                found.append(reader)
+            }
+        }
+        return found
     }
 
     /// Nil if this node can't tell.
