@@ -35,6 +35,8 @@ struct RefreshRound {
         var failure: EngineError?
         var duration: Duration?
         var output: ViewOutput?
+        /// If it needed no refresh: by name, the upstream outputs whose cleanups a rollup must still learn of.
+        var bypassed: [String: ViewOutput] = [:]
         /// Counts the memory of its commit and its output.
         var reservation: WaitingResults.Reservation?
         /// The entry that has committed it.
@@ -275,6 +277,7 @@ struct RefreshRound {
         var outputs: [String: ViewOutput] = [:]
         for source in members[number].sources.map({ members[$0] }) {
             outputs[source.plan.view.table] = source.output
+            outputs.merge(source.bypassed) { own, _ in own }
             guard let index = source.staleIndex else { continue }
             guard members[number].plan.acceptsStaleSource else {
                 return end(number, source.failure.map { .blocked($0) } ?? .lost)
@@ -290,7 +293,10 @@ struct RefreshRound {
                             $0.remainder(after: refresher.progress.position) != nil
                         }
             }
-        guard hasChanges || refresher.view.readsClock else { return end(number, .done) }
+        guard hasChanges || refresher.view.readsClock else {
+            members[number].bypassed = outputs.filter { !$0.value.cleanups.isEmpty }
+            return end(number, .done)
+        }
         guard !hasChanges || !plan.isProbe else { return end(number, .outdated) }
         members[number].isIdle = !hasChanges
         reported.withLockedValue { $0[number] = hasChanges ? refresher : nil }

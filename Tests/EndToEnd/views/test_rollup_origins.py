@@ -357,3 +357,53 @@ def test_a_delete_of_a_recent_row_is_reported_if_it_reaches_a_frozen_bucket(db, 
     create_keyed_source(db, query, RARELY)
     lag_across_the_freeze(db, clock, "upstream", "insert into k values (3, now(), 1)", "delete from k where id = 3")
     assert db.refreshed("v") == [(COUNTS[0][0], 3)] or is_reported(db, START)
+
+
+def expire(db, table, column, remaining):
+    """The leader schedules expiry by its monotonic clock, or when the period changes."""
+    db.run(f"alter table {table} set (retention = '4 hours', retention_column = '{column}')")
+    db.wait_count(table, remaining)
+
+
+@pytest.mark.slow
+def test_expiry_is_not_reported_by_a_rollup_on_a_rollup(db, clock):
+    db.run(f"insert into t values ({OLD} - interval 3 hours), ({OLD})")
+    db.create("minutes", MINUTES, "with (freeze_after = '1 hour', refresh_interval = '30 days')")
+    db.create("v", SUMS.format("minutes"), FREEZE)
+    clock.set(FROZEN - timedelta(minutes=10))
+    db.run("insert into t values (now())", "refresh materialized view v", "alter materialized view minutes pause")
+    db.run("insert into t values (now())")
+    clock.set(FROZEN + timedelta(minutes=10))
+    expire(db, "t", "taken", 3)
+    db.run("alter materialized view minutes resume")
+    assert [total for _, total in sorted(db.refreshed("v"))] == [1, 1, 2]
+    assert db.status()["late_from"] is None
+
+
+@pytest.mark.slow
+def test_expiry_from_a_joined_table_is_reported(db, clock):
+    db.run("create table sensors (seen timestamptz)", f"insert into sensors values ({OLD} - interval 1 hour)")
+    db.create("joined", "select taken from t join sensors on taken::date - seen::date = 1", RARELY)
+    count_two_rows(db, "joined")
+    db.run("alter materialized view joined pause")
+    clock.set(FROZEN - timedelta(minutes=10))
+    db.run("insert into t values (now())")
+    clock.set(FROZEN + timedelta(minutes=10))
+    expire(db, "sensors", "seen", 0)
+    db.run("alter materialized view joined resume")
+    assert COUNTS[0] in db.refreshed("v") or is_reported(db, START)
+
+
+@pytest.mark.slow
+def test_a_report_passes_an_unchanged_view_of_the_same_round(db, clock):
+    db.create("early", "from t", RARELY)
+    db.create("late", "from early", RARELY)
+    count_two_rows(db, "late")
+    # The rollup keeps a backlog, so that it commits together with `early`.
+    db.run("alter materialized view v pause", "insert into t values (now())", "refresh materialized view late")
+    db.run("alter materialized view early pause")
+    clock.set(FROZEN - timedelta(minutes=10))
+    db.run(f"insert into t values ({OLD} - interval 1 minute)")
+    clock.set(FROZEN + timedelta(minutes=10))
+    db.run(f"delete from t where taken < {OLD}", "alter materialized view early resume", "alter materialized view v resume")
+    assert db.refreshed("v") == [(COUNTS[0][0], 4)] or is_reported(db, START)
