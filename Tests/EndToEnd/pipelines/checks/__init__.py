@@ -23,6 +23,7 @@ def check(pipeline, random):
     pipeline.deployment.restart_killed()
     for table in pipeline.design.tables:
         table.changes.clear()
+    pipeline.oracle.retyped.clear()
     pipeline.record.log("all outputs are right")
 
 

@@ -18,6 +18,10 @@ def repair_late_buckets(pipeline, rollup):
     (report,) = pipeline.sql.query(f"select late_from, late_to from marble.materialized_views where view = '{rollup.name}'")
     start, end = report.values()
     reported = [bucket for bucket in wrong if start and oracle.buckets(rollup, [start])[0] <= bucket < end]
+    # A rollup must report the hidden removals that it misses. The rollups behind it get the repair as a late change.
+    for bucket, changes in oracle.late_changes(rollup, includes_hidden=True).items():
+        if bucket in reported or rollup not in oracle.retyped:
+            late[bucket] = changes
     for bucket in wrong:
         rows = _in_bucket(found, bucket)
         problem = f"rollup {rollup.name} {difference(rows, _in_bucket(oracle.rows(rollup), bucket))}"

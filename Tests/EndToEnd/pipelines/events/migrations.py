@@ -21,6 +21,10 @@ def _price_readers(pipeline, table):
     return [each for each in pipeline.design.views if table in each.sources and "{price}" in each.shape.template]
 
 
+def _is_rollup_on_rows(view):
+    return view.is_rollup and view.sources[0].kind == "rows"
+
+
 def _pick_table(pipeline, random, condition):
     return pick(random, (each for each in pipeline.design.tables if condition(each) and can_rebuild(pipeline, each)))
 
@@ -55,6 +59,8 @@ def rename_column(pipeline, random):
 def widen_column(pipeline, random):
     if table := _pick_table(pipeline, random, lambda each: each.columns[each.quantity] == "int"):
         table.columns[table.quantity] = "bigint"
+        readers = pipeline.design.readers(table)
+        pipeline.oracle.retyped |= {each for each in pipeline.design.views if each in readers and _is_rollup_on_rows(each)}
         _alter(pipeline, table, f"alter column {table.quantity} type bigint")
 
 

@@ -14,6 +14,8 @@ from .times import HOUR
 class Oracle:
     def __init__(self, now):
         self.now = now
+        #: The rollups whose source, a view, can have changed its types since the last check.
+        self.retyped = set()
         self._database = duckdb.connect(config={"threads": 1})
         self._fixed_buckets = defaultdict(dict)
         #: By query, time zone and the contents of the sources. Checks repeat most queries on the same rows.
@@ -35,8 +37,11 @@ class Oracle:
             return True
         return False
 
-    def late_changes(self, rollup):
-        """By bucket, the changes since the last check that were late for this rollup, or for one that it reads."""
+    def late_changes(self, rollup, includes_hidden=False):
+        """By bucket, the changes since the last check that were late for this rollup, or for one that it reads.
+
+        A punctual removal is *hidden* if it empties a bucket of a retyped rollup, which can't tell it from a cleanup.
+        """
         changes = [each for table in rollup.tables for each in table.changes]
         starts = [each.row["taken"] for each in changes]
         places = set()
@@ -45,10 +50,19 @@ class Oracle:
                 limits = self.buckets(view, [each.arrival - view.shape.freeze_hours * HOUR for each in changes])
                 starts = self.buckets(view, starts)
                 places |= {place for place, limit in enumerate(limits) if starts[place] < limit}
+                if includes_hidden and view in self.retyped:
+                    places |= self._hidden_places(view, changes, starts, places)
         late = {}
         for place in sorted(places):
             late.setdefault(starts[place], []).append(changes[place])
         return late
+
+    def _hidden_places(self, rollup, changes, starts, late_places):
+        """The places of the removals from frozen buckets that have no punctual row left."""
+        (limit,) = self.buckets(rollup, [self.now - rollup.shape.freeze_hours * HOUR])
+        additions = [changes[place] for place in late_places if not changes[place].is_removal]
+        filled = {row["start"] for row in self.ignoring(rollup, additions)}
+        return {place for place, start in enumerate(starts) if changes[place].is_removal and start < limit and start not in filled}
 
     def outliving(self, rollup, removals):
         """Yields the rollup's rows for each subset of the removals that it could have ignored."""
