@@ -17,8 +17,8 @@ from .record import Fault, Record
 ROUND_COUNT = 3
 
 
-def run_seed(seed, size, directory, server):
-    """Returns the situations that the run has reached, or fails the test."""
+def run_seed(seed, size, directory, server, until=None):
+    """Returns the situations that the run has reached, or fails the test. It ends early once it has checked those in `until`."""
     design = Design(Random(seed))
     description = str(design)
     record = Record()
@@ -29,6 +29,8 @@ def run_seed(seed, size, directory, server):
             _build(pipeline, Random(f"{seed} build"))
             for number in range(ROUND_COUNT):
                 _run_round(pipeline, Random(f"{seed} {number}"), Random(f"{seed} {number} pauses"))
+                if until and until <= record.situations:
+                    break
         except Fault as fault:
             record.faults.append(str(fault))
         except Exception as error:

@@ -18,13 +18,15 @@ PINNED = {
 
 @pytest.mark.parametrize(("seed", "size"), PINNED)
 def test_a_pinned_seed_passes_and_reaches_its_situations(seed, size, tmp_path, server):
-    assert PINNED[seed, size] - run_seed(seed, size, tmp_path, server) == set()
+    assert PINNED[seed, size] - run_seed(seed, size, tmp_path, server, until=PINNED[seed, size]) == set()
 
 
 def further_seeds():
     first = int(os.environ.get("SEED", "5"))
     sizes = os.environ.get("NODES", "1,5").split(",")
-    return [(seed, int(size)) for size in sizes for seed in range(first, first + int(os.environ.get("COUNT", "4")))]
+    seeds = [(seed, int(size)) for size in sizes for seed in range(first, first + int(os.environ.get("COUNT", "4")))]
+    # The quick tier omits the last rounds of some pinned seeds.
+    return seeds if "SEED" in os.environ else sorted({*seeds, *PINNED})
 
 
 @pytest.mark.slow
