@@ -1,6 +1,6 @@
 /// A file's bytes in memory, for reading. They stay as long as this object, also when the file is removed.
 package final class FileMapping: @unchecked Sendable {
-    // Unchecked: the pointer makes the class non-sendable, but nobody writes to what it points to.
+    // Unchecked: the pointer makes the class non-sendable, but nobody writes to bytes that others can read.
     package let bytes: UnsafeRawBufferPointer
     private let release: @Sendable (UnsafeRawBufferPointer) -> Void
 

@@ -15,6 +15,8 @@ package struct RowMerge: Sendable {
     package let keyColumns: [Int]
     /// Where the version column is in the table and in the batch; nil unless late rows are dropped.
     private let version: (stored: Int, given: Int)?
+    /// Whether the result has only the last row for each key.
+    private var dropsOverwrittenRows: Bool = false
 
     /// Whole rows, and their size as all replicas measure it.
     package typealias Merged = (rows: ArrowRecordBatch, byteCount: Int)
@@ -77,6 +79,21 @@ package struct RowMerge: Sendable {
         }
     }
 
+    /// The same for a batch that can't be refused for its size.
+    ///
+    /// Each repetition of a key copies the stored row again, so a result above the limit has only the last row for each key.
+    package func rows(
+        forAccepted batch: ArrowRecordBatch, in store: any ShardStore, byteCountMax: Int = 1 << 30
+    ) throws(StoreError) -> [Merged] {
+        var remaining: Int = byteCountMax
+        do throws(StoreError) {
+            return try rows(for: batch, in: store, byteCountMax: &remaining)
+        } catch { guard error.code == .rowsTooLarge else { throw error } }
+        var distinct: RowMerge = self
+        (distinct.dropsOverwrittenRows, remaining) = (true, .max)
+        return try distinct.rows(for: batch, in: store, byteCountMax: &remaining)
+    }
+
     /// The same for a capture, from any thread.
     package func rows(
         for batch: ArrowRecordBatch, in capture: TableCapture, byteCountMax: inout Int
@@ -110,6 +127,10 @@ package struct RowMerge: Sendable {
                     from: batch, keyColumns: keyColumns, column: version.given,
                     stored: (stored.columns[0], places.indices.filter { places[$0] != nil }))
                 guard batch.rowCount > 0 else { return [] }
+            }
+            if dropsOverwrittenRows {
+                let earlier = Set(ChunkKeys(of: batch, columns: keyColumns).repeated.map(\.earlier))
+                batch = try batch.take(rows: (0..<batch.rowCount).filter { !earlier.contains($0) })
             }
             let kept: [Int] = kept
             guard !kept.isEmpty else {

@@ -157,7 +157,7 @@ struct ServeCommand: AsyncParsableCommand {
         let service = NodeService(node: node, configuration: configuration, logger: logger)
         ProcessRestart.prepare(program: program, dataDirectory: configuration.dataDirectory)
         node.observeChangedSettings { ProcessRestart.keep(settings: $0) }
-        node.limitFreedMemory()
+        node.limitProcessMemory()
         if stopsWithInput { Self.stopWithInput() }
         do {
             try await ServiceGroup(

@@ -212,6 +212,18 @@ public struct ArrowGather {
         return ArrowRecordBatch(checked: schema, rowCount: rowCount, columns: columns)
     }
 
+    /// Removes the first appended row, and returns a copy of it; nil if there is none. It doesn't update `byteCount`.
+    package mutating func finishFirstRow() throws(ArrowError) -> ArrowRecordBatch? {
+        guard let first = runs.first else { return nil }
+        var single = self
+        single.sources = [sources[Int(first.source)]]
+        (single.runs, single.rowCount) = ([Run(source: 0, start: first.start, count: 1)], 1)
+        runs[0] = Run(source: first.source, start: first.start + 1, count: first.count - 1)
+        if first.count == 1 { runs.removeFirst() }
+        rowCount -= 1
+        return try single.finish()
+    }
+
     /// Removes all sources, so that their indices are reused. Traps if there are appended rows that
     /// `finish` has not copied yet.
     public mutating func removeSources() {

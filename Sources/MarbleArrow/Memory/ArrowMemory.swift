@@ -12,9 +12,11 @@
 @usableFromInline
 final class ArrowMemory: @unchecked Sendable {
     // Unchecked: it is written by its only owner first, and read-only once it is shared.
-    private(set) var base: UnsafeMutableRawPointer
-    private(set) var capacity: Int
+    private var allocation: BufferHeap.Allocation
     private(set) var count = 0
+
+    var base: UnsafeMutableRawPointer { allocation.base }
+    var capacity: Int { allocation.byteCount }
 
     private static let largePageByteCount = 2 << 20
     private static let largePagesByteCountMin = 8 << 20
@@ -31,29 +33,23 @@ final class ArrowMemory: @unchecked Sendable {
     }()
 
     init(capacity: Int) {
-        self.capacity = max(capacity, 16)
-        guard let base = malloc(self.capacity) else { Self.outOfMemory(self.capacity) }
-        self.base = base
+        allocation = BufferHeap.shared.allocate(byteCount: capacity)
         adviseLargePages()
     }
 
     deinit {
-        free(base)
+        BufferHeap.shared.release(allocation)
     }
 
     /// The system maps blocks of this size anew each time, page by page, which costs more than to fill
     /// them; with large pages it doesn't.
     private func adviseLargePages() {
         #if os(Linux)
-            guard capacity >= Self.largePagesByteCountMin else { return }
+            guard capacity >= Self.largePagesByteCountMin, allocation.owner == nil else { return }
             let start = base.alignedUp(toMultipleOf: Self.largePageByteCount)
             let end = (base + capacity).alignedDown(toMultipleOf: Self.largePageByteCount)
             _ = madvise(start, end - start, MADV_HUGEPAGE)
         #endif
-    }
-
-    private static func outOfMemory(_ byteCount: Int) -> Never {
-        fatalError("out of memory: \(byteCount) bytes can't be allocated")
     }
 
     /// Makes sure that `additional` more bytes fit.
@@ -65,10 +61,7 @@ final class ArrowMemory: @unchecked Sendable {
     @inline(never)
     private func grow(by additional: Int) {
         let larger = max(count + additional, capacity * 2)
-        // The system moves large memory without a copy.
-        guard let moved = realloc(base, larger) else { Self.outOfMemory(larger) }
-        base = moved
-        capacity = larger
+        allocation = BufferHeap.shared.grow(allocation, to: larger)
     }
 
     /// Memory of its own with what has been written.

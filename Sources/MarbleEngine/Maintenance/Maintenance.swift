@@ -104,7 +104,8 @@ struct Maintenance: Sendable {
     func answer(_ command: ByteBuffer) async throws -> ByteBuffer {
         guard UpkeepPlanner.isRequest(command), node.database.membersHave(.streamTables) else {
             throw EngineError(
-                .invalidArgument, "the body of marble.upkeep is not a request to rewrite runs")
+                .invalidArgument,
+                "the body of marble.upkeep is not a request to rewrite runs or to seal a table")
         }
         try await pipeline.commit(command)
         return ByteBuffer()

@@ -119,13 +119,15 @@ final class PosixFile: File {
         return UInt64(max(status.st_size, 0))
     }
 
-    func map() throws(FileSystemError) -> FileMapping {
+    func map() throws(FileSystemError) -> FileMapping { try map(protection: PROT_READ) }
+
+    func map(protection: Int32) throws(FileSystemError) -> FileMapping {
         let descriptor = try openDescriptor(.map)
         let count = Int(try byteCount())
         guard count > 0 else {
             return FileMapping(UnsafeRawBufferPointer(start: nil, count: 0)) { _ in }
         }
-        let mapped = mmap(nil, count, PROT_READ, MAP_SHARED, descriptor, 0)
+        let mapped = mmap(nil, count, protection, MAP_SHARED, descriptor, 0)
         guard let mapped, mapped != MAP_FAILED else { throw .posix(.map, path) }
         return FileMapping(UnsafeRawBufferPointer(start: mapped, count: count)) { bytes in
             munmap(UnsafeMutableRawPointer(mutating: bytes.baseAddress), bytes.count)

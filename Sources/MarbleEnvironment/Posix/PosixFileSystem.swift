@@ -15,6 +15,20 @@ package struct PosixFileSystem: FileSystem {
         return PosixFile(path: path, descriptor: descriptor)
     }
 
+    /// Returns writable memory that a file without a name backs. The disk space is allocated, and is freed with the mapping.
+    ///
+    /// - Parameter path: where the file exists briefly. Nothing else may use that path meanwhile.
+    package func mapUnnamedFile(createdAt path: String, byteCount: UInt64) throws(FileSystemError)
+        -> FileMapping
+    {
+        let file = PosixFile(
+            path: path, descriptor: try Self.openDescriptor(path, .create, operation: .open))
+        defer { file.close() }
+        try remove(path)
+        try file.preallocate(byteCount: byteCount)
+        return try file.map(protection: PROT_READ | PROT_WRITE)
+    }
+
     package func list(_ directory: String) throws(FileSystemError) -> [String] {
         guard let stream = opendir(directory) else { throw .posix(.list, directory) }
         defer { closedir(stream) }

@@ -17,7 +17,8 @@ final class LiveSettings: Sendable {
     private let callLog: CallLog
     let account: MemoryAccount
     private let logger: Logger
-    private let observer = NIOLockedValueBox<(@Sendable (NodeConfiguration) -> Void)?>(nil)
+    private let observers: NIOLockedValueBox<[@Sendable (NodeConfiguration) -> Void]> =
+        NIOLockedValueBox([])
 
     init(
         _ running: NIOLockedValueBox<NodeConfiguration>, router: LeaderRouter,
@@ -64,7 +65,7 @@ final class LiveSettings: Sendable {
     /// Calls `body` now and after each `change`, one call at a time.
     func observe(_ body: @escaping @Sendable (NodeConfiguration) -> Void) {
         runningConfiguration.withLockedValue { running in
-            observer.withLockedValue { $0 = body }
+            observers.withLockedValue { $0.append(body) }
             body(running)
         }
     }
@@ -78,10 +79,10 @@ final class LiveSettings: Sendable {
             var configuration = noting(running)
             let result = try body(&configuration)
             running = configuration
-            observer.withLockedValue { $0?(configuration) }
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
             database.storage.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
             account.setLimit(byteCount: database.storage.budget.accountByteCount)
+            for observer in observers.withLockedValue({ $0 }) { observer(configuration) }
             database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             database.drafting.setLimit(byteCount: configuration.transactionByteCountMax)

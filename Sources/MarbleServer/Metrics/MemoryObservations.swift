@@ -1,12 +1,21 @@
+internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleMetrics
 
-/// The metrics of a node's memory account.
+/// The metrics of a node's memory account and buffers.
 enum MemoryObservations {
     static func of(_ account: MemoryAccount) -> [MetricObservation] {
         of(account, pool: "clients", purposes: MemoryPurpose.allCases)
             + of(account.unread, pool: "unread", purposes: [.upload])
             + of(account.forwarded, pool: "forwarded", purposes: [.upload])
+            + buffers
+    }
+
+    private static var buffers: [MetricObservation] {
+        let heap = BufferHeap.shared
+        return [("heap", heap.heapByteCount), ("files", heap.overflowByteCount)].map {
+            MetricObservation("memory_buffer_bytes", Double($1), dimensions: [("place", $0)])
+        }
     }
 
     private static func of(_ account: MemoryAccount, pool: String, purposes: [MemoryPurpose])

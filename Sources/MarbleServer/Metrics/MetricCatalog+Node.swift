@@ -21,6 +21,10 @@ extension MetricCatalog {
             details:
                 "The purposes are `statement`, `parameters`, `upload`, `result`, `cursor`, `transaction`, `subscriber` and `connection`"
         ),
+        gauge(
+            "memory_buffer_bytes", by: "place",
+            meaning: "Arrow buffers of at least 4 KiB that the node has allocated.",
+            details: "The place is `heap`, or `files` for those that exceed the memory budget"),
         gauge("memory_waiters", by: "pool", meaning: "Requests that are waiting for memory."),
         counter(
             "memory_refusals", by: "pool", "purpose", "cause",

@@ -1,4 +1,5 @@
 internal import Logging
+internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
@@ -213,9 +214,16 @@ public final class MarbleNode: Service {
         services.settings.observe { body($0.changesText) }
     }
 
-    /// Keeps the allocator's freed memory within the memory budget. Only for a process that runs nothing but this node.
-    package func limitFreedMemory() {
-        FreedMemory.limit { [storage = services.engine.node.database.storage] in storage.budget }
+    /// Keeps Arrow buffers and freed memory within the memory budget. Only for a process that runs nothing but this node.
+    package func limitProcessMemory() {
+        let storage = services.engine.node.database.storage
+        FreedMemory.limit { storage.budget }
+        let files = OverflowFiles(
+            directory: configuration.dataDirectory, logger: services.engine.node.logger)
+        services.settings.observe { _ in
+            BufferHeap.shared.setLimit(
+                byteCount: storage.budget.bufferByteCountMax, overflow: files)
+        }
     }
 
     /// Transfers leadership, finishes the open calls, and closes the data directory.

@@ -2,11 +2,13 @@ package import MarbleArrow
 
 /// Memory that is written once, and then kept alive by Arrow buffers.
 final class RawMemory {
-    let base: UnsafeMutableRawPointer
+    private let allocation: BufferHeap.Allocation
 
-    init(byteCount: Int) { base = .allocate(byteCount: max(byteCount, 1), alignment: 16) }
+    var base: UnsafeMutableRawPointer { allocation.base }
 
-    deinit { base.deallocate() }
+    init(byteCount: Int) { allocation = BufferHeap.shared.allocate(byteCount: byteCount) }
+
+    deinit { BufferHeap.shared.release(allocation) }
 
     func buffer(byteCount: Int) -> ArrowBuffer {
         ArrowBuffer(owner: self, bytes: UnsafeRawBufferPointer(start: base, count: byteCount))

@@ -23,10 +23,7 @@ struct ShardCopy {
                 store.upsert(rows, version: version)
                 return rows.rowCount
             case .merge(let batch, let merge, let version):
-                var byteCountMax: Int = .max
-                for (rows, byteCount) in try merge.rows(
-                    for: batch, in: store, byteCountMax: &byteCountMax)
-                {
+                for (rows, byteCount) in try merge.rows(forAccepted: batch, in: store) {
                     store.upsert(
                         JoinedRows(shard: 0, rows: rows, byteCount: byteCount, version: version))
                 }

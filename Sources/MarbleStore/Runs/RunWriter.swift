@@ -154,8 +154,14 @@ struct RunWriter {
 
     private mutating func finishBlock() throws(StoreError) {
         guard gather.rowCount > 0 else { return }
-        let block: ArrowRecordBatch = try gathering { try gather.finish() }
-        try add(block)
+        var spare: ArrowGather? = gather.byteCount > Int32.max ? gather : nil
+        var block: ArrowRecordBatch?
+        do throws(ArrowError) { block = try gather.finish() } catch {
+            guard spare != nil, error.code == .limitExceeded else { throw .gatherFailure(error) }
+            // The values exceed 32-bit offsets. Any other block stays whole, because earlier releases write the same files.
+            while let row = try gathering({ try spare?.finishFirstRow() }) { try add(row) }
+        }
+        if let block { try add(block) }
         gather.removeSources()
         for index in sources.indices { sources[index] = nil }
     }

@@ -37,6 +37,9 @@ package struct MemoryBudget: Sendable, Equatable {
         (320 << 20) + (min(surplus, 1 << 30) / 4 + surplus / 4) * 3
     }
 
+    /// Arrow buffers beyond this total overflow to files. The rest is for messages, indexes and the process itself.
+    package var bufferByteCountMax: Int { (byteCount / 16 + accountByteCount / 16) * 7 }
+
     // MARK: Freed memory
 
     /// The freed memory that each arena of the allocator may keep at its end.

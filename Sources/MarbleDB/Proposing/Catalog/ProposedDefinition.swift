@@ -33,7 +33,7 @@ package struct ProposedDefinition: Sendable {
         case .write, .transaction, .dropTable, .truncateTable, .publishTable, .setOptions,
             .partitionTable, .changeObject, .setLayout, .adoptShards, .compactTable,
             .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin, .unpin,
-            .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, nil:
+            .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, .sealTable, nil:
             return nil
         }
     }

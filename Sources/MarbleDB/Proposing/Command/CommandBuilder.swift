@@ -519,6 +519,12 @@ package final class CommandBuilder: Sendable {
             : CommandEncoder.compactTable(id: table.writeID)
     }
 
+    /// A proposal that has the memtables of a distributed table written to files.
+    package func sealTableCommand(writeID: UInt64) throws(DatabaseError) -> ByteBuffer {
+        try features.require(command: .sealTable)
+        return CommandEncoder.sealTable(id: writeID)
+    }
+
     /// A proposal that changes nothing, but counts as freeing space, so that replicas with full disks release their reserves.
     package func releaseReserveCommand() throws(DatabaseError) -> ByteBuffer {
         try features.require(command: .compactTable)

@@ -56,6 +56,7 @@ package struct UpkeepPlanner: Sendable {
         if isLeader {
             commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
         }
+        commands += SealPlanner(database).commands()
         guard uptime - searchUptime >= Self.searchInterval else { return commands }
         searchUptime = uptime
         let isDistributed: Bool = database.isDistributed
@@ -80,12 +81,12 @@ package struct UpkeepPlanner: Sendable {
 
     /// Whether one of its commands removes rows or changes, and so must not result from a fast clock.
     package static func isExpiry(_ command: ByteBuffer) -> Bool {
-        CommandFormat.operation(of: command) != .rewriteRuns
+        ![.rewriteRuns, .sealTable].contains(CommandFormat.operation(of: command))
     }
 
     /// Whether another node may ask the leader to propose a command.
     package static func isRequest(_ command: ByteBuffer) -> Bool {
-        guard CommandFormat.operation(of: command) == .rewriteRuns else { return false }
+        guard !isExpiry(command) else { return false }
         return (try? CommandDecoder.decode(command)) != nil
     }
 

@@ -181,6 +181,7 @@ final class CommandApplier: Sendable {
             state.changeFeed.noteReordering(of: command.tableID, at: index)
         case .compactTable(let id): try rows.compact(id, mergesUnkeyed: false)
         case .compactUnkeyedTable(let id): try rows.compact(id, mergesUnkeyed: true)
+        case .sealTable(let id): rows.seal(id)
         case .expireRows(let id, let time): count = try expiry.expire(id, at: time, version: index)
         case .rewriteRuns(let id, let runs): expiry.rewrite(runs, of: id)
         case .expireChanges(let command): journals.expire(command, at: index)

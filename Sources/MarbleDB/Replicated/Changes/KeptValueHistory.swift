@@ -64,6 +64,7 @@ final class KeptValueHistory: Sendable {
         }
     }
 
+    static let defaultByteCountMax: Int = 32 << 20
     /// A lookup reads a block from its start. One more small record still fits an allocation of 4 KiB.
     private static let blockByteCount: Int = 3584
 
@@ -72,7 +73,7 @@ final class KeptValueHistory: Sendable {
     /// What this process has written to the file.
     private let saved: Mutex<(lastIndex: RaftIndex, byteCount: Int)> = Mutex((0, 0))
 
-    init(byteCountMax: Int = 32 << 20) { self.byteCountMax = byteCountMax }
+    init(byteCountMax: Int = defaultByteCountMax) { self.byteCountMax = byteCountMax }
 
     var isEmpty: Bool { state.withLock { $0.blocks.isEmpty } }
 

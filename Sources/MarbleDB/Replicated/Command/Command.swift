@@ -17,6 +17,7 @@ enum Command {
     /// By the ID that writes name it by.
     case compactTable(UInt64)
     case compactUnkeyedTable(UInt64)
+    case sealTable(UInt64)
     /// By the same ID.
     case truncateTable(UInt64)
     case transaction(TransactionCommand)
@@ -75,6 +76,7 @@ enum Command {
         case .publishTable(let command): (.publishTable, command.tableID, command.name)
         case .compactTable(let id): (.compactTable, id, nil)
         case .compactUnkeyedTable(let id): (.compactUnkeyedTable, id, nil)
+        case .sealTable(let id): (.sealTable, id, nil)
         case .truncateTable(let id): (.truncateTable, id, nil)
         case .setOptions(let id, _): (.setOptions, id, nil)
         case .expireRows(let id, _): (.expireRows, id, nil)

@@ -79,6 +79,7 @@ enum CommandDecoder {
                     duration: .milliseconds(prefix.sequence),
                     purpose: purpose))
         case .unpin: return .unpin(prefix.tableID)
+        case .sealTable: return .sealTable(prefix.tableID)
         case .compactTable: return .compactTable(prefix.tableID)
         case .compactUnkeyedTable: return .compactUnkeyedTable(prefix.tableID)
         case .truncateTable:

@@ -153,6 +153,8 @@ enum CommandEncoder {
         encode(.compactUnkeyedTable, id: id)
     }
 
+    static func sealTable(id: UInt64) -> ByteBuffer { encode(.sealTable, id: id) }
+
     static func truncateTable(id: UInt64) -> ByteBuffer { encode(.truncateTable, id: id) }
 
     /// - Parameter writes: commands of writes.

@@ -44,6 +44,7 @@ package enum CommandOperation: UInt8, Sendable, CaseIterable {
     case prepareUnique = 40
     case setMemtableScale = 41
     case holdChanges = 42
+    case sealTable = 43
 
     /// Whether it is a `WriteCommand`.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
@@ -306,6 +307,10 @@ extension CommandOperation {
                 name: "compact_table", feature: .unkeyedCompaction, entry: .incompatible,
                 footprint: .nothing, verdict: .never, time: .ifJournaled, space: .frees,
                 fields: .tableID)
+        case .sealTable:
+            CommandTraits(
+                name: "seal_table", feature: .requestedSeals, entry: .strict, footprint: .nothing,
+                verdict: .never, time: .never, space: .neutral, fields: .tableID)
         case .rewriteRuns:
             CommandTraits(
                 name: "rewrite_runs", feature: .streamTables, entry: .placement,

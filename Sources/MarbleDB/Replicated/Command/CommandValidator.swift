@@ -69,8 +69,7 @@ package enum CommandValidator {
             try check(options: change.set)
         case .dropTable, .pin, .unpin, .expireChanges, .compactTable, .compactUnkeyedTable,
             .truncateTable, .publishTable, .setLayout, .setMemtableScale, .adoptShards, .expireRows,
-            .rewriteRuns,
-            .changeObject, .prepareCommit, .holdChanges:
+            .rewriteRuns, .sealTable, .changeObject, .prepareCommit, .holdChanges:
             break
         }
     }

@@ -88,6 +88,9 @@ extension RaftFeatures {
     /// Snapshots that record which table each write of a session went to, and how far archived tables have expired.
     package static let sessionTargets: RaftFeatures = RaftFeatures(rawValue: 1 << 35)
 
+    /// The command `seal_table`.
+    package static let requestedSeals: RaftFeatures = RaftFeatures(rawValue: 1 << 36)
+
     /// Positions of rollups with a census of the source.
     package static let rollupCensus: RaftFeatures = RaftFeatures(rawValue: 1 << 39)
 
@@ -98,7 +101,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
-        .rollupCensus, .pausedViews,
+        .rollupCensus, .pausedViews, .requestedSeals,
     ]
 }
 

@@ -84,7 +84,10 @@ struct MergeResolver {
                 initial.allSatisfy { new.columns[$0] == old.columns[$0] }
             }
         guard !isVerbatim, !merged.isEmpty else { return .verbatim }
-        guard let rows = try? ArrowRecordBatch.joining(merged.map { $0.select(kept) }) else {
+        let parts = merged.map { $0.select(kept) }
+        guard parts.reduce(0, { $0 + $1.byteCount }) < 2 * KeptValueHistory.defaultByteCountMax,
+            let rows = try? ArrowRecordBatch.joining(parts)
+        else {
             return .unknown
         }
         var values = KeptValues()
@@ -131,8 +134,7 @@ struct MergeResolver {
     func write(for partial: ShardedWrite, in store: PartitionedTable) throws(StoreError)
         -> ShardedWrite
     {
-        // Nodes with different shards must not refuse by themselves; the verdict has checked the size.
-        var byteCountMax: Int = table.isDistributed ? .max : Table.batchByteCountMax
+        var byteCountMax: Int = Table.batchByteCountMax
         var write: ShardedWrite = partial
         (write.pieces, write.deferredMerge) = ([], merge)
         write.byteCount += partial.rowCount * merge.estimatedByteCount
@@ -141,7 +143,12 @@ struct MergeResolver {
                 write.pieces.append(piece)
                 continue
             }
-            for merged in try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax) {
+            // Nodes with different shards must not refuse by themselves.
+            let parts: [RowMerge.Merged] =
+                table.isDistributed
+                ? try merge.rows(forAccepted: piece.rows, in: shard)
+                : try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax)
+            for merged in parts {
                 var whole: ShardRows = piece
                 (whole.rows, whole.countedByteCount) = merged
                 write.pieces.append(whole)

@@ -184,8 +184,9 @@ final class RowStateMachine: Sendable {
             (change.missingShards, change.shardCount) = (
                 ShardSet(shards: write.missingShards), shardCount
             )
+            // The size of a merge only estimates the values that it preserves.
             change.byteCount =
-                write.byteCount
+                max(write.byteCount, write.pieces.reduce(0) { $0 + ($1.countedByteCount ?? 0) })
                 + TableChange.overhead(batchCount: command.pieces?.count ?? 0, of: table)
         }
         changeFeed.add(change, to: table.writeID, isVoid: rowCount == 0)
@@ -390,6 +391,14 @@ final class RowStateMachine: Sendable {
         storage.changing(table) {
             if table.isKeyed || mergesUnkeyed { table.store.compact() } else { table.store.seal() }
         }
+    }
+
+    /// Does nothing if the table is gone or not distributed, or if another node's request has just sealed it.
+    func seal(_ id: UInt64) {
+        guard let table = catalog.withLock({ $0.byID[id] }), table.isDistributed,
+            table.store.changes.rowCount > 0
+        else { return }
+        storage.changing(table) { table.store.seal() }
     }
 
     private static let promptByteCountMax: Int = 128 << 10

@@ -29,7 +29,7 @@ struct WorkloadLog {
             case .createTable, .alterTable, .addColumns: self = .preparation
             case .expireRows: self = .expiry
             case .pin, .unpin, .rewriteRuns, .expireChanges, .checked, .timed, .prepareCommit,
-                .prepareUnique, .setMemtableScale, .holdChanges:
+                .prepareUnique, .setMemtableScale, .holdChanges, .sealTable:
                 self = .upkeep
             case .setLayout, .adoptShards: self = .layout
             }

@@ -33,13 +33,16 @@ struct CatalogClient {
             }
         case .upkeep:
             // The engine's own upkeep runs only every few seconds, so it rarely meets other requests. A rewrite needs two searches.
-            await propose { node in
+            await propose { [id = table.outline.id] node in
                 var planner = UpkeepPlanner(node.database)
                 _ = planner.commands(
                     at: node.runtime.wallTime, uptime: .seconds(60), isLeader: true)
                 let commands = planner.commands(
                     at: node.runtime.wallTime, uptime: .seconds(120), isLeader: true)
+                // The workload's rows are too narrow for the planner to request a seal.
+                let seals = node.database.isDistributed ? [id] : []
                 return commands + planner.plannedExpiries.filter(\.views.isEmpty).map(\.command)
+                    + seals.compactMap { try? node.database.commands.sealTableCommand(writeID: $0) }
             }
         case .view:
             let (name, other): (String, String) = draws.pick([("v", "w"), ("w", "v")])
