@@ -5,11 +5,11 @@ internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
 
-/// Commits a planned expiry if rows are due, once the archived views have seen them (`docs/internals/sinks.md`).
+/// Commits a planned expiry if rows are due, once the awaited views have seen them (`docs/internals/sinks.md`).
 struct ExpiryRun: Sendable {
     struct Outcome {
         /// The views for which the expiry has to wait; none if it is done.
-        var awaited: [ArchivedView] = []
+        var awaited: [AwaitedView] = []
         /// How long writes were held back.
         var pauseDuration: Duration = .zero
     }
@@ -18,8 +18,11 @@ struct ExpiryRun: Sendable {
     private let pipeline: CommitPipeline
     private let refreshes: ViewService
     private let rests: WritePause.Rests
-    private let views: [ArchivedView]
-    /// By the IDs of `views`.
+    /// The views that the run refreshes. A rollup joins them only once it turns out to lack a row.
+    private var views: [AwaitedView]
+    /// The views for which the run no longer waits, although they may lack a row.
+    private(set) var overtaken: [AwaitedView] = []
+    /// By the IDs of the archived views.
     private let exposures: [String: ExpiryExposure]
 
     private static let scanTimeMax: Duration = .seconds(2)
@@ -36,18 +39,40 @@ struct ExpiryRun: Sendable {
         self.plan = plan
         self.pipeline = pipeline
         self.refreshes = refreshes
-        views = plan.views
+        views = plan.views.filter { !$0.isRollup }
         exposures = Dictionary(
             uniqueKeysWithValues: views.map {
                 ($0.view.id, refreshes.exposure(of: $0.view, to: plan.tableName))
             })
     }
 
-    func perform() async throws -> Outcome {
+    mutating func perform() async throws -> Outcome {
         guard await hasDueRows() else { return Outcome() }
+        do { return try await attempt() } catch {
+            let rollups = plan.views.filter { $0.isRollup && !overtaken.contains($0) }
+            guard EngineError(answering: error).reason == .shardUnavailable, !rollups.isEmpty else {
+                throw error
+            }
+            guard rollups.allSatisfy(\.yields) else {
+                return Outcome(awaited: rollups.filter { !$0.yields })
+            }
+            try await overtake(rollups)
+            return try await attempt()
+        }
+    }
+
+    private mutating func attempt() async throws -> Outcome {
         let hasTwins = views.contains { exposure(of: $0).twins != .never }
         let lagging = views.filter { plan.requiresRefresh(of: $0, exposure: exposure(of: $0)) }
-        if lagging.isEmpty, !hasTwins, try await commit().isEmpty { return Outcome() }
+        if lagging.isEmpty, !hasTwins {
+            let behind = try await commit()
+            if behind.isEmpty { return Outcome() }
+            include(rollupsAmong: behind)
+        } else {
+            for own in plan.views where own.isRollup && !overtaken.contains(own) {
+                if try await checkedIndex(of: own) == nil { views.append(own) }
+            }
+        }
 
         let awaited = views.filter { !$0.yields }
         // The healthy views are spared a refresh until the failed ones have been repaired.
@@ -60,44 +85,58 @@ struct ExpiryRun: Sendable {
         failed = await refresh(views.filter(\.yields), within: \.waitMax)
         for own in failed {
             let index = lagging.contains(own) ? nil : try await checkedIndex(of: own)
-            if index == nil { try await stopSinks(of: [own]) }
+            if index == nil { try await overtake([own]) }
         }
         let behind =
             try await hasTwins ? checkedIndexes().filter { $0.index == nil }.map(\.view) : commit()
         guard hasTwins || !behind.isEmpty else { return Outcome() }
+        include(rollupsAmong: behind)
 
         // Under steady writes, a view catches up only if they pause. A trial shows for which views a pause is long enough.
         let slow = await failed + refresh(views.filter { !failed.contains($0) }, within: \.pauseMax)
-        let obstacles = slow.filter { behind.contains($0) && !$0.yields || insistsOnIsolation($0) }
+        let obstacles = slow.filter {
+            behind.contains($0) && !isOvertakable($0) || insistsOnIsolation($0)
+        }
         guard obstacles.isEmpty else { return Outcome(awaited: obstacles) }
         return try await commitInPause(slow: slow, failed: failed)
+    }
+
+    private mutating func include(rollupsAmong behind: [AwaitedView]) {
+        views += behind.filter { $0.isRollup && !views.contains($0) }
+    }
+
+    /// Expiry waits for the repair of a rollup, but not for one that is merely slow.
+    private func isOvertakable(_ awaited: AwaitedView) -> Bool {
+        awaited.yields || awaited.isRollup && !hasFailed(awaited)
     }
 
     /// A full disk refuses refreshes until an expiry frees space, so it suffices then that the views have seen the due rows.
     ///
     /// - Returns: the views for which the expiry has to wait.
-    private func commitOnFullDisk(failed: [ArchivedView], lagging: [ArchivedView]) async throws
-        -> [ArchivedView]
+    private mutating func commitOnFullDisk(failed: [AwaitedView], lagging: [AwaitedView])
+        async throws
+        -> [AwaitedView]
     {
         let combining = lagging.filter { exposure(of: $0).combinesRows }
         guard combining.allSatisfy(\.yields), let first = failed.first else { return failed }
         let lacking = try await checkedIndexes().filter { $0.index == nil }.map(\.view)
-        guard lacking.allSatisfy(\.yields) else { return failed }
+        guard lacking.allSatisfy(\.mayBeOvertaken) else { return failed }
         do {
             try await refreshes.refresh(first.view)
             return failed
         } catch { guard EngineError(answering: error).reason == .diskFull else { return failed } }
 
-        try await stopSinks(of: views.filter((combining + lacking).contains))
+        try await overtake(plan.views.filter((combining + lacking).contains))
         let isolation = ExpiryIsolation(
             table: plan.tableName, pipeline: pipeline, term: try await pipeline.establishedTerm())
         try await isolation.record(
             .netted, in: views.filter { exposure(of: $0).twins != .never }.flatMap(\.holds))
-        return try await commit()
+        return try await commit(overtaking: \.isRollup)
     }
 
     /// Pauses writes while the views catch up, the expiry commits, and those that can have twins receive it.
-    private func commitInPause(slow: [ArchivedView], failed: [ArchivedView]) async throws -> Outcome
+    private mutating func commitInPause(slow: [AwaitedView], failed: [AwaitedView]) async throws
+        -> Outcome
     {
         let isolation = ExpiryIsolation(
             table: plan.tableName, pipeline: pipeline, term: try await pipeline.establishedTerm())
@@ -116,7 +155,10 @@ struct ExpiryRun: Sendable {
         let late = await slow + refresh(views.filter { !slow.contains($0) }, within: \.pauseMax)
         var behind = late.filter(insistsOnIsolation)
         do {
-            if behind.isEmpty { behind = try await commitStoppingSinks(in: pause) }
+            let overtakable = plan.views.filter(isOvertakable)
+            if behind.isEmpty {
+                behind = try await commit(in: pause, overtaking: overtakable.contains)
+            }
         } catch  where [.conflict, .tableAltered].contains(EngineError(answering: error).reason) {
             // After any other error the expiry may have committed, so it stays open.
             pause.end()
@@ -124,7 +166,7 @@ struct ExpiryRun: Sendable {
             throw error
         }
 
-        var netted: [ArchivedView] = []
+        var netted: [AwaitedView] = []
         if behind.isEmpty {
             let ready = exposed.filter {
                 views.contains($0) && !failed.contains($0)
@@ -142,27 +184,29 @@ struct ExpiryRun: Sendable {
         return Outcome(awaited: behind, pauseDuration: duration)
     }
 
-    private func exposure(of archived: ArchivedView) -> ExpiryExposure {
-        exposures[archived.view.id] ?? refreshes.exposure(of: archived.view, to: plan.tableName)
+    private func exposure(of awaited: AwaitedView) -> ExpiryExposure {
+        guard !awaited.isRollup else { return .ofRollup }
+        return exposures[awaited.view.id]
+            ?? refreshes.exposure(of: awaited.view, to: plan.tableName)
     }
 
     /// Whether expiry waits for another attempt if a view can't catch up within a pause.
-    private func insistsOnIsolation(_ archived: ArchivedView) -> Bool {
-        !archived.yields && exposure(of: archived).twins == .ofAnyWrite
+    private func insistsOnIsolation(_ awaited: AwaitedView) -> Bool {
+        !awaited.yields && exposure(of: awaited).twins == .ofAnyWrite
             && refreshes.expiryWait(of: plan.tableName) ?? .zero < Self.isolationWaitMax
     }
 
     /// Ends the pause, and returns whether a view has received the expiry without any twin that was written later.
-    private func isIsolated(_ archived: ArchivedView, by pause: WritePause) -> Bool {
+    private func isIsolated(_ awaited: AwaitedView, by pause: WritePause) -> Bool {
         let catalog = node.database.catalog
-        let chain = catalog.views.withUpstream([archived.view])
-        let twins = exposure(of: archived).twins
+        let chain = catalog.views.withUpstream([awaited.view])
+        let twins = exposure(of: awaited).twins
         let lastSnapshot = chain.map { catalog.progress(of: $0)?.position.index ?? .max }.max() ?? 0
         let endIndex = pause.end().index
         // No pause holds back the rows that enter a view as time passes.
         if twins == .ofAnyWrite, chain.contains(where: \.isVolatile) { return false }
         return lastSnapshot <= endIndex
-            || plan.hasNoWrites(of: twins, in: archived.view, after: pause.startIndex)
+            || plan.hasNoWrites(of: twins, in: awaited.view, after: pause.startIndex)
     }
 
     /// A shard that doesn't answer must not delay the expiry of the others, so its rows count as due.
@@ -177,21 +221,27 @@ struct ExpiryRun: Sendable {
         return isEmpty != true
     }
 
-    /// Like `commit`, but views that yield lose their sinks if only they are in the way.
-    private func commitStoppingSinks(in pause: WritePause) async throws -> [ArchivedView] {
-        let behind = try await commit(in: pause)
-        guard !behind.isEmpty, behind.allSatisfy(\.yields) else { return behind }
-        try await stopSinks(of: behind)
-        return try await commit(in: pause)
+    /// Like `commit`, but overtakes the views in its way if all of them allow that.
+    private mutating func commit(
+        in pause: WritePause? = nil, overtaking isAllowed: (AwaitedView) -> Bool
+    ) async throws -> [AwaitedView] {
+        // A conflict reveals only the views that are furthest behind.
+        while true {
+            let behind = try await commit(in: pause)
+            guard !behind.isEmpty, behind.allSatisfy(isAllowed),
+                !behind.allSatisfy(overtaken.contains)
+            else { return behind }
+            try await overtake(behind)
+        }
     }
 
     /// Commits the expiry, or returns the views that may lack a row which it would remove.
-    private func commit(in pause: WritePause? = nil) async throws -> [ArchivedView] {
+    private func commit(in pause: WritePause? = nil) async throws -> [AwaitedView] {
         let proposer = Proposer(pipeline, term: try await pipeline.establishedTerm())
         let applied = node.database.lastApplied
         let checked = try await checkedIndexes()
         // A view that has got a sink during this run has not been prepared for the expiry.
-        let added = checked.map(\.view).filter { !views.contains($0) && !$0.yields }
+        let added = checked.map(\.view).filter { !views.contains($0) && !$0.mayBeOvertaken }
         guard added.isEmpty else { throw DatabaseError.outdatedDefinition }
         let behind = checked.filter { $0.index == nil }.map(\.view)
         guard behind.isEmpty else { return behind }
@@ -214,16 +264,22 @@ struct ExpiryRun: Sendable {
         return []
     }
 
-    private func checkedIndexes() async throws -> [(view: ArchivedView, index: RaftIndex?)] {
-        var checked: [(view: ArchivedView, index: RaftIndex?)] = []
-        for view in plan.views { checked.append((view, try await checkedIndex(of: view))) }
+    private func checkedIndexes() async throws -> [(view: AwaitedView, index: RaftIndex?)] {
+        var checked: [(view: AwaitedView, index: RaftIndex?)] = []
+        // An overtaken view that is still archived has got another sink.
+        for view in plan.views where !(view.isRollup && overtaken.contains(view)) {
+            checked.append((view, try await checkedIndex(of: view)))
+        }
         return checked
     }
 
     /// An entry up to which a view has seen all rows that are due; nil if it may lack one.
-    private func checkedIndex(of view: ArchivedView) async throws -> RaftIndex? {
+    private func checkedIndex(of view: AwaitedView) async throws -> RaftIndex? {
         while let backlog = plan.backlog(of: view) {
-            guard let merge = backlog.merge else { return backlog.start }
+            guard let merge = backlog.merge else {
+                return view.isRollup
+                    ? plan.checkedIndex(ofRollup: view.view, backlog: backlog) : backlog.start
+            }
             do {
                 let isClear = try await holds(within: view.waitMax) {
                     try await !writesDueRow(merge)
@@ -250,18 +306,18 @@ struct ExpiryRun: Sendable {
         }
     }
 
-    private func hasFailed(_ archived: ArchivedView) -> Bool {
+    private func hasFailed(_ awaited: AwaitedView) -> Bool {
         let catalog = node.database.catalog
-        return catalog.views.withUpstream([archived.view]).contains {
+        return catalog.views.withUpstream([awaited.view]).contains {
             $0.isPaused == true || catalog.progress(of: $0)?.report?.error != nil
         }
     }
 
     /// Returns the views that weren't refreshed.
-    private func refresh(_ views: [ArchivedView], within limitOf: (ArchivedView) -> Duration?) async
-        -> [ArchivedView]
+    private func refresh(_ views: [AwaitedView], within limitOf: (AwaitedView) -> Duration?) async
+        -> [AwaitedView]
     {
-        await withTaskGroup(of: ArchivedView?.self) { tasks in
+        await withTaskGroup(of: AwaitedView?.self) { tasks in
             for own in views {
                 let limit = limitOf(own)
                 tasks.addTask {
@@ -272,13 +328,15 @@ struct ExpiryRun: Sendable {
                     return isRefreshed == true ? nil : own
                 }
             }
-            var failed: [ArchivedView] = []
+            var failed: [AwaitedView] = []
             for await case let view? in tasks { failed.append(view) }
             return failed
         }
     }
 
-    private func stopSinks(of views: [ArchivedView]) async throws {
+    /// Stops waiting for some views, and stops their sinks.
+    private mutating func overtake(_ views: [AwaitedView]) async throws {
+        overtaken += views
         for hold in views.flatMap(\.holds) {
             // The table may have a longer period by now.
             guard plan.isCurrent else { throw DatabaseError.outdatedDefinition }

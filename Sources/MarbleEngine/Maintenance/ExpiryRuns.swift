@@ -1,5 +1,6 @@
 internal import Logging
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleReplication
 internal import Synchronization
 
@@ -10,6 +11,8 @@ final class ExpiryRuns: Sendable {
         var running: Set<String> = []
         /// The runs that have ended without their expiry.
         var unfinished: Set<String> = []
+        /// By the ID of a rollup: when the last warning about it was logged, if that was recently.
+        var warnings: [String: Instant] = [:]
     }
 
     private let pipeline: CommitPipeline
@@ -19,6 +22,7 @@ final class ExpiryRuns: Sendable {
 
     /// An unfinished run is repeated after a pause that doesn't depend on the retention period.
     private static let retryPauseMin: Duration = .seconds(2)
+    private static let warningInterval: Duration = .seconds(600)
 
     init(_ pipeline: CommitPipeline, refreshes: ViewService) {
         (self.pipeline, self.refreshes) = (pipeline, refreshes)
@@ -73,19 +77,36 @@ final class ExpiryRuns: Sendable {
         }
     }
 
+    private func warn(ofOvertaken rollup: MaterializedView, table: String) {
+        let now = pipeline.node.runtime.now
+        let isDue = state.withLock { state in
+            state.warnings = state.warnings.filter { now - $0.value < Self.warningInterval }
+            guard state.warnings[rollup.id] == nil else { return false }
+            state.warnings[rollup.id] = now
+            return true
+        }
+        guard isDue else { return }
+        pipeline.node.logger.warning(
+            "rows expire although a materialized view lacks some writes, so it may not report late rows among them",
+            metadata: ["view": "\(rollup.name)", "table": "\(table)"])
+    }
+
     /// Returns nil after an error.
     private func run(_ plan: PlannedExpiry) async -> ExpiryRun.Outcome? {
         let (logger, table) = (pipeline.node.logger, plan.tableName)
+        var run = ExpiryRun(plan: plan, pipeline: pipeline, refreshes: refreshes, rests: rests)
+        defer {
+            for rollup in run.overtaken where rollup.isRollup {
+                warn(ofOvertaken: rollup.view, table: table)
+            }
+        }
         do {
-            let outcome = try await ExpiryRun(
-                plan: plan, pipeline: pipeline, refreshes: refreshes, rests: rests
-            )
-            .perform()
+            let outcome = try await run.perform()
             let views = outcome.awaited.map(\.view.name)
             defer { refreshes.noteExpiryWait(of: table, for: views) }
             if !views.isEmpty, refreshes.expiryWait(of: table) == nil {
                 logger.warning(
-                    "expiry waits for materialized views whose sinks would miss rows; repair, resume or speed up the views, free disk space if it is full, or remove their sinks",
+                    "expiry waits for materialized views whose sinks or reports of late rows would miss rows; repair, resume or speed up the views, free disk space if it is full, or remove their sinks",
                     metadata: [
                         "table": "\(table)", "views": "\(views.sorted().joined(separator: ", "))",
                     ])

@@ -362,9 +362,10 @@ package final class ViewService: Sendable {
         let waitStart = state.withLock { state in
             state.expiryWaits.values.filter { $0.views.contains(view.name) }.map(\.start).min()
         }
-        let excess = max(backlog, waitStart.map { node.runtime.now - $0 } ?? .zero)
+        let wait = waitStart.map { node.runtime.now - $0 } ?? .zero
+        let excess = view.freeze == nil ? max(backlog, wait) : wait
         status.expiryOverdueTime = max(
-            effects.overdueTime, catalog.overdueTime(forSinksOf: view, lag: excess))
+            effects.overdueTime, catalog.overdueTime(awaiting: view, lag: excess))
         status.conflictsWithRetention = effects.isConflicting
         return status
     }

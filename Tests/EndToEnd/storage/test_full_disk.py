@@ -181,6 +181,26 @@ def test_a_dropped_table_is_removed_if_only_the_snapshot_lacks_space(make_cluste
 
 
 @pytest.mark.slow
+def test_rows_that_a_rollup_lacks_expire_on_a_full_disk(make_cluster):
+    (node,) = start_on_small_disks(make_cluster, 1).nodes
+    sql(node, "create table t (taken timestamptz) with (retention = '10 minutes', retention_column = 'taken')")
+    sql(node, "create materialized view copied with (refresh_interval = '30 days') as from t")
+    counts = "select date_trunc('second', taken) as start, count(*) as c from copied group by 1"
+    sql(node, f"create materialized view v with (freeze_after = '1 second') as {counts}")
+    sql(node, "insert into t values (now() - interval 585 seconds)")
+    write(node, "large", rows(0))
+
+    def is_expired():
+        # The node frees some space by itself.
+        fill(node)
+        write_until_refused(node, "large")
+        return sql(node, "from t") == []
+
+    wait_until(is_expired, 60, "the late row expires")
+    wait_until(lambda: "may not report late rows" in node.process.output(), 60, "the leader warns")
+
+
+@pytest.mark.slow
 def test_rows_that_the_view_of_a_sink_has_seen_expire_on_a_full_disk(make_cluster):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
     sql(node, "create table t (id int primary key, taken timestamptz) with (retention = '15 seconds', retention_column = 'taken')")

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 from rig.clocks import SharedClock
 from rig.commits import last_index, restart
+from rig.monitoring import lines
 from rig.processes import wait_until
 from view_session import RARELY, session
 
@@ -407,3 +408,48 @@ def test_a_report_passes_an_unchanged_view_of_the_same_round(db, clock):
     clock.set(FROZEN + timedelta(minutes=10))
     db.run(f"delete from t where taken < {OLD}", "alter materialized view early resume", "alter materialized view v resume")
     assert db.refreshed("v") == [(COUNTS[0][0], 4)] or is_reported(db, START)
+
+
+# Late rows that are already due to expire
+
+LATE_ROW = f"insert into t values ('{START}')"
+RETENTION = "alter table t set (retention = '4 hours', retention_column = 'taken')"
+
+
+@pytest.mark.quick_cases("incremental")
+@pytest.mark.parametrize("chain", [[RARELY], [FULL], ["", RARELY], [RARELY, ""]], ids=["incremental", "full", "second", "first"])
+def test_a_late_row_is_reported_before_it_expires(db, clock, chain):
+    source = "t"
+    for number, clauses in enumerate(chain):
+        db.create(f"copy{number}", f"from {source}", clauses)
+        source = f"copy{number}"
+    count_two_rows(db, source)
+    clock.set(LATER)
+    # The first refresh keeps the clock's jump from counting as a lag, for which expiry would wait anyway.
+    db.run("insert into t values (now())", "refresh materialized view v", LATE_ROW, RETENTION)
+    db.wait_count("t", 1)
+    assert COUNTS[0] in db.refreshed("v")
+    assert is_reported(db, START)
+
+
+def test_expiry_waits_for_a_paused_view_that_lacks_a_late_row(db, clock):
+    db.create("copied", "from t")
+    count_two_rows(db, "copied")
+    clock.set(LATER)
+    db.run("alter materialized view copied pause", LATE_ROW, RETENTION)
+    wait_until(lambda: lines(db.node.cluster, "node", "expiry waits for materialized views"), 60, "the wait is logged")
+    assert db.sql("select count(*) from t") == [(3,)]
+    db.run("alter materialized view copied resume")
+    db.wait_count("t", 0)
+    assert is_reported(db, START)
+
+
+@pytest.mark.quick_cases("incremental")
+@pytest.mark.parametrize("clauses", [RARELY, FULL], ids=["incremental", "full"])
+def test_expiry_refreshes_no_view_that_lacks_only_punctual_rows(db, clock, clauses):
+    db.create("copied", "from t", clauses)
+    count_two_rows(db, "copied")
+    clock.set(LATER)
+    db.run("insert into t values (now())", "refresh materialized view v", "insert into t values (now()), (now())", RETENTION)
+    db.wait_count("t", 3)
+    assert db.sql("select count(*) from copied where taken > now() - interval 1 hour") == [(1,)]

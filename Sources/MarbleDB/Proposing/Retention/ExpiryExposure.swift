@@ -13,5 +13,12 @@ package struct ExpiryExposure: Sendable {
     /// Whether the view may need an old row in order to evaluate a new one, as in a join.
     package var combinesRows: Bool = true
 
+    /// A rollup ignores expiry, so it only has to see the rows.
+    package static var ofRollup: ExpiryExposure {
+        var exposure = ExpiryExposure()
+        (exposure.twins, exposure.combinesRows) = (.never, false)
+        return exposure
+    }
+
     package init() {}
 }

@@ -3,7 +3,7 @@ package import MarbleRaft
 import MarbleStore
 package import NIOCore
 
-/// An expiry that the leader must check before it proposes it, because of remote shards or archived views.
+/// An expiry that the leader must check before it proposes it, because of remote shards or awaited views.
 package struct PlannedExpiry: Sendable {
     /// The writes to the table that a view lacks.
     package struct Backlog: Sendable {
@@ -45,7 +45,7 @@ package struct PlannedExpiry: Sendable {
     package var scan: ScanRequest { ScanRequest(expiry, of: table) }
 
     /// The views that must have seen those rows, as the catalog has them now.
-    package var views: [ArchivedView] { database.catalog.current.archivedViews(of: table.name) }
+    package var views: [AwaitedView] { database.catalog.current.awaitedViews(of: table.name) }
 
     /// Conflicts with each write after an entry that has a row which is due.
     package func reads(after index: RaftIndex) -> ReadSet {
@@ -83,22 +83,22 @@ package struct PlannedExpiry: Sendable {
 
     /// Whether a view may need rows that are due although it has seen them: to combine them with writes that it lacks, or
     /// because they enter it as time passes.
-    package func requiresRefresh(of archived: ArchivedView, exposure: ExpiryExposure) -> Bool {
+    package func requiresRefresh(of awaited: AwaitedView, exposure: ExpiryExposure) -> Bool {
         let catalog = database.catalog.current
-        let chain = catalog.views.withUpstream([archived.view])
+        let chain = catalog.views.withUpstream([awaited.view])
         if chain.contains(where: \.readsClock) { return true }
         // A sink shouldn't stop for the mere lag of a view that evaluates each row by itself.
-        if archived.yields, !exposure.combinesRows {
+        if awaited.yields, !exposure.combinesRows {
             return false
         }
-        return catalog.watermark(of: [archived.view]) ?? time < time
+        return catalog.watermark(of: [awaited.view]) ?? time < time
     }
 
     /// Nil if the view must first be rebuilt.
-    package func backlog(of archived: ArchivedView) -> Backlog? {
+    package func backlog(of awaited: AwaitedView) -> Backlog? {
         database.progress.betweenEntries { () -> Backlog? in
             let (catalog, applied) = (database.catalog.current, database.progress.lastApplied)
-            let start = min(catalog.seenIndex(of: table.name, by: archived.view), applied)
+            let start = min(catalog.seenIndex(of: table.name, by: awaited.view), applied)
             guard start > 0 else { return nil }
             guard let journal = catalog.journals[table.name], journal.reachesBack(toView: start),
                 journal.lastIndex > start, journal.openSegment.begin <= start,
@@ -113,6 +113,22 @@ package struct PlannedExpiry: Sendable {
                 shardCount: segment.partitioning?.shardCount ?? 1)
             return Backlog(start: start, merge: merge)
         }
+    }
+
+    /// Tests a rollup's backlog that no journal has against this node's change history.
+    ///
+    /// - Returns: an entry up to which the rollup has seen all rows that are due; nil if it may lack one.
+    package func checkedIndex(ofRollup view: MaterializedView, backlog: Backlog) -> RaftIndex? {
+        let applied = database.lastApplied
+        let isIncremental = database.catalog.views.withUpstream([view]).allSatisfy(\.isIncremental)
+        // A full refresh costs too much to run at each expiry only because the history is short.
+        let begin = isIncremental ? 0 : database.changeFeed.historyBegin(of: table.writeID)
+        let reads = reads(after: max(backlog.start, begin))
+        guard (try? database.checkApplied(against: reads, skipsGaps: !isIncremental)) != nil else {
+            return nil
+        }
+        // The holders of the other shards test their rows when the expiry is proposed.
+        return table.isDistributed && isIncremental ? backlog.start : applied
     }
 
     /// Whether the journal still has all writes of a backlog.

@@ -112,7 +112,8 @@ package struct UpkeepPlanner: Sendable {
         let earlier: [UInt64: Check] = exchange(&checks, with: [:])
         var commands: [ByteBuffer] = []
         for table in tables {
-            let isArchived = !catalog.archivedViews(of: table.name).isEmpty
+            let awaited = catalog.awaitedViews(of: table.name)
+            let isArchived = awaited.contains { !$0.isRollup }
             let time: CommitTime = min(
                 catalog.expiryTime(of: table.name, at: time),
                 time.rewound(by: isArchived ? PlannedExpiry.viewDelay : .zero))
@@ -136,7 +137,7 @@ package struct UpkeepPlanner: Sendable {
             checks[table.writeID] = Check(name: table.name, retention: retention, uptime: uptime)
             newEarlyExpiries += early.filter { !earlyExpiries.contains($0) }
             earlyExpiries.formUnion(early)
-            if hasExpiredRows, !isArchived {
+            if hasExpiredRows, awaited.isEmpty {
                 commands.append(CommandEncoder.expireRows(id: table.writeID, at: delayed))
             } else if hasExpiredRows || !rows.missingShards.isEmpty {
                 plannedExpiries.append(

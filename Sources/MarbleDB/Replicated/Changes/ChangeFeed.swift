@@ -473,6 +473,13 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    /// The history has all changes of a table after this entry.
+    func historyBegin(of tableID: UInt64) -> RaftIndex {
+        state.withLock { state in
+            state.histories[tableID].map { max($0.begin, $0.voidBegin) } ?? state.begin
+        }
+    }
+
     // MARK: Serving other nodes
 
     /// The changes in a range of entries, for the entries whose changes are all retained; nil if the ID has no history.
