@@ -459,6 +459,27 @@ package struct DatabaseTransaction: Sendable {
         return true
     }
 
+    private mutating func fetchShardsWithRemovedRows(of names: [String]) async throws {
+        for name in names where remote?.hiddenRows(of: name).isEmpty == false {
+            try await fetchShards(of: name)
+        }
+    }
+
+    /// Moves all its changed rows to temporary files, from which both its state and its commit then read them. It may block.
+    mutating func spill() async throws {
+        let names: [String] = changes.filter {
+            $1.draft != nil || !$1.chunks.isEmpty || !$1.deletedKeys.isEmpty
+        }.keys.sorted()
+        for name in names { try beginDraft(of: name) }
+        try await fetchShardsWithRemovedRows(of: names)
+        for var draft in drafts {
+            try withTableErrors(draft.name) {
+                try draft.rows.spill(to: database.storage.files?.directory)
+            }
+            install(draft)
+        }
+    }
+
     // MARK: Committing
 
     /// Removes all rows of a table. Any concurrent write to the table is then a conflict, because the
@@ -482,9 +503,7 @@ package struct DatabaseTransaction: Sendable {
     package func commit() async throws -> Commit {
         var complete: DatabaseTransaction = self
         try complete.draftChangesOfLargeRows()
-        for draft in drafts where remote?.hiddenRows(of: draft.name).isEmpty == false {
-            try await complete.fetchShards(of: draft.name)
-        }
+        try await complete.fetchShardsWithRemovedRows(of: drafts.map(\.name))
         // Staging the rows takes long, so a conflict that is already known comes first.
         let isStaged = !complete.drafts.isEmpty
         if isStaged { try checkApplied(against: reads, skipsGaps: true) }

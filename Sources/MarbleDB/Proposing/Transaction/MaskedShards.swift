@@ -49,7 +49,10 @@ struct MaskedShards: RemoteShards {
     }
 
     /// Hides all rows of a table.
-    mutating func hideAll(of table: String) { emptiedTables.insert(table) }
+    mutating func hideAll(of table: String) {
+        emptiedTables.insert(table)
+        removedRows[table] = nil
+    }
 
     func hasShards(of table: String) -> Bool {
         !emptiedTables.contains(table) && base.hasShards(of: table)

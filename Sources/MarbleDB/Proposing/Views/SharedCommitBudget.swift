@@ -23,18 +23,21 @@ package final class SharedCommitBudget: Sendable {
 
     /// A transaction's commit, with drafts for the writes that exceed the budget. It may block.
     func part(of transaction: DatabaseTransaction) async throws -> Part {
-        var part = Part(commit: try await transaction.commit(), state: transaction.state)
+        var transaction = transaction
         let database = transaction.database
-        guard viewCount > 1, let limit = database.drafting.thresholdByteCount else { return part }
-        part.reservation = waiting.reserve(
-            byteCount: transaction.memoryByteCount, within: database.storage.budget)
-        if !part.commit.writes.isEmpty, part.reservation == nil || !admit(part.commit, limit: limit)
-        {
-            var drafted = transaction
-            for write in part.commit.writes { try drafted.beginDraft(of: write.table) }
-            part.commit = try await drafted.commit()
+        guard viewCount > 1, let limit = database.drafting.thresholdByteCount else {
+            return Part(commit: try await transaction.commit(), state: transaction.state)
         }
-        if part.reservation == nil { try spill(&part, in: database) }
+        let reservation = waiting.reserve(
+            byteCount: transaction.memoryByteCount, within: database.storage.budget)
+        if reservation == nil { try await transaction.spill() }
+        var part = Part(
+            commit: try await transaction.commit(), state: transaction.state,
+            reservation: reservation)
+        if !part.commit.writes.isEmpty, !admit(part.commit, limit: limit) {
+            for write in part.commit.writes { try transaction.beginDraft(of: write.table) }
+            part.commit = try await transaction.commit()
+        }
         return part
     }
 
@@ -47,26 +50,6 @@ package final class SharedCommitBudget: Sendable {
         else { return true }
         loggedByteCount.subtract(logged, ordering: .relaxed)
         return false
-    }
-
-    private func spill(_ part: inout Part, in database: Database) throws {
-        var keptByteCount = 0
-        for position in part.commit.drafts.indices {
-            var draft = part.commit.drafts[position]
-            let byteCount = draft.rows.memoryByteCount
-            try withTableErrors(draft.name) {
-                try draft.rows.spill(to: database.storage.files?.directory)
-            }
-            part.commit.drafts[position] = draft
-            // The commit's draft can include remote shards, which readers would then see twice.
-            if part.state.remote(of: draft.table) == nil {
-                part.state.tables.replace(draft.name, with: draft.rows.capture)
-            } else {
-                keptByteCount += byteCount
-            }
-        }
-        part.commit.undrafted = nil
-        part.reservation = waiting.count(byteCount: keptByteCount)
     }
 }
 
