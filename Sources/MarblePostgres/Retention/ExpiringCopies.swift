@@ -150,7 +150,7 @@ final class ExpiringCopies {
                 "the copy of table \(filter.target.name.sql) omitted \(filter.omittedCount) rows beyond its retention, so that its sinks don't repeat them"
             if !filter.isExact {
                 message +=
-                    "; the sinks lack any of them that were inserted with an old time while the table was not followed"
+                    "; the sinks lack any of them that were inserted with an old time while the table was not followed, and so do rollups"
             }
             ledger.progress.log(message)
         }

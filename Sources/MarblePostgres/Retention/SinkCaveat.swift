@@ -17,7 +17,7 @@ enum SinkCaveat: String, CaseIterable {
     private var message: String {
         switch self {
         case .omitted:
-            "a copy has omitted rows beyond the retention, and appending sinks lack any of them that were inserted with an old time while the table was not followed"
+            "a copy has omitted rows beyond the retention, and appending sinks lack any of them that were inserted with an old time while the table was not followed, and so do rollups"
         case .presumedNew:
             "a copy has loaded rows beyond the retention as new rows, and appending sinks repeat any of them that had arrived ahead of their time before the source was interrupted"
         case .updated:

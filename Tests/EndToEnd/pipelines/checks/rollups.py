@@ -29,7 +29,9 @@ def repair_late_buckets(pipeline, rollup):
         if bucket in reported:
             require(_is_within_late_changes(oracle, rollup, bucket, rows, late[bucket]), f"beyond its late changes, {problem}")
         else:
-            results = oracle.outliving(rollup, [each for each in late[bucket] if each.is_removal])
+            # The rows that a copy has omitted never reached the table, so their source has reported them instead.
+            omitted = set().union(*(table.omitted for table in rollup.tables))
+            results = oracle.outliving(rollup, [each for each in late[bucket] if each.is_removal or each.row["id"] in omitted])
             outlives = any(not difference(rows, _in_bucket(each, bucket)) for each in results)
             require(outlives, f"outside the reported late rows ({start} to {end}), {problem}")
 

@@ -21,7 +21,7 @@ def recopy_source(pipeline, _):
         if "ahead of their time" in source.problems() + source.command.output():
             for table in tables:
                 table.reloaded += table.early & {row["id"] for row in table.rows if table.is_due(row["taken"], pipeline.now)}
-        if has_backlog and "the sinks lack" in source.command.output():
+        if has_backlog and all(each in source.command.output() for each in ("the sinks lack", "and so do rollups")):
             for table in tables:
                 table.omitted |= {each.row["id"] for each in table.changes if table.is_due(each.row["taken"], pipeline.now)}
 

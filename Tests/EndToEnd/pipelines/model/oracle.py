@@ -64,10 +64,10 @@ class Oracle:
         filled = {row["start"] for row in self.ignoring(rollup, additions)}
         return {place for place, start in enumerate(starts) if changes[place].is_removal and start < limit and start not in filled}
 
-    def outliving(self, rollup, removals):
-        """Yields the rollup's rows for each subset of the removals that it could have ignored."""
-        for count in range(len(removals), 0, -1):
-            for ignored in itertools.combinations(removals, count):
+    def outliving(self, rollup, changes):
+        """Yields the rollup's rows for each subset of the changes that it could have ignored."""
+        for count in range(len(changes), 0, -1):
+            for ignored in itertools.combinations(changes, count):
                 with contextlib.suppress(duckdb.ConversionException):
                     yield self.ignoring(rollup, ignored)
 

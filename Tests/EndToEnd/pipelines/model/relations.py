@@ -51,7 +51,7 @@ class Table:
     deleted: set = field(default_factory=set)
     #: The IDs of the rows that were written ahead of their time.
     early: set = field(default_factory=set)
-    #: The IDs of the rows that sinks may lack, because the source has reported that a copy omitted expired rows.
+    #: The IDs of the rows that sinks and rollups may lack, because the source has reported that a copy omitted expired rows.
     omitted: set = field(default_factory=set)
     #: The IDs of the rows that sinks may repeat, once for each copy that has reported loading expired rows.
     reloaded: list = field(default_factory=list)
