@@ -47,7 +47,7 @@ struct PlanRunTests {
         ]
         let workspace = RecordingWorkspace(isRemoved: isRemoved)
         _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [])
-            .refresh(in: workspace, times: [], isPartitioned: false, expiryMicroseconds: nil)
+            .refresh(in: workspace, times: [], isPartitioned: false, expiry: nil)
         #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
     }
 }

@@ -87,7 +87,7 @@ final class ExpiryRuns: Sendable {
         }
         guard isDue else { return }
         pipeline.node.logger.warning(
-            "rows expire although a materialized view lacks some writes, so it may not report late rows among them",
+            "rows expire although a materialized view lacks some writes, so it may miss or not report those rows",
             metadata: ["view": "\(rollup.name)", "table": "\(table)"])
     }
 

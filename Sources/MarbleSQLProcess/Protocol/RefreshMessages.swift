@@ -27,7 +27,7 @@ package struct RefreshRequest: Codable, Sendable {
     /// The times of the old and the new position, in microseconds since 1970.
     package var times: [Int64] = []
     package var isPartitioned: Bool = false
-    package var expiryMicroseconds: Int64?
+    package var expiry: UpstreamExpiry?
     /// Whether it needs the threads and the memory of large statements.
     package var isLarge: Bool = false
 

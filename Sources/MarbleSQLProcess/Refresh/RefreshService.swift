@@ -24,12 +24,12 @@ struct RefreshService: Sendable {
             try await workspace.addChanges(of: request, sent: &sent)
             let count = try await run.refresh(
                 in: workspace, times: request.times, isPartitioned: request.isPartitioned,
-                expiryMicroseconds: request.expiryMicroseconds)
+                expiry: request.expiry)
             let lateTimes =
                 count == 0
                 ? nil
                 : try await run.lateTimes(
-                    in: workspace, expiryMicroseconds: request.expiryMicroseconds)
+                    in: workspace, expiry: request.expiry)
             view.vacate()
             // After an error, the connection is discarded with whatever state it has.
             try Task.checkCancellation()

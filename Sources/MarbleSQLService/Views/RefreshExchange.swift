@@ -56,8 +56,8 @@ final class RefreshExchange {
             stageTables: view.stageTables,
             sources: view.sources.map(\.table))
         request.isPartitioned = try refresh.state.outline(of: view.table).partitionBy != nil
-        (request.expiryMicroseconds, request.isLarge) = (
-            refresh.expiryHorizon?.microseconds, isLarge
+        (request.expiry, request.isLarge) = (
+            ExpiryAnalysis.upstreamExpiry(in: refresh, of: sql.host.database), isLarge
         )
         request.times = [refresh.times.old.microseconds, refresh.times.new.microseconds]
         var sent: [FlightData] = []

@@ -173,7 +173,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
         build.history = try refresh.history.map {
             (try refresh.table($0.table), $0.time.microseconds)
         }
-        build.expiryHorizon = refresh.expiryHorizon?.microseconds
+        build.upstreamExpiry = ExpiryAnalysis.upstreamExpiry(in: refresh, of: sql.host.database)
         guard let backlog = refresh.backlog else { return build }
         var queries = BacklogSQL(
             table: try workspace.store(backlog.rows), endTime: backlog.endTime.microseconds,

@@ -37,9 +37,7 @@ package enum ConfinedColumns {
             case .union:
                 found = found?.filter { column, sql in inputs.allSatisfy { $0[column] == sql } }
             case .join(let join):
-                // Other joins give a left row a different match when it loses one.
-                let isPlain: Bool = !join.isOuter && join.asOf == nil && join.threshold == nil
-                if traced[join.right] != nil, inputs.count > 1 || !isPlain { found = [:] }
+                if traced[join.right] != nil, inputs.count > 1 || !join.isPlain { found = [:] }
             case .aggregate(_, let keys, _): found = found?.filter { keys.contains($0.key) }
             case .window(let window):
                 guard !window.isArrangement || window.limit != nil else { break }

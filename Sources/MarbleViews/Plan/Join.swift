@@ -31,6 +31,8 @@ struct Join: Codable, Sendable {
     var right: Node
     /// Whether left rows without a match are kept.
     var isOuter: Bool
+    /// Other joins give a left row a different match when it loses one.
+    var isPlain: Bool { !isOuter && asOf == nil && threshold == nil }
     var keys: [Key]
     /// Beyond the keys.
     var conditions: [String] = []

@@ -21,6 +21,28 @@ extension ViewPlan {
         return revises.last ?? false
     }
 
+    /// Whether the view can get new rows although some sources only lose rows, and the others don't change.
+    package func addsRows(ifShrinking tables: Set<String>) -> Bool {
+        var (changes, adds): ([Bool], [Bool]) = ([], [])
+        for own in operators {
+            var isChanged: Bool = own.inputs.contains { changes[$0] }
+            var result: Bool = own.inputs.contains { adds[$0] }
+            switch own.kind {
+            case .source(let table, _): isChanged = tables.contains(table)
+            case .clock: (isChanged, result) = (true, true)
+            case .constant, .project, .union: break
+            case .aggregate: result = isChanged
+            case .window(let window):
+                if !window.isArrangement || window.limit != nil { result = isChanged }
+            case .join(let join):
+                result = adds[join.left] || (join.isPlain ? adds[join.right] : changes[join.right])
+            }
+            changes.append(isChanged)
+            adds.append(result)
+        }
+        return adds[root]
+    }
+
     /// Whether a row of the view can depend on several rows of its sources.
     package var combinesRows: Bool {
         operators.contains { own in

@@ -29,7 +29,7 @@ struct DeltaRun {
 
     private let sql: OperatorSQL
     private let workspace: any Workspace
-    private let expiryMicroseconds: Int64?
+    private let expiry: UpstreamExpiry?
     /// By operator; nil for one that is unchanged.
     private var changes: [Change?] = []
     /// The changes of frozen buckets.
@@ -38,8 +38,8 @@ struct DeltaRun {
     private var plan: ViewPlan { sql.plan }
     private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
-    init(_ sql: OperatorSQL, in workspace: any Workspace, expiryMicroseconds: Int64?) {
-        (self.sql, self.workspace, self.expiryMicroseconds) = (sql, workspace, expiryMicroseconds)
+    init(_ sql: OperatorSQL, in workspace: any Workspace, expiry: UpstreamExpiry?) {
+        (self.sql, self.workspace, self.expiry) = (sql, workspace, expiry)
     }
 
     mutating func run() async throws {
@@ -129,11 +129,14 @@ struct DeltaRun {
             let frozen = "\(source) WHERE \(isFrozen)"
             ignoredCount = try await number("count(*)", from: frozen)
             if ignoredCount > 0 { source += " WHERE (\(isFrozen)) IS NOT TRUE" }
-            if ignoredCount > 0, let expiryMicroseconds {
-                // Expiry removes rows, or replaces those of an aggregate. Only a bucket's additional rows are surely late.
-                let horizon = freeze.firstOpenBucket(at: "\(expiryMicroseconds)", in: plan)
+            if ignoredCount > 0, let expiry {
+                // If expiry can replace rows, only a bucket's additional rows are surely late.
+                let late =
+                    expiry.addsRows
+                    ? #"greatest(sum("marble:weight"), 0)"# : #"sum(greatest("marble:weight", 0))"#
+                let horizon = freeze.firstOpenBucket(at: "\(expiry.horizon)", in: plan)
                 let expired =
-                    "SELECT count(*) - greatest(sum(\"marble:weight\"), 0) AS marble_n FROM \(frozen) AND (\(bucket)) < (\(horizon)) GROUP BY (\(bucket)), \"marble:time\""
+                    "SELECT count(*) - \(late) AS marble_n FROM \(frozen) AND (\(bucket)) < (\(horizon)) GROUP BY (\(bucket)), \"marble:time\""
                 let expiredCount = try await number("sum(marble_n)", from: "(\(expired))")
                 ignoredCount -= expiredCount
             }

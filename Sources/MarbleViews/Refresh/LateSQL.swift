@@ -32,11 +32,9 @@ package struct LateSQL {
     }
 
     /// The times of the late new rows. Removed rows don't count, because frozen buckets are meant to outlive them.
-    ///
-    /// - Parameter expiryHorizon: the source passes on the expiry of the buckets that were frozen at this time.
-    func newRows(among changes: String, expiryHorizon: Int64?) -> String {
+    func newRows(among changes: String, expiry: UpstreamExpiry?) -> String {
         // Expiry can replace the rows of an upstream aggregate, but adds none to a bucket.
-        let isUnexpired = expiryHorizon.map {
+        let isUnexpired = (expiry?.addsRows == true ? expiry?.horizon : nil).map {
             "min(\(bucket)) >= (\(freeze.firstOpenBucket(at: "\($0)", in: plan)))"
         }
         return """

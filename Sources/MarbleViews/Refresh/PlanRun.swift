@@ -52,9 +52,9 @@ package struct PlanRun {
     ///
     /// - Parameters:
     ///   - times: those of the old and the new position, in microseconds since 1970.
-    ///   - expiryMicroseconds: the source passes on the expiry of the buckets that were frozen at this time.
+    ///   - expiry: nil unless the view is a rollup whose source passes on expiry.
     package func refresh(
-        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiryMicroseconds: Int64?
+        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiry: UpstreamExpiry?
     ) async throws -> Int {
         var sql = sql
         if plan.readsClock {
@@ -65,7 +65,7 @@ package struct PlanRun {
             rows.weights = [-1, 1]
             sql.clock = try await workspace.store(rows).name
         }
-        var run: DeltaRun = DeltaRun(sql, in: workspace, expiryMicroseconds: expiryMicroseconds)
+        var run: DeltaRun = DeltaRun(sql, in: workspace, expiry: expiry)
         try await run.run()
         if !isPartitioned, let rows = run.insertions {
             try await workspace.insert(rows, into: view.name)
@@ -82,7 +82,7 @@ package struct PlanRun {
     }
 
     /// The times to report after `refresh` has ignored changes, in microseconds since 1970.
-    package func lateTimes(in workspace: any Workspace, expiryMicroseconds: Int64?) async throws
+    package func lateTimes(in workspace: any Workspace, expiry: UpstreamExpiry?) async throws
         -> ClosedRange<Int64>?
     {
         guard let freeze = plan.freeze,
@@ -91,7 +91,7 @@ package struct PlanRun {
         let late = LateSQL(freeze: freeze, plan: plan)
         var queries: [String] = []
         if rows.insertedCount > 0 {
-            queries.append(late.newRows(among: rows.name, expiryHorizon: expiryMicroseconds))
+            queries.append(late.newRows(among: rows.name, expiry: expiry))
         }
         if rows.removedCount > 0, !plan.isAdditive {
             queries.append(late.depletedBuckets(among: rows.name))

@@ -12,8 +12,8 @@ package struct RollupBuild {
     package var history: (table: PlanRun.Table, time: Int64)?
     /// Nil unless `history` was computed from the same source.
     package var backlog: BacklogSQL?
-    /// The source passes on the expiry of the buckets that were frozen at this time.
-    package var expiryHorizon: Int64?
+    /// Nil unless the source passes on expiry.
+    package var upstreamExpiry: UpstreamExpiry?
     private let expiry: BucketExpiry
     private let census: SourceCensus
 
@@ -62,7 +62,7 @@ package struct RollupBuild {
             let late = LateSQL(freeze: freeze, plan: plan).newRows(
                 among:
                     "(SELECT * FROM \(backlog.individualChanges) WHERE \(isKept(freeze.sourceBucket)))",
-                expiryHorizon: expiryHorizon)
+                expiry: upstreamExpiry)
             let unknown = backlog.unknownTimes(of: freeze, in: plan, after: history.time)
             times = try await workspace.texts(
                 of: LateSQL.bounds(of: [

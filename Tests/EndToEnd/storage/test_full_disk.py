@@ -197,7 +197,7 @@ def test_rows_that_a_rollup_lacks_expire_on_a_full_disk(make_cluster):
         return sql(node, "from t") == []
 
     wait_until(is_expired, 60, "the late row expires")
-    wait_until(lambda: "may not report late rows" in node.process.output(), 60, "the leader warns")
+    wait_until(lambda: "rows expire although a materialized view lacks" in node.process.output(), 60, "the leader warns")
 
 
 @pytest.mark.slow

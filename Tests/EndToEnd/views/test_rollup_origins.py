@@ -453,3 +453,47 @@ def test_expiry_refreshes_no_view_that_lacks_only_punctual_rows(db, clock, claus
     db.run("insert into t values (now())", "refresh materialized view v", "insert into t values (now()), (now())", RETENTION)
     db.wait_count("t", 3)
     assert db.sql("select count(*) from copied where taken > now() - interval 1 hour") == [(1,)]
+
+
+@pytest.mark.quick_cases("copy-late", "aggregate-none")
+@pytest.mark.parametrize("is_late", [True, False], ids=["late", "none"])
+@pytest.mark.parametrize("kind", ["copy", "join", "left-join", "aggregate", "identical"])
+def test_a_late_row_is_told_from_the_expiry_in_its_bucket(db, clock, kind, is_late):
+    query = {
+        "copy": "from t",
+        "join": "select taken from t join hours on hour(taken) = number",
+        "left-join": "select taken, number from t left join hours on hour(taken) = number",
+        "aggregate": "select date_trunc('hour', taken) as taken, count(*) as n from t group by 1",
+        "identical": "select date_trunc('hour', taken) as taken from t",
+    }[kind]
+    db.run("create table hours as select range as number from range(24)")
+    db.create("copied", query, "partitioned by (*) " * (kind == "identical") + RARELY)
+    db.create("v", "select date_trunc('hour', taken) as start, count(*) as c from copied group by 1", FREEZE)
+    db.run("insert into t values (now()), (now()), (now() + interval 50 minutes)", "refresh materialized view v")
+    clock.set(START + timedelta(hours=6, minutes=20))
+    db.run("alter table t set (retention = '6 hours', retention_column = 'taken')")
+    db.wait_count("t", 1)
+    if kind in ("aggregate", "identical"):
+        # Expiry itself gives these views new rows, so only a later refresh can tell a late row.
+        db.run("refresh materialized view v")
+    if is_late:
+        db.run(f"insert into t values ('{START + timedelta(minutes=45)}')")
+    db.run("refresh materialized view v")
+    assert (is_reported(db, START), db.status()["ignored_changes"]) == (is_late, is_late)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("condition", ["taken < now() + interval 1 hour", "n in (1, 3)"], ids=["clock", "having"])
+def test_an_expiry_that_changes_a_filtered_aggregate_is_no_late_row(db, clock, condition):
+    db.create("copied", f"from (select date_trunc('hour', taken) as taken, count(*) as n from t group by 1) where {condition}")
+    db.create("v", "select date_trunc('hour', taken) as start, sum(n)::bigint as c from copied group by 1", FREEZE)
+    db.run("insert into t values (now()), (now()), (now() + interval 50 minutes)", "refresh materialized view v")
+    # In steps, because a view with `now()` reports the buckets that freeze during its lag, and the report lasts a day.
+    for hours in (3, 30):
+        clock.set(START + timedelta(hours=hours, minutes=20))
+        db.run("refresh materialized view v")
+    ignored = db.status()["ignored_changes"]
+    db.run("alter table t set (retention = '30 hours', retention_column = 'taken')")
+    db.wait_count("t", 1)
+    assert db.refreshed("v") == [(START.replace(minute=0), 3)]
+    assert not is_reported(db, START) and db.status()["ignored_changes"] == ignored

@@ -101,6 +101,19 @@ def test_a_rollup_keeps_its_backlog_while_expiry_is_suspended(cluster, callers, 
     assert sql(node, "select n from guest.rollup") == [(7,)]
 
 
+def test_a_rollup_reports_the_buckets_whose_rows_expired_during_a_pause(callers):
+    sales, guest = callers
+    set_retention(sales)
+    create_rollup(guest, source_of(guest, is_direct=False), "freeze_after = '1 second'")
+    guest.sql("alter materialized view guest.copied pause")
+    [(taken,)] = sales.sql("insert into sales.visits values (now() + interval 1 second, '1') returning taken")
+    wait_expired(sales)
+    guest.sql("alter materialized view guest.copied resume")
+    guest.sql("refresh materialized view guest.rollup")
+    [(start, end)] = guest.sql("select late_from, late_to from marble.materialized_views where view = 'guest.rollup'")
+    assert start and start <= taken < end
+
+
 def test_a_failing_rollup_does_not_suspend_retention(callers):
     sales, guest = callers
     set_retention(sales)

@@ -107,3 +107,19 @@ extension SharedCatalog {
         }
     }
 }
+
+extension Database {
+    /// The base tables whose expiry may be among the changes that a view lacks. Call it after taking the refresh's snapshot.
+    package func tablesWithUnseenExpiry(for view: MaterializedView) -> [String] {
+        let current = catalog.current
+        // Rows that leave as time passes can't be told from expired ones.
+        let isVolatile = current.views.withUpstream([view]).contains(where: \.isVolatile)
+        return current.views.baseTables(of: view).map(\.table).filter { name in
+            guard let table = current.byName[name] else { return true }
+            let cutoffs = changeFeed.cutoffs(of: table.writeID)
+            guard table.options.retention != nil || cutoffs.lastIndex > 0 else { return false }
+            return isVolatile
+                || max(cutoffs.begin, cutoffs.lastIndex) > current.seenIndex(of: name, by: view)
+        }
+    }
+}

@@ -12,6 +12,8 @@ package struct ExpiryExposure: Sendable {
     package var twins: Twins = .ofAnyWrite
     /// Whether the view may need an old row in order to evaluate a new one, as in a join.
     package var combinesRows: Bool = true
+    /// Whether the expiry itself can give the view new rows, as by changing the groups of an aggregate.
+    package var addsRows: Bool = true
 
     /// A rollup ignores expiry, so it only has to see the rows.
     package static var ofRollup: ExpiryExposure {
