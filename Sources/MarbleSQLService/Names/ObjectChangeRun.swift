@@ -81,7 +81,11 @@ struct ObjectChangeRun: Sendable {
     /// - Parameter isCheckedFirst: whether this node checks the change even without a transaction.
     func commitTransaction(before change: CatalogChange, isCheckedFirst: Bool = false) async throws
     {
-        if isCheckedFirst || transaction != nil { try change.check(in: database) }
+        if isCheckedFirst || transaction != nil, (try? change.check(in: database)) == nil {
+            // A follower may not have applied the statement's earlier changes yet.
+            try await sql.host.linearize()
+            try change.check(in: database)
+        }
         try await sql.commitImplicitly(transaction)
     }
 

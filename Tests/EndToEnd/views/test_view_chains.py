@@ -2,6 +2,7 @@
 
 import pytest
 from rig.monitoring import lines
+from rig.sql import sql
 from view_session import OFTEN, RARELY, in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -263,3 +264,12 @@ def test_cascade_drops_dependent_views_unless_they_have_frozen_buckets(db):
     db.create("far", "from near")
     db.run("drop table raw cascade")
     assert db.statuses() == []
+
+
+def test_a_follower_drops_a_whole_chain_with_cascade(make_cluster):
+    node = make_cluster().followers()[0]
+    sql(node, "create table v0 (id int)")
+    for number in range(8):
+        sql(node, f"create materialized view v{number + 1} as from v{number}")
+    sql(node, "drop table v0 cascade")
+    assert sql(node, "select view from marble.materialized_views") == []
