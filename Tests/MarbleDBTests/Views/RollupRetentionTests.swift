@@ -44,6 +44,27 @@ struct RollupRetentionTests {
         #expect(expirySeconds(short, watermark: nil) == 950)
     }
 
+    @Test func `a rollup that expiry waits for protects only its own buckets of its own table`() {
+        func expiredSeconds(beside others: [RollupRetention]) -> Int64? {
+            RollupRetention.expiredTime(
+                among: [rollup(source: "view", period: 60, yields: true)] + others,
+                at: CommitTime(microseconds: 1_000_000_000),
+                watermark: CommitTime(microseconds: 100_000_000)
+            ).map { $0.microseconds / 1_000_000 }
+        }
+        func awaited(table: String, secondsMin: Double) -> RollupRetention {
+            let own = rollup(source: "view", period: 60)
+            return RollupRetention(
+                view: own.view,
+                rule: RetentionRule(table: table, column: "t", secondsMin: secondsMin),
+                retention: own.retention)
+        }
+        #expect(expiredSeconds(beside: []) == 995)
+        #expect(expiredSeconds(beside: [awaited(table: "raw", secondsMin: 60)]) == 95)
+        #expect(expiredSeconds(beside: [awaited(table: "raw", secondsMin: 10)]) == 145)
+        #expect(expiredSeconds(beside: [awaited(table: "other", secondsMin: 60)]) == 995)
+    }
+
     @Test func `a long period behind a view lets the rollup lag`() {
         let long: RollupRetention = rollup(source: "view", period: 600)
         #expect(expirySeconds(long, watermark: 500) == 1000)

@@ -71,7 +71,7 @@ package struct RemovalTracker: Sendable {
 
         let replaced = ViewProgress(of: published, in: catalog.positions)?.position
         var cleanups: [DelayedCleanup] = [position, replaced].compactMap { $0?.removals.cleanup }
-        for period in parts.compactMap(\.cleanup) + overtakenPeriods(origin: origin, now: now) {
+        for case let period? in parts.map(\.cleanup) + [overtakenPeriod(origin: origin, now: now)] {
             let start: CommitTime = max(CommitTime(microseconds: period.start), origin)
             let end: CommitTime = min(CommitTime(microseconds: period.end), now)
             guard LooseChanges.isLoose(origin: start, committed: end) else { continue }
@@ -87,20 +87,16 @@ package struct RemovalTracker: Sendable {
         return RemovalRecord(last: min(parts.map(\.last).max() ?? now, now), cleanup: pending)
     }
 
-    /// The periods in which buckets froze whose rows may have expired unseen, because the rollups yield and the view has lagged.
-    private func overtakenPeriods(origin: CommitTime, now: CommitTime) -> [DelayedCleanup] {
-        guard view.freeze == nil, LooseChanges.isLoose(origin: origin, committed: now) else {
-            return []
-        }
-        let retained = nearestRollups().filter { !catalog.retentions(of: $0).isEmpty }
-        let times = retained.compactMap { database.catalog.expiredTime(of: $0, at: now) }
-        // Expiry waits for this view if any of its rollups doesn't yield.
-        guard times.count == retained.count else { return [] }
-        return times.map {
-            DelayedCleanup(
-                start: origin.microseconds,
-                end: $0.rewound(by: .zero - RollupDoubts.grace).microseconds)
-        }
+    /// The period in which buckets froze whose rows may have expired unseen, because a rollup yields and the view has lagged.
+    private func overtakenPeriod(origin: CommitTime, now: CommitTime) -> DelayedCleanup? {
+        guard view.freeze == nil, LooseChanges.isLoose(origin: origin, committed: now),
+            !catalog.isExpirySuspended,
+            let expired = RollupRetention.expiredTime(
+                among: nearestRollups().flatMap(catalog.retentions), at: now, watermark: origin)
+        else { return nil }
+        return DelayedCleanup(
+            start: origin.microseconds,
+            end: expired.rewound(by: .zero - RollupDoubts.grace).microseconds)
     }
 
     /// An expiry is harmless if the time of each rollup that it reaches comes from the table, because it then waits for the rollup.

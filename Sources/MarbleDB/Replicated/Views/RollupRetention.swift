@@ -110,6 +110,22 @@ struct RollupRetention: Sendable {
         return yields ? max(wanted, now.rewound(by: Self.grace)) : wanted
     }
 
+    /// The buckets that were frozen at this time may have lost rows to an expiry that didn't wait for their rollup.
+    ///
+    /// Nil unless one of the rollups yields. Each of the others holds back its own table, but only as far as its own buckets require.
+    ///
+    /// - Parameter watermark: none of the rollups has had a later one; nil if that is unknown.
+    static func expiredTime(
+        among rollups: [RollupRetention], at now: CommitTime, watermark: CommitTime?
+    ) -> CommitTime? {
+        rollups.filter(\.yields).map { own in
+            let time = rollups.filter { !$0.yields && $0.rule.table == own.rule.table }
+                .map { $0.expiryTime(at: now, watermark: watermark) }
+                .reduce(now.rewound(by: grace), min)
+            return time.rewound(by: max(own.slack(ofBucketExpiringAt: time), .zero))
+        }.max()
+    }
+
     /// The rows of the rollup's source with an earlier time may have expired.
     func cutoff(at now: CommitTime) -> CommitTime {
         // The rule includes what the views add to the time, but may lack the 25th hour of each day.
@@ -242,10 +258,8 @@ extension SharedCatalog {
     /// Nil if expiry waits for the rollup, or is suspended.
     package func expiredTime(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
         guard !isExpirySuspended else { return nil }
-        let time = now.rewound(by: RollupRetention.grace)
-        return current.retentions(of: view).filter(\.yields).map {
-            time.rewound(by: max($0.slack(ofBucketExpiringAt: time), .zero))
-        }.max()
+        return RollupRetention.expiredTime(
+            among: current.retentions(of: view), at: now, watermark: nil)
     }
 
     /// Expiry can have reached the buckets of a rollup that were frozen at this time, as ordinary changes of its source.
