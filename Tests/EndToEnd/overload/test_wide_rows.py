@@ -1,10 +1,15 @@
 """Replicas survive small writes that copy wide rows, although the proposer lacks those rows and so reserves nothing."""
 
+import json
+from pathlib import Path
+
 import pyarrow as pa
 import pytest
+from pyarrow import flight
 from rig import placement
-from rig.client import act, read_system, write
+from rig.client import act, connected, read_system, write
 from rig.cluster import Cluster
+from rig.commits import last_index
 from rig.memory_limits import GIB, limited
 from rig.monitoring import lines, metrics_of, value
 from rig.processes import wait_until
@@ -25,6 +30,10 @@ def buffered(node, place):
     return value(metrics_of(node), "memory_buffer_bytes", place=place)
 
 
+def has_overflow_files(node):
+    return buffered(node, "files") > 0 or "/overflow (deleted)" in Path(f"/proc/{node.process.pid}/maps").read_text()
+
+
 class Documents:
     """A distributed table whose rows are all in one shard, and a node that lacks this shard."""
 
@@ -43,7 +52,7 @@ class Documents:
 
     def check(self, query, expected):
         self.cluster.wait_applied(300)
-        wait_until(lambda: all(buffered(each, "files") == 0 for each in self.holders), 300, "the temporary files are freed")
+        wait_until(lambda: not any(map(has_overflow_files, self.holders)), 300, "the temporary files are freed")
         assert [sql(each, query) for each in self.holders] == [[expected]] * 3
 
 
@@ -61,6 +70,18 @@ def test_a_merge_that_repeats_a_wide_row_overflows_to_files(cluster, count):
     documents.merge(documents.keys * count, range(count))
     documents.check("select views, length(body) from documents", (count - 1, MIB))
     assert len(lines(cluster, "node", "overflow to temporary files")) == 3
+
+
+@pytest.mark.slow
+def test_a_journal_has_every_row_of_a_merge_that_copies_over_a_gibibyte(cluster):
+    documents = Documents(cluster, 1, MIB, "with (keep_changes = '1 hour')")
+    # A journal refuses a merge by the mean size of its table's rows.
+    load(documents.gateway, range(-1000, 0), 1)
+    ticket = {"changes": "documents", "after": last_index(documents.gateway), "follow": False, "columns": ["views"], "commit_time": True}
+    documents.merge(documents.keys * 1100, range(1100))
+    documents.check("select max(views) from documents", (1099,))
+    with connected(documents.holders[0]) as client:
+        assert client.do_get(flight.Ticket(json.dumps(ticket))).read_all()["views"].to_pylist() == list(range(1100))
 
 
 def test_merged_rows_leave_the_memory_although_their_batches_are_small(cluster):

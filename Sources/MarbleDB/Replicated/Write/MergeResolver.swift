@@ -131,10 +131,13 @@ struct MergeResolver {
     }
 
     /// The write for a partitioned table. The pieces of shards that this node doesn't hold stay incomplete.
-    func write(for partial: ShardedWrite, in store: PartitionedTable) throws(StoreError)
-        -> ShardedWrite
+    ///
+    /// - Parameter isJournaled: whether overwritten rows are stored too, so that the holders of every release must keep them.
+    func write(for partial: ShardedWrite, in store: PartitionedTable, isJournaled: Bool)
+        throws(StoreError) -> ShardedWrite
     {
-        var byteCountMax: Int = Table.batchByteCountMax
+        // Nodes with different shards must not refuse by themselves.
+        var byteCountMax: Int = table.isDistributed ? .max : Table.batchByteCountMax
         var write: ShardedWrite = partial
         (write.pieces, write.deferredMerge) = ([], merge)
         write.byteCount += partial.rowCount * merge.estimatedByteCount
@@ -143,9 +146,8 @@ struct MergeResolver {
                 write.pieces.append(piece)
                 continue
             }
-            // Nodes with different shards must not refuse by themselves.
             let parts: [RowMerge.Merged] =
-                table.isDistributed
+                table.isDistributed && !isJournaled
                 ? try merge.rows(forAccepted: piece.rows, in: shard)
                 : try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax)
             for merged in parts {

@@ -140,7 +140,8 @@ final class RowStateMachine: Sendable {
         if command.needsResolver(in: table) {
             let merge = try MergeResolver(command, to: table)
             write = try resolving(in: table) { () throws(StoreError) in
-                try merge.write(for: received, in: store)
+                try merge.write(
+                    for: received, in: store, isJournaled: catalog.hasJournal(table.name))
             }
             if command.mergesWholeRows(into: table) {
                 changeFeed.noteMerge(
