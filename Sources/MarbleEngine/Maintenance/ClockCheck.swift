@@ -2,7 +2,6 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// Has a second voter confirm this node's time before anything expires, so that one fast clock deletes nothing early.
@@ -12,11 +11,10 @@ struct ClockCheck: Sendable {
     private let node: NodeContext
     /// What depends on the time, for warnings.
     private let subject: String
-    private let warnedAt: NIOLockedValueBox<[Warning: Instant]> = NIOLockedValueBox([:])
+    private let warnings: WarningLimiter<Warning> = WarningLimiter()
 
     private static let tolerance: Duration = .seconds(1)
     private static let timeout: Duration = .seconds(10)
-    private static let warningInterval: Duration = .seconds(600)
 
     init(_ node: NodeContext, subject: String = "expiry") {
         (self.node, self.subject) = (node, subject)
@@ -37,7 +35,7 @@ struct ClockCheck: Sendable {
         if voters.isEmpty { return time }
         let sufficient = time.rewound(by: Self.tolerance)
         guard let latest = await latestTime(of: voters, sufficient: sufficient) else {
-            if !Task.isCancelled, admit(.unanswered) {
+            if !Task.isCancelled, warnings.admit(.unanswered, at: node.runtime.now) {
                 node.logger.warning(
                     "\(subject) is paused, because no other voter has reported its time; check the connections to the voters"
                 )
@@ -45,23 +43,13 @@ struct ClockCheck: Sendable {
             throw EngineError(.unavailable, "no other voter has reported its time")
         }
         if latest >= sufficient { return time }
-        if admit(.ahead) {
+        if warnings.admit(.ahead, at: node.runtime.now) {
             let seconds = time.microseconds / 1_000_000 - latest.microseconds / 1_000_000
             node.logger.warning(
                 "this node's clock is ahead of the other voters, so \(subject) follows theirs; synchronize the clocks",
                 metadata: ["ahead_seconds": "\(seconds)"])
         }
         return latest
-    }
-
-    /// Returns true at most once per interval for each warning.
-    private func admit(_ warning: Warning) -> Bool {
-        let now = node.runtime.now
-        return warnedAt.withLockedValue { warnedAt in
-            if let last = warnedAt[warning], now - last < Self.warningInterval { return false }
-            warnedAt[warning] = now
-            return true
-        }
     }
 
     /// Stops at the first sufficient time, so that a voter that is down delays nothing.

@@ -105,7 +105,7 @@ struct ExpiryRun: Sendable {
         views += behind.filter { $0.isRollup && !views.contains($0) }
     }
 
-    /// Expiry waits for the repair of a rollup, but not for one that is merely slow.
+    /// Whether expiry proceeds if a view can't catch up within a pause. It waits for the repair of a failed rollup.
     private func isOvertakable(_ awaited: AwaitedView) -> Bool {
         awaited.yields || awaited.isRollup && !hasFailed(awaited)
     }

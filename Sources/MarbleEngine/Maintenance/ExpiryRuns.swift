@@ -11,18 +11,17 @@ final class ExpiryRuns: Sendable {
         var running: Set<String> = []
         /// The runs that have ended without their expiry.
         var unfinished: Set<String> = []
-        /// By the ID of a rollup: when the last warning about it was logged, if that was recently.
-        var warnings: [String: Instant] = [:]
     }
 
     private let pipeline: CommitPipeline
     private let refreshes: ViewService
     private let rests: WritePause.Rests = WritePause.Rests()
     private let state: Mutex<State> = Mutex(State())
+    /// By the ID of a rollup.
+    private let warnings: WarningLimiter<String> = WarningLimiter()
 
     /// An unfinished run is repeated after a pause that doesn't depend on the retention period.
     private static let retryPauseMin: Duration = .seconds(2)
-    private static let warningInterval: Duration = .seconds(600)
 
     init(_ pipeline: CommitPipeline, refreshes: ViewService) {
         (self.pipeline, self.refreshes) = (pipeline, refreshes)
@@ -78,14 +77,7 @@ final class ExpiryRuns: Sendable {
     }
 
     private func warn(ofOvertaken rollup: MaterializedView, table: String) {
-        let now = pipeline.node.runtime.now
-        let isDue = state.withLock { state in
-            state.warnings = state.warnings.filter { now - $0.value < Self.warningInterval }
-            guard state.warnings[rollup.id] == nil else { return false }
-            state.warnings[rollup.id] = now
-            return true
-        }
-        guard isDue else { return }
+        guard warnings.admit(rollup.id, at: pipeline.node.runtime.now) else { return }
         pipeline.node.logger.warning(
             "rows expire although a materialized view lacks some writes, so it may miss or not report those rows",
             metadata: ["view": "\(rollup.name)", "table": "\(table)"])
@@ -106,7 +98,7 @@ final class ExpiryRuns: Sendable {
             defer { refreshes.noteExpiryWait(of: table, for: views) }
             if !views.isEmpty, refreshes.expiryWait(of: table) == nil {
                 logger.warning(
-                    "expiry waits for materialized views whose sinks or reports of late rows would miss rows; repair, resume or speed up the views, free disk space if it is full, or remove their sinks",
+                    "expiry waits for materialized views whose sinks or reports of late rows would miss rows; repair, resume or speed up the views, free disk space if it is full, restore unavailable shards, or remove their sinks",
                     metadata: [
                         "table": "\(table)", "views": "\(views.sorted().joined(separator: ", "))",
                     ])

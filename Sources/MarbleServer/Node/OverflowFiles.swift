@@ -1,5 +1,6 @@
 internal import Logging
 internal import MarbleArrow
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import Synchronization
 
@@ -9,30 +10,28 @@ final class OverflowFiles: BufferOverflow {
         /// The file that small buffers share, and how much of it they have used.
         weak var shared: FileMapping?
         var usedByteCount: Int = 0
-        var lastWarning: ContinuousClock.Instant?
-        var lastError: ContinuousClock.Instant?
     }
 
     /// Buffers of up to a quarter of this size share a file, because a process can have only about 65,000 mappings.
     private static let sharedByteCount: Int = 4 << 20
-    /// So much disk space is left for the log and for flushes.
-    private static let freeByteCountMin: UInt64 = 256 << 20
-    private static let logInterval: Duration = .seconds(600)
+    /// So much disk space is left for the file system itself. The log and the snapshot have preallocated theirs.
+    private static let freeByteCountMin: UInt64 = 16 << 20
 
     private let directory: String
     private let logger: Logger
     private let state: Mutex<State> = Mutex(State())
+    private let warnings: WarningLimiter<Logger.Level> = WarningLimiter()
 
     init(directory: String, logger: Logger) { (self.directory, self.logger) = (directory, logger) }
 
     func allocate(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {
         let place = state.withLock { state -> (file: FileMapping, offset: Int)? in
             guard byteCount <= Self.sharedByteCount / 4 else {
-                return create(byteCount: byteCount, &state).map { ($0, 0) }
+                return create(byteCount: byteCount).map { ($0, 0) }
             }
             var file = state.shared
             if file == nil || state.usedByteCount + byteCount > Self.sharedByteCount {
-                file = create(byteCount: Self.sharedByteCount, &state)
+                file = create(byteCount: Self.sharedByteCount)
                 (state.shared, state.usedByteCount) = (file, 0)
             }
             let offset = state.usedByteCount
@@ -43,14 +42,14 @@ final class OverflowFiles: BufferOverflow {
         return (UnsafeMutableRawPointer(mutating: base + place.offset), place.file)
     }
 
-    private func create(byteCount: Int, _ state: inout State) -> FileMapping? {
+    private func create(byteCount: Int) -> FileMapping? {
         var reason = "the disk is nearly full"
         do throws(FileSystemError) {
             let files = PosixFileSystem()
             if try files.freeByteCount(at: directory) >= UInt64(byteCount) + Self.freeByteCountMin {
                 let file = try files.mapUnnamedFile(
                     createdAt: FilePaths.join(directory, "overflow"), byteCount: UInt64(byteCount))
-                if Self.isDue(&state.lastWarning) {
+                if warnings.admit(.warning, at: .now) {
                     logger.warning(
                         "rows exceed the memory budget, and overflow to temporary files; change fewer wide rows at a time, or raise memory_budget_bytes"
                     )
@@ -60,17 +59,11 @@ final class OverflowFiles: BufferOverflow {
         } catch {
             reason = error.message
         }
-        if Self.isDue(&state.lastError) {
+        if warnings.admit(.error, at: .now) {
             logger.error(
-                "rows exceed the memory budget, and stay in memory because no temporary file can be created",
+                "rows exceed the memory budget, and stay in memory because no temporary file can be created; free disk space, or the node may run out of memory",
                 metadata: ["reason": "\(reason)"])
         }
         return nil
-    }
-
-    private static func isDue(_ last: inout ContinuousClock.Instant?) -> Bool {
-        if let last, last.duration(to: .now) < logInterval { return false }
-        last = .now
-        return true
     }
 }
