@@ -294,7 +294,7 @@ struct MaterializedViewRun: Sendable {
             !catalog.views.withUpstream([created.view]).allSatisfy(\.isIncremental)
         {
             sql.notices?.add(
-                "materialized view \"\(created.view.name)\" depends on a full refresh, so it may not report a late row that arrives while rows of about the same age expire or are deleted; use incremental views if you rely on that report"
+                "materialized view \"\(created.view.name)\" depends on a full refresh, so it may not report a late row that expires between two refreshes, or arrives while rows of about the same age expire or are deleted; use incremental views if you rely on that report"
             )
         }
         for cause in await created.program.growthCauses(by: sql) {

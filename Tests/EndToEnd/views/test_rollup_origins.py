@@ -3,6 +3,7 @@
 from datetime import datetime, timedelta
 
 import pytest
+from rig import placement
 from rig.clocks import SharedClock
 from rig.commits import last_index, restart
 from rig.monitoring import lines
@@ -442,6 +443,24 @@ def test_expiry_waits_for_a_paused_view_that_lacks_a_late_row(db, clock):
     db.run("alter materialized view copied resume")
     db.wait_count("t", 0)
     assert is_reported(db, START)
+
+
+@pytest.mark.slow
+def test_expiry_waits_for_an_unavailable_shard_that_may_have_a_late_row(make_cluster):
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    placement.distribute(cluster, 2)
+    first, holder = cluster.nodes
+    with session(first) as db:
+        db.run("create table t (id int primary key, taken timestamptz) partitioned by (id)")
+        db.create("copied", "from t", RARELY)
+        db.create("v", "select date_trunc('hour', taken) as start, count(*) from copied group by 1", FREEZE)
+        db.run("insert into t select range, now() - interval 4 hours + interval 10 seconds from range(100)", RETENTION)
+        holder.pause()
+        wait_until(lambda: lines(cluster, "node", "expiry waits", "restore unavailable shards"), 120, "the wait is logged")
+        holder.resume()
+        placement.wait_settled(cluster)
+        db.wait_count("t", 0)
+        assert db.status()["ignored_changes"] == 100
 
 
 @pytest.mark.quick_cases("incremental")
