@@ -45,6 +45,13 @@ struct Snapshot {
         ).joined().compactMap { Int($0) }.first ?? 0
     }
 
+    /// Whether some locked partitions have no pages. Unlike a query of their rows, this needs no privilege for them.
+    func areEmpty(_ partitions: [UInt32]) async throws -> Bool {
+        try await connection.run(
+            "SELECT 1 FROM pg_class WHERE oid = ANY (\(partitions.oidArray)) AND pg_relation_size(oid) > 0"
+        ).isEmpty
+    }
+
     /// Passes on the published rows of a locked table in batches, with the target's types.
     func read(
         _ table: PublishedTable, as target: TargetTable,

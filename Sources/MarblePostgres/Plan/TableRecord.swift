@@ -20,7 +20,7 @@ struct TableRecord: Codable, Equatable, Sendable {
     /// The upstream table that the target last followed, and the checkpoint at which that ended.
     struct Interruption: Codable, Equatable, Sendable {
         var oid: UInt32
-        var membership: String
+        var shape: TableShape
         var lsn: LSN
         var microseconds: Int64?
     }

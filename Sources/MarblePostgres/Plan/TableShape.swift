@@ -26,6 +26,8 @@ struct TableShape: Codable, Equatable, Sendable {
     var key: [Int]
     var membership: String
     var storage: Digest
+    /// One for each partition, which a rewrite leaves unchanged; nil for an ordinary table, and in a record of 0.5.0.
+    var attachments: [String]?
     /// `PublishedTable.lastNumber`.
     var last: Int
 
@@ -44,10 +46,13 @@ struct TableShape: Codable, Equatable, Sendable {
             table.keyNumbers.sorted(), table.membership + table.placement, table.lastNumber
         )
         storage = Digest(Self.storage(of: table))
+        attachments = table.isPartitioned ? table.storage.map(Self.attachment) : nil
     }
 
     func continuity(to table: PublishedTable) -> Continuity {
         var new = TableShape(table)
+        // The digest of the storage covers these.
+        new.attachments = attachments
         guard new != self else { return .same }
         let isRewritten = !Self.hasOnlyNewPartitions(table, since: storage)
         guard (key, membership) == (new.key, new.membership), !(isRewritten && table.isPartitioned)
@@ -72,10 +77,30 @@ struct TableShape: Codable, Equatable, Sendable {
 
     func column(_ number: Int) -> Column? { columns.first { $0.number == number } }
 
+    /// The OIDs of the partitions that were attached since. The log lacks the rows that they brought.
+    func newAttachments(of table: PublishedTable) -> [UInt32] {
+        let known = Set(attachments ?? [])
+        return table.storage.filter { !$0.beganEmpty && !known.contains(Self.attachment(of: $0)) }
+            .map(\.oid)
+    }
+
+    /// Whether the log has all changes of the values that a column's name refers to.
+    func preservesValues(of name: String, in table: PublishedTable) -> Bool {
+        guard let new = table.columns.first(where: { $0.name == name }),
+            let old = columns.first(where: { $0.name == name }) ?? column(new.number),
+            old.number == new.number
+        else { return false }
+        return old.version == new.version || Self.hasOnlyNewPartitions(table, since: storage)
+    }
+
     /// Whether the table has all its earlier files, and any others began empty.
     static func hasOnlyNewPartitions(_ table: PublishedTable, since earlier: Digest) -> Bool {
         earlier.begins(storage(of: table))
             && table.storage.dropFirst(earlier.count).allSatisfy(\.beganEmpty)
+    }
+
+    private static func attachment(of partition: PublishedTable.Storage) -> String {
+        "\(partition.oid)\(partition.attachment)"
     }
 
     private static func storage(of table: PublishedTable) -> [String] {

@@ -13,6 +13,10 @@ struct ExpiredRowFilter {
     private(set) var hasPresumedNewRows: Bool = false
     /// Whether the stream has shown all inserts since the table was last followed.
     private var knowsInserts: Bool
+    /// Whether the stream has shown all changes of the rows' times. Otherwise, an expired row may no longer be due.
+    let knowsTimes: Bool
+    /// The OIDs of the new partitions whose rows the stream lacks, unless they are known to be empty.
+    var attachments: [UInt32]
 
     private let oid: UInt32
     /// Without the inserts, a row counts as new unless its time is before the interruption.
@@ -46,7 +50,9 @@ struct ExpiredRowFilter {
             of: target, column: cutoff.column, microseconds: stop.microseconds)
         knowsInserts =
             stop.lsn == start && stop.oid == table.oid
-            && stop.membership == TableShape(table).membership
+            && stop.shape.membership == TableShape(table).membership
+        knowsTimes = knowsInserts && stop.shape.preservesValues(of: cutoff.column, in: table)
+        attachments = stop.shape.newAttachments(of: table)
     }
 
     /// The columns that identify a stored row. Without a key, the time suffices, because rows with one time expire together.
@@ -121,7 +127,8 @@ struct ExpiredRowFilter {
     /// Whether all omitted rows are known to have expired, after the copy. A row that should stay and wasn't found may have been
     /// deleted, or a migration may have changed the values that identify it.
     var isExact: Bool {
-        knowsInserts && kept.allSatisfy { $0.counts.values.allSatisfy { $0 == 0 } }
+        knowsInserts && attachments.isEmpty
+            && kept.allSatisfy { $0.counts.values.allSatisfy { $0 == 0 } }
     }
 
     private mutating func note(written cells: [Cell], replacing old: [Cell]? = nil) {

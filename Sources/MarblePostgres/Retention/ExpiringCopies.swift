@@ -76,6 +76,13 @@ final class ExpiringCopies {
         return earlier
     }
 
+    /// Spares the filters a doubt about partitions that were attached before their first row, as pg_partman does.
+    func skipEmptyAttachments(in snapshot: Snapshot) async throws {
+        for (oid, filter) in filters where !filter.attachments.isEmpty {
+            if try await snapshot.areEmpty(filter.attachments) { filters[oid]?.attachments = [] }
+        }
+    }
+
     /// Reads the stream's inserts that a snapshot includes, without advancing the slot.
     ///
     /// - Parameter check: is called regularly, and can abandon the copy.
@@ -137,6 +144,7 @@ final class ExpiringCopies {
                 ledger.note(.withheld, of: filter.target.name)
             }
             if filter.hasPresumedNewRows { ledger.note(.presumedNew, of: filter.target.name) }
+            if !filter.knowsTimes { ledger.note(.retimed, of: filter.target.name) }
             if filter.hasExpiredUpdates { ledger.note(.updated, of: filter.target.name) }
             if filter.omittedCount > 0, !filter.isExact {
                 ledger.note(.omitted, of: filter.target.name)
@@ -150,7 +158,7 @@ final class ExpiringCopies {
                 "the copy of table \(filter.target.name.sql) omitted \(filter.omittedCount) rows beyond its retention, so that its sinks don't repeat them"
             if !filter.isExact {
                 message +=
-                    "; the sinks lack any of them that were inserted with an old time while the table was not followed, and so do rollups"
+                    "; the sinks lack any of them that were inserted with an old time while the table was not followed, or that arrived with a partition, and so do rollups"
             }
             ledger.progress.log(message)
         }

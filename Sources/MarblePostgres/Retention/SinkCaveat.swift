@@ -2,7 +2,7 @@ internal import MarbleIngest
 
 /// An event after which an appending sink of a target may lack or repeat rows. The table's record stores its last occurrence.
 enum SinkCaveat: String, CaseIterable {
-    case omitted, presumedNew, updated, withheld, restored, truncated
+    case omitted, presumedNew, retimed, updated, withheld, restored, truncated
 
     /// Nothing repairs the destination, so the report ends with time.
     private static let reportSeconds: Int64 = 86_400
@@ -17,9 +17,11 @@ enum SinkCaveat: String, CaseIterable {
     private var message: String {
         switch self {
         case .omitted:
-            "a copy has omitted rows beyond the retention, and appending sinks lack any of them that were inserted with an old time while the table was not followed, and so do rollups"
+            "a copy has omitted rows beyond the retention, and appending sinks lack any of them that were inserted with an old time while the table was not followed, or that arrived with a partition, and so do rollups"
         case .presumedNew:
             "a copy has loaded rows beyond the retention as new rows, and appending sinks repeat any of them that had arrived ahead of their time before the source was interrupted"
+        case .retimed:
+            "the retention column may have changed without a trace in PostgreSQL's log, so appending sinks repeat any expired row whose time has moved into the retention"
         case .updated:
             "rows that had expired, or were about to, were updated in PostgreSQL. Appending sinks lack such an update if the row stayed expired, and have both versions if it returned"
         case .withheld:

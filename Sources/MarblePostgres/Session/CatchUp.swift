@@ -119,6 +119,7 @@ struct CatchUp {
             }
         }
         let migrations = try await validate()
+        try await expiring.skipEmptyAttachments(in: snapshot)
         try await expiring.readInserts(before: snapshot, through: link) {
             try await giveWay(snapshot)
         }

@@ -111,8 +111,7 @@ final class SourceState {
         record.interruption = old.interruption
         if let shape = old.shape, let lsn = checkpoint?.lsn {
             record.interruption = .init(
-                oid: old.oid, membership: shape.membership, lsn: lsn,
-                microseconds: checkpoint?.microseconds)
+                oid: old.oid, shape: shape, lsn: lsn, microseconds: checkpoint?.microseconds)
         }
         return record
     }

@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import time
 from contextlib import nullcontext
 
@@ -20,7 +21,7 @@ slow = pytest.mark.slow
 class Archive:
     """The table `t` has retention in MarbleDB, and a topic keeps its rows."""
 
-    def __init__(self, pipeline, kafka, key, kind, is_view, period):
+    def __init__(self, pipeline, kafka, key, kind, is_view, period, partitions=""):
         self.pipeline, self.kafka, self.topic = pipeline, kafka, kafka.create_topic()
         columns, target = f"(id int {key}, placed {kind}, n int)", pipeline.target("t")
         pipeline.sql(f"create schema {pipeline.schema}")
@@ -28,7 +29,10 @@ class Archive:
         pipeline.sql(f"create table {target} {columns} with ({options})")
         if is_view:
             pipeline.sql(f"create materialized view {pipeline.target('m')} as select id, placed from {target}")
-        pipeline.follow(f"create table t {columns}; alter table t replica identity full")
+        if partitions:
+            pipeline.follow(f"create table t {columns} {partitions}", tables="t", options="with (publish_via_partition_root)")
+        else:
+            pipeline.follow(f"create table t {columns}; alter table t replica identity full")
         kafka.create_topic(f"marble-sink.{self.topic}.{pipeline.name}")
         options = ["--table", f"{pipeline.schema}.{'m' if is_view else 't'}", *(["--ignore-deletes"] * is_view)]
         self.sink = Sink(
@@ -237,3 +241,39 @@ def test_a_copy_reports_that_it_may_repeat_a_row_that_had_a_future_time(pipeline
     wait_until(lambda: pipeline.expected("t", "placed < now() - interval '1 second'") == [(True,)], 60, "the row is due")
     pipeline.start("--recopy")
     pipeline.problem("ahead of their time", kind="inexact_sinks")
+
+
+def caveats(pipeline):
+    """After `Archive.check`, whose last row follows the copy."""
+    stored = act(pipeline.node, "positions", {"names": [f"{pipeline.name}.source_tables"]})["positions"]
+    return {name for each in stored for found in re.findall(r'"caveats":({.*?})', each["value"]) for name in json.loads(found)}
+
+
+@pytest.mark.quick_cases("placed")
+@pytest.mark.parametrize("column", ["placed", "n"])
+def test_a_migration_that_may_move_an_expired_row_into_the_retention_is_reported(pipeline, kafka, column):
+    archive = Archive(pipeline, kafka, "primary key", "date", False, "1 minute")
+    archive.insert(-5)
+    archive.expire()
+    pipeline.upstream(f"alter table t alter {column} type {'int' if column == 'n' else 'date'} using {column} + 10")
+    if column == "placed":
+        pipeline.problem("has moved into the retention", kind="inexact_sinks")
+    else:
+        archive.check()
+        assert caveats(pipeline) == set()
+
+
+def test_only_an_attached_partition_with_rows_is_reported(pipeline, kafka):
+    partitions = "partition by range (id); create table first partition of t for values from (0) to (10)"
+    archive = Archive(pipeline, kafka, "primary key", "date", False, "1 minute", partitions)
+    archive.insert(-5)
+    archive.expire()
+    pipeline.upstream("create table blank (like t including all)", "alter table t attach partition blank for values from (10) to (20)")
+    archive.check()
+    pipeline.upstream("insert into t values (10, current_date + 9)", "alter table t alter n type int using n + 0")
+    archive.check()
+    assert caveats(pipeline) == set()
+    pipeline.upstream("create table filled (like t including all)", "insert into filled values (20, current_date - 5)")
+    pipeline.upstream("alter table t attach partition filled for values from (20) to (30)")
+    pipeline.problem("arrived with a partition", kind="inexact_sinks")
+    assert caveats(pipeline) == {"omitted"}
