@@ -217,7 +217,7 @@ def test_only_a_log_ignores_expiry(pipe):
     sink.wait_until(lambda: sorted(row["id"] for row in pipe.destination.rows()) == expected, f"it has {expected}")
 
 
-@pytest.mark.quick_cases("postgres", "iceberg-changes")
+@pytest.mark.quick_cases("postgres")
 def test_a_duplicate_key_stops_the_sink(pipe):
     pipe.sql("create table $t as select 1 as id, 1 as n")
     sink = pipe.follow("--key", "id")

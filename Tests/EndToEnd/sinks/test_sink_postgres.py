@@ -168,7 +168,7 @@ def test_random_commits_with_null_keys_no_key_or_an_empty_key(mirror, query, rou
         mirror.deliver("select 1")
 
 
-@pytest.mark.parametrize("options", [["--key", "a,b"], []])
+@pytest.mark.parametrize("options", [["--key", "a,b"], pytest.param([], marks=pytest.mark.slow)])
 def test_changes_read_only_their_rows(mirror, options):
     def rows_read(statement):
         mirror.marble(statement)

@@ -48,7 +48,7 @@ def test_the_source_can_stop_before_it_commits_many_rejections(pipe, run, repair
     pipe.assert_rejected((b"junk", "JSON"))
 
 
-@pytest.mark.parametrize("is_replayed", [False, True])
+@pytest.mark.parametrize("is_replayed", [pytest.param(False, marks=pytest.mark.slow), True])
 def test_a_stop_withdraws_the_rejections_that_arrived_slowly(pipe, is_replayed):
     pipe.sql("create table $t (n int)")
     pipe.start("--stop-on-rejections")
