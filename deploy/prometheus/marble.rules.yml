@@ -333,8 +333,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The sink {{ $labels.sink }} may have missed new rows that equal expired ones"
-          description: "Compare the destination with the view, and add the table's retention column or primary key to the view."
+          summary: "The sink {{ $labels.sink }} may have missed rows that came and went between two refreshes"
+          description: "Compare the destination with the rows' origin. Deliver a view with the table's retention column or primary key, and without a filter that drops aged rows."
       - alert: MarbleSinkNearLimit
         expr: |
           min by (job, sink) (sink_problems{kind="near_limit"} and on (job, instance) raft_has_leader{group="1"} == 1) > 0

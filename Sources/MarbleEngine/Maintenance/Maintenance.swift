@@ -6,6 +6,7 @@ internal import NIOCore
 struct Maintenance: Sendable {
     let commits: CommitRouter
     let expiries: ExpiryRuns
+    let agedRows: AgedRowsCheck
 
     private var pipeline: CommitPipeline { commits.pipeline }
     private var node: NodeContext { pipeline.node }
@@ -39,6 +40,7 @@ struct Maintenance: Sendable {
     ) async throws {
         // A failure here must not keep expiry from freeing disk space.
         try? await expiries.closeInterrupted()
+        try? await agedRows.run()
         let unfinished = expiries.takeUnfinished()
         defer { expiries.endWaits(of: unfinished) }
         for table in unfinished { planner.retry(table: table) }

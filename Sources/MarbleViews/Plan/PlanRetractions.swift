@@ -61,6 +61,18 @@ extension ViewPlan {
         }
     }
 
+    /// The same, but true for any use of the clock other than a filter that only admits rows.
+    package var mayDropAgedRows: Bool {
+        operators.contains { own in
+            switch own.kind {
+            case .project: return false
+            case .join(let join) where clockBounds(of: join) != nil:
+                return clockBounds(of: join)?.low != nil
+            default: return own.inputs.contains(where: isClock)
+            }
+        }
+    }
+
     /// False for `DISTINCT`, of which only the keys are read.
     private func usesStates(_ aggregate: Operator) -> Bool {
         let states: Set<Column> = Set(aggregate.columns).subtracting(aggregate.stageKeys ?? [])
@@ -72,9 +84,15 @@ extension ViewPlan {
     }
 
     private func clockBounds(of join: Join) -> Bounds? {
-        var node: Node = join.right
-        while case .project(let input, _, _) = self[node].kind { node = input }
-        guard case .clock = self[node].kind else { return nil }
-        return join.passedBounds
+        isClock(join.right) ? join.passedBounds : nil
+    }
+
+    /// Whether an operator is the clock, or a projection of it.
+    private func isClock(_ node: Node) -> Bool {
+        switch self[node].kind {
+        case .clock: true
+        case .project(let input, _, _): isClock(input)
+        default: false
+        }
     }
 }

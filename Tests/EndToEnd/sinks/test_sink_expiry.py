@@ -202,6 +202,33 @@ def test_only_the_run_that_passes_that_expiry_fails(out):
         assert out.values() == [{"id": 1}]
 
 
+@pytest.mark.quick_cases("plain-failure")
+@pytest.mark.parametrize("cause", ["failure", "pause"])
+@pytest.mark.parametrize("alternative", ["", "or id = 0"], ids=["plain", "disjunction"])
+def test_a_stopped_view_that_drops_aged_rows_is_reported_after_its_repair(cluster, table, cause, alternative):
+    (node,) = cluster.nodes
+    sql(node, f"create table {table} (id int, taken timestamptz, amount varchar)")
+    sql(node, f"create materialized view {table}_parsed as select id, taken, amount::int as amount from {table}")
+    for name, condition in ("final", "< now() - interval 1 second"), ("recent", f"> now() - interval 1 second {alternative}"):
+        sql(node, f"create materialized view {table}_{name} as from {table}_parsed where taken {condition}")
+    # The leader examines the holds in the order of their names.
+    final, keyed, recent = (
+        Archive(node, f"{table}_{view}", appends, f"{table}_{number}")
+        for number, (view, appends) in enumerate([("final", True), ("recent", False), ("recent", True)])
+    )
+    stop, repair = {
+        "failure": (f"insert into {table} values (9, now(), 'n/a')", f"delete from {table} where id = 9"),
+        "pause": (f"alter materialized view {table}_parsed pause", f"alter materialized view {table}_parsed resume"),
+    }[cause]
+    assert recent.warning() is None
+    sql(node, stop)
+    wait_until(recent.warning, 60, "the sink gets a warning")
+    sql(node, repair)
+    sql(node, f"refresh materialized view {table}_recent")
+    assert "a filter on now()" in str(sql(node, f"select problems from marble.sinks where sink = '{recent.name}'"))
+    assert final.warning() is keyed.warning() is None
+
+
 REPAIRS = {
     "delete": "delete from {t} where id = 9",
     "replacement": "create or replace materialized view {t}_0 as select id, try_cast(amount as int) as amount from {t} where id < 9",

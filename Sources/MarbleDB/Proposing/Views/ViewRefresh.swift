@@ -25,6 +25,8 @@ package protocol ViewEvaluator: Sendable {
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
     /// The record of the removals that were late for the buckets of their rows; nil if none was.
     func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord?
+    /// Whether rows may leave a view as time passes.
+    func dropsAgedRows(_ view: MaterializedView) -> Bool
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
@@ -40,6 +42,8 @@ extension ViewEvaluator {
     package func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord? {
         .unconfined(removals.last)
     }
+
+    package func dropsAgedRows(_ view: MaterializedView) -> Bool { view.isVolatile }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.

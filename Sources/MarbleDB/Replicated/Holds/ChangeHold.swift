@@ -45,14 +45,14 @@ package struct ChangeHold: Sendable, Equatable {
     package internal(set) var appends: Bool?
     /// The tables with an expiry that the leader has yet to confirm as isolated (`docs/internals/sinks.md`).
     package internal(set) var openExpiries: [String] = []
-    /// When the view last may have netted an expiry against new, equal rows.
-    var nettedExpiryTime: CommitTime?
+    /// When the view last may have netted new rows against an expiry of equal ones, or against their own aging.
+    package internal(set) var nettedExpiryTime: CommitTime?
 
     /// Follows the name of a sink for which `hasNettedExpiry` is true.
     package static let nettedExpirySymptom: String =
-        "may have missed new rows, because its view may have received equal rows and their table's expiry in one refresh"
+        "may have missed new rows, because its view may have received equal rows and their table's expiry in one refresh, or rows may have passed a filter on now() while a view had failed or was paused"
     package static let nettedExpiryRemedy: String =
-        "compare the destination with the view, and deliver an incremental view that includes the table's primary key, or at least its retention column"
+        "compare the destination with the rows' origin, and deliver an incremental view without such a filter that includes the table's primary key, or at least its retention column"
 
     /// Whether a netted expiry is recent enough to be reported.
     package func hasNettedExpiry(at now: CommitTime) -> Bool {
