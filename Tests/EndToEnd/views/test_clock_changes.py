@@ -138,3 +138,17 @@ def test_a_punctual_row_counts_although_the_system_clock_jumps_before_its_refres
         db.run("insert into t values (now())", "refresh materialized view v", "insert into t values (now())")
         clock.set(start + timedelta(hours=10))
         assert db.refreshed("v") == [(start.replace(minute=0), 2)]
+
+
+@pytest.mark.slow
+def test_the_reported_range_repairs_a_late_row_from_before_the_start_of_its_bucket(cluster, table):
+    with in_new_schema(cluster.nodes[0], table) as db:
+        db.run("set TimeZone = 'Europe/Berlin'", "create table t (taken timestamptz)")
+        db.run("insert into t values ('2025-10-26 00:20:00Z'), ('2025-10-26 01:20:00Z')")
+        db.create("v", "select date_trunc('hour', taken) as start, count(*) as n from t group by 1", "with (freeze_after = '1 hour')")
+        db.run("insert into t values ('2025-10-26 00:10:00Z')")
+        [(start, count)] = db.refreshed("v")
+        status = db.status()
+        assert (count, status["late_to"] < start) == (2, True)
+        db.run(f"refresh materialized view v from '{status['late_from']}' to '{status['late_to']}'")
+        assert db.sql("from v") == [(start, 3)]

@@ -17,7 +17,9 @@ def repair_late_buckets(pipeline, rollup):
         return
     (report,) = pipeline.sql.query(f"select late_from, late_to from marble.materialized_views where view = '{rollup.name}'")
     start, end = report.values()
-    reported = [bucket for bucket in wrong if start and oracle.buckets(rollup, [start])[0] <= bucket < end]
+    # The bucket of a repeated hour starts after its first rows.
+    bounds = oracle.buckets(rollup, [start, end - timedelta(microseconds=1)]) if start else []
+    reported = [bucket for bucket in wrong if bounds and bounds[0] <= bucket <= bounds[1]]
     # A rollup must report the hidden removals that it misses. The rollups behind it get the repair as a late change.
     for bucket, changes in oracle.late_changes(rollup, includes_hidden=True).items():
         if bucket in reported or rollup not in oracle.retyped:
