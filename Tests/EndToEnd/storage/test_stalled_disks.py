@@ -79,15 +79,16 @@ def test_the_replicas_on_a_full_disk_are_rebuilt(make_cluster):
     disk = SmallDisk(full)
     write(cluster.start().leader(), "t", rows(SHARDED))
     wait_settled(cluster)
-    disk.fill()
 
-    def is_full():
-        with contextlib.suppress(*CALL_ERRORS):
-            write(other, "t", rows(SHARDED, 10_000))
+    def keep_full():
+        # The node frees some space by itself, and then recovers.
+        disk.fill()
+        if not log_problem(full):
+            with contextlib.suppress(*CALL_ERRORS):
+                write(other, "t", rows(SHARDED, 10_000))
         return log_problem(full)
 
-    wait_until(is_full, 120, "the log has no room")
-    wait_until(lambda: is_replaced(full, other), 120, "the replicas are rebuilt")
+    wait_until(lambda: keep_full() and is_replaced(full, other), 180, "the replicas are rebuilt")
     disk.heal()
     wait_until(lambda: balance_of(other)["nodes"][3]["replicas"] > 0, 120, "the node has replicas again")
     assert read(other, "t").num_rows == ROWS
