@@ -3,7 +3,6 @@ import Foundation
 import MarbleEnvironment
 import MarbleFlight
 import MarbleSQLProcess
-import MarbleServer
 
 /// A process that a node runs its SQL in; not for people.
 struct SQLProcessCommand: AsyncParsableCommand {
@@ -38,9 +37,21 @@ struct SQLProcessCommand: AsyncParsableCommand {
             try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(
                 contentsOf: Data("1000".utf8))
             memoryGuard.start()
-            FreedMemory.limitSQLProcess(to: memory.byteCount)
+            returnFreedMemory()
         #endif
         return memoryGuard
+    }
+
+    /// glibc would retain the peak of each SQL process, which the node and the other processes then lack.
+    private func returnFreedMemory() {
+        let byteCount = memory.byteCount
+        FlightAllocator.limitFreedMemory(byteCountMax: min(byteCount / 16, 256 << 20))
+        Thread.detachNewThread {
+            while true {
+                Thread.sleep(forTimeInterval: 1)
+                if ProcessMemory.anonymousByteCount ?? 0 > byteCount / 2 { FlightAllocator.trim() }
+            }
+        }
     }
 
     func run() async throws {
