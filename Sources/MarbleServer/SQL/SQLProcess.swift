@@ -58,10 +58,16 @@ final class SQLProcess: Sendable {
                 spillDirectory, "--spill-bytes", "\(settings.spillByteCountMax)",
                 "--statements-max", "\(countMax)",
             ] + (settings.libraryPath.map { ["--library", $0] } ?? [])
-        // DuckDB allocates megabytes for each grouping, which huge pages provide with far fewer faults. Only glibc reads this.
-        process.environment = ProcessInfo.processInfo.environment.merging([
-            "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"
-        ]) { given, _ in given }
+        // DuckDB allocates megabytes for each grouping, which huge pages provide with far fewer faults. Each arena then takes
+        // 2 MiB, so there are fewer than glibc's eight per core. Other C libraries ignore the variables.
+        var environment = ProcessInfo.processInfo.environment
+        for (name, value) in [
+            ("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1"),
+            ("MALLOC_ARENA_MAX", "\(2 * ProcessInfo.processInfo.activeProcessorCount)"),
+        ] where environment[name] == nil {
+            environment[name] = value
+        }
+        process.environment = environment
         do {
             try await server.start()
             let (writer, reader) = try await Self.launch(process)
