@@ -1,7 +1,10 @@
+internal import Foundation
 internal import Logging
 internal import MarbleArrow
 internal import MarbleEngine
 internal import MarbleEnvironment
+internal import MarbleReplication
+internal import MarbleSQLProcess
 internal import Synchronization
 
 /// Backs buffers with unnamed files, whose pages the kernel can evict. A file is freed with its last buffer.
@@ -16,7 +19,14 @@ final class OverflowFiles: BufferOverflow {
     private static let sharedByteCount: Int = 4 << 20
     /// So much disk space is left for the file system itself. The log and the snapshot have preallocated theirs.
     private static let freeByteCountMin: UInt64 = 16 << 20
+    /// The node leaves so much of the system's reserve to the threads that can't wait.
+    private static let reserveQuarters: Int = 2
+    private static let retrySeconds: Double = 0.2
 
+    private let memory: SystemMemory = SystemMemory(
+        limitPaths: ProcessMemory.limitPaths(
+            controlGroups: ProcessMemory.text("/proc/self/cgroup") ?? "")
+    ) { ProcessMemory.text($0) }
     private let directory: String
     private let logger: Logger
     private let state: Mutex<State> = Mutex(State())
@@ -24,7 +34,24 @@ final class OverflowFiles: BufferOverflow {
 
     init(directory: String, logger: Logger) { (self.directory, self.logger) = (directory, logger) }
 
+    /// If the heap has no room either, a thread that may block waits for one or the other, because the kernel would kill the node.
     func allocate(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {
+        while true {
+            if let mapped = map(byteCount: byteCount) { return mapped }
+            guard NamedThread.isCurrent,
+                let spare = memory.spareByteCount(aboveQuarters: Self.reserveQuarters),
+                spare < byteCount
+            else { return nil }
+            if warnings.admit(.critical, at: .now) {
+                logger.critical(
+                    "rows fit neither in memory nor in a temporary file, so their write waits; add disk space or delete other programs' files, and it resumes",
+                    metadata: ["bytes": "\(byteCount)"])
+            }
+            Thread.sleep(forTimeInterval: Self.retrySeconds)
+        }
+    }
+
+    private func map(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {
         let place = state.withLock { state -> (file: FileMapping, offset: Int)? in
             guard byteCount <= Self.sharedByteCount / 4 else {
                 return create(byteCount: byteCount).map { ($0, 0) }
@@ -61,7 +88,7 @@ final class OverflowFiles: BufferOverflow {
         }
         if warnings.admit(.error, at: .now) {
             logger.error(
-                "rows exceed the memory budget, and stay in memory because no temporary file can be created; free disk space, or the node may run out of memory",
+                "rows exceed the memory budget, and no temporary file can be created for them; free disk space, or the node may stall",
                 metadata: ["reason": "\(reason)"])
         }
         return nil

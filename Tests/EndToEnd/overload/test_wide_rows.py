@@ -10,7 +10,7 @@ from rig import placement
 from rig.client import act, connected, read_system, write
 from rig.cluster import Cluster
 from rig.commits import last_index
-from rig.memory_limits import GIB, limited
+from rig.memory_limits import GIB, limited, writable_parent
 from rig.monitoring import lines, metrics_of, value
 from rig.processes import wait_until
 from rig.sql import sql
@@ -115,6 +115,30 @@ def test_replicas_copy_more_rows_than_they_have_memory(cluster, operation):
     documents.check("select count(*), sum(views) from documents", (count, count))
     last = sql(documents.holders[0], f"select length(body) from documents where id = {documents.keys[-1]}")
     assert last == [(width if operation == "merge" else 0,)]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(writable_parent() is None, reason="needs a control group, from which a node learns its free memory")
+def test_a_replica_without_memory_and_temporary_files_waits(cluster):
+    def is_waiting():
+        return "fit neither in memory nor in a temporary file" in replica.process.output()
+
+    count = 4000
+    documents = Documents(cluster, count, 300_000)
+    replica = documents.holders[0]
+    cluster.wait_applied(300)
+    # A folder with the files' name fails their creation, as a full disk does.
+    obstacle = replica.data_directory / "overflow"
+    obstacle.mkdir()
+    documents.merge(documents.keys, [1] * count)
+    wait_until(is_waiting, 120, "the replica waits")
+    assert buffered(replica, "files") == 0
+    replica.kill()
+    replica.start(wait=False)
+    wait_until(is_waiting, 120, "the replica waits again when it repeats the write")
+    obstacle.rmdir()
+    replica.wait_ready(300)
+    documents.check("select count(*), sum(views) from documents", (count, count))
 
 
 @pytest.mark.slow
