@@ -99,16 +99,11 @@ final class RootSink: BatchSink, RaftProposalOwner, @unchecked Sendable {
                 streamID == nil || message.body.readableBytes <= WriteStream.largeByteCountMin
             {
                 do throws(DatabaseError) {
-                    let writer: TableWriter = validator.writer
-                    let checked: TableWriter.Checked? = try writer.checked(
-                        forOneEntry: message, mayBlock: false)
-                    if checked?.awaitsLookup == true {
+                    let (command, awaitsLookup) = try validator.writer.encodeWithoutBlocking(
+                        message, streamID: streamID)
+                    if awaitsLookup {
                         needsTurn = false
                     } else {
-                        var command: ByteBuffer?
-                        if let checked {
-                            command = try writer.command(of: checked, streamID: streamID)
-                        }
                         stream.buffer.take(message)
                         if let command { return command } else { continue }
                     }

@@ -179,6 +179,19 @@ public final class TableWriter: Sendable {
         return try command(of: checked, streamID: streamID)
     }
 
+    /// The same on a thread that must not block. There is no proposal if the batch must be validated again on another.
+    package func encodeWithoutBlocking(_ message: StreamMessage, streamID: UInt64?)
+        throws(DatabaseError) -> (command: ByteBuffer?, awaitsLookup: Bool)
+    {
+        guard
+            let checked = try check(
+                (message.header, message.body), message.appMetadata,
+                byteCountMax: entryByteCountMax, mayBlock: false)
+        else { return (nil, false) }
+        guard !checked.awaitsLookup else { return (nil, true) }
+        return (try command(of: checked, streamID: streamID), false)
+    }
+
     /// The proposal of a batch that fits into one entry.
     package func command(of checked: Checked, streamID: UInt64?) throws(DatabaseError) -> ByteBuffer
     {
@@ -220,12 +233,9 @@ public final class TableWriter: Sendable {
     }
 
     /// The same for a batch that must fit into one entry.
-    package func checked(forOneEntry message: StreamMessage, mayBlock: Bool = true)
-        throws(DatabaseError) -> Checked?
-    {
+    package func checked(forOneEntry message: StreamMessage) throws(DatabaseError) -> Checked? {
         try check(
-            (message.header, message.body), message.appMetadata, byteCountMax: entryByteCountMax,
-            mayBlock: mayBlock)
+            (message.header, message.body), message.appMetadata, byteCountMax: entryByteCountMax)
     }
 
     /// Divides a batch of a partitioned table among the shards.
@@ -360,11 +370,12 @@ public final class TableWriter: Sendable {
                 layout = .someColumns(Array(target.schema.fields.indices), initial: kept)
             }
         }
-        var checked: Checked = Checked(
+        let isReserved: Bool = try reserveCopies(
+            of: batch, layout: layout, operation: options.operation,
+            messageByteCount: message.body.readableBytes, mayBlock: mayBlock)
+        return Checked(
             batch: batch, message: message, layout: layout, options: options, untested: untested,
-            keepsIdentities: layout != way.layout)
-        checked.awaitsLookup = try !reserveCopies(of: checked, mayBlock: mayBlock)
-        return checked
+            keepsIdentities: layout != way.layout, awaitsLookup: !isReserved)
     }
 
     private func lacksDuckDB(for subject: String) -> DatabaseError {
@@ -417,15 +428,17 @@ public final class TableWriter: Sendable {
     /// Replicas can't refuse a write for lack of memory, so the node that proposes it reserves the stored values that it will copy.
     ///
     /// - Returns: false if that needs a lookup, although `mayBlock` is false.
-    private func reserveCopies(of checked: Checked, mayBlock: Bool) throws(DatabaseError) -> Bool {
-        guard target.isKeyed, checked.options.operation != .insert,
+    private func reserveCopies(
+        of rows: ArrowRecordBatch, layout: BatchLayout, operation: CommandOperation,
+        messageByteCount: Int, mayBlock: Bool
+    ) throws(DatabaseError) -> Bool {
+        guard target.isKeyed, operation != .insert,
             let (memory, copies) = charged.withLock({ $0 }), copies != .never
         else { return true }
         let write: CopyEstimate.Write = CopyEstimate.Write(
-            rows: checked.batch, layout: checked.layout,
-            isMerge: checked.options.operation == .merge, isJournaled: isJournaled(checked))
+            rows: rows, layout: layout, isMerge: operation == .merge,
+            isJournaled: isJournaled(operation, rowCount: rows.rowCount))
         guard write.isMerge || write.isJournaled else { return true }
-        let messageByteCount: Int = checked.message.body.readableBytes
         // A lookup must not hold the lock.
         var estimate: CopyEstimate = copyEstimate.withLock { $0 }
         let amount: CopyEstimate.Amount? = estimate.amount(
@@ -443,11 +456,10 @@ public final class TableWriter: Sendable {
     }
 
     /// Whether a journal copies the rows that a batch replaces. It refuses a delete of very many rows, or records a gap instead.
-    private func isJournaled(_ checked: Checked) -> Bool {
+    private func isJournaled(_ operation: CommandOperation, rowCount: Int) -> Bool {
         guard let rowByteCount = journaledRowByteCount() else { return false }
-        return checked.options.operation != .delete
-            || checked.batch.rowCount <= JournalWriter.previousByteCountMax / max(rowByteCount, 1)
-                + 1
+        return operation != .delete
+            || rowCount <= JournalWriter.previousByteCountMax / max(rowByteCount, 1) + 1
     }
 
     private func expanding<Value>(

@@ -179,8 +179,9 @@ final class ChangeFeed: Sendable {
     {
         state.withLock { state in
             state.effective.add(first...change.index)
-            state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
-            state.noteTime(of: change.operation, in: tableID)
+            let clock = state.wallClock
+            state.histories[tableID, default: ChangeHistory(after: state.begin)].append(
+                change, timedBy: clock)
             state.byteCount += change.byteCount
             if !state.subscribers.isEmpty || state.alarm?.tableIDs.contains(tableID) == true {
                 state.unannounced.insert(tableID)

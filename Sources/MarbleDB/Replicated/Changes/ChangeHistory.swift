@@ -112,8 +112,10 @@ struct ChangeHistory {
         self.isWhole = isWhole
     }
 
-    mutating func append(_ change: Record) {
+    /// - Parameter clock: that of `removalTimes`; nil leaves them unchanged.
+    mutating func append(_ change: Record, timedBy clock: (() -> CommitTime)? = nil) {
         byteCount += change.byteCount
+        if let clock { removalTimes.note(change.operation, at: clock) }
         if case .single(let single) = change.content, single.operation == .delete {
             lastRemoval = single.index
         }
