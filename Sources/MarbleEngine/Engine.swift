@@ -47,8 +47,7 @@ package final class Engine: Sendable {
         scrubber = Scrubber(node)
         replicas = ReplicaManager(pipeline)
         maintenance = Maintenance(
-            commits: commits, expiries: ExpiryRuns(pipeline, refreshes: views),
-            agedRows: AgedRowsCheck(pipeline: pipeline, refreshes: views))
+            commits: commits, expiries: ExpiryRuns(pipeline, refreshes: views))
     }
 
     /// Starts the background work, once Raft is running.

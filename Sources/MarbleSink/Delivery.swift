@@ -117,6 +117,11 @@ final class Delivery: @unchecked Sendable {
             return false
         }
         try await holds.declareKind(of: hold, appends: writer.appends)
+        if writer.appends, hold.hasUncheckedAging == true {
+            progress.notice(
+                "warning: rows may leave the view as time passes, and the sink can miss some between two refreshes without a report; to archive every row, deliver a view that has a key and no volatile function"
+            )
+        }
         progress.update { $0.state = start.index == nil ? .copying : .following }
         progress.isActive = true
         progress.log(

@@ -8,6 +8,7 @@ struct SinkHold: Decodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case id, table, delivered, offered, updates, deletes, appends, warning
         case warningIsNew = "warning_is_new"
+        case hasUncheckedAging = "unchecked_aging"
     }
 
     let id: String
@@ -21,6 +22,8 @@ struct SinkHold: Decodable, Sendable {
     var updates: Bool?
     /// The same for deletes.
     var deletes: Bool?
+    /// The same for rows that may enter and leave the view between two refreshes without a `warning`.
+    var hasUncheckedAging: Bool?
     /// What the sink of a view has declared.
     var appends: Bool?
     /// Why the destination may lack rows.

@@ -37,6 +37,15 @@ package struct CommitRouter: Sendable {
         }
     }
 
+    /// Has the leader commit a command of upkeep.
+    func request(_ command: ByteBuffer) async throws {
+        if let leader = node.raft.leaderID, leader != node.id {
+            _ = try await node.peers.call(.upkeep, command, at: leader, timeout: .seconds(10))
+        } else {
+            try await pipeline.commit(command)
+        }
+    }
+
     /// Nil if the leader runs a release without reservations.
     func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate
         .ReservationID?

@@ -6,7 +6,6 @@ internal import NIOCore
 struct Maintenance: Sendable {
     let commits: CommitRouter
     let expiries: ExpiryRuns
-    let agedRows: AgedRowsCheck
 
     private var pipeline: CommitPipeline { commits.pipeline }
     private var node: NodeContext { pipeline.node }
@@ -40,7 +39,6 @@ struct Maintenance: Sendable {
     ) async throws {
         // A failure here must not keep expiry from freeing disk space.
         try? await expiries.closeInterrupted()
-        try? await agedRows.run()
         let unfinished = expiries.takeUnfinished()
         defer { expiries.endWaits(of: unfinished) }
         for table in unfinished { planner.retry(table: table) }
@@ -95,19 +93,20 @@ struct Maintenance: Sendable {
     }
 
     private func commit(_ command: ByteBuffer) async throws {
-        if let leader = node.raft.leaderID, leader != node.id, UpkeepPlanner.isRequest(command) {
-            _ = try await node.peers.call(.upkeep, command, at: leader, timeout: .seconds(10))
+        if UpkeepPlanner.isRequest(command) {
+            try await commits.request(command)
         } else {
             try await pipeline.commit(command)
         }
     }
 
-    /// Commits another node's command about shards that the leader may not hold.
+    /// Commits another node's command about shards that the leader may not hold, or about a refresh.
     func answer(_ command: ByteBuffer) async throws -> ByteBuffer {
         guard UpkeepPlanner.isRequest(command), node.database.membersHave(.streamTables) else {
             throw EngineError(
                 .invalidArgument,
-                "the body of marble.upkeep is not a request to rewrite runs or to seal a table")
+                "the body of marble.upkeep is not a request to rewrite runs, to seal a table or to warn a sink"
+            )
         }
         try await pipeline.commit(command)
         return ByteBuffer()

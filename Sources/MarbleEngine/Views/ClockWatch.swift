@@ -5,6 +5,8 @@
 struct ClockWatch: Sendable {
     /// The start of the last round that this node has completed for the view.
     private(set) var checkedAt: Instant?
+    /// The same for a round that has evaluated the view, instead of only planning it again.
+    private(set) var verifiedAt: Instant?
     /// Since when a probe has shown that a refresh is due.
     private(set) var outdatedSince: Instant?
     /// When the result was last known to be right.
@@ -12,12 +14,15 @@ struct ClockWatch: Sendable {
     /// The least time between two rounds, so that an idle view takes at most a fifth of the time.
     private(set) var pause: Duration = .zero
     private var startedAt: Instant?
+    private var isEvaluated: Bool = false
 
     init(at now: Instant) { confirmedAt = now }
 
     mutating func noteCommit(at now: Instant) { (confirmedAt, outdatedSince) = (now, nil) }
 
-    mutating func noteStart(at now: Instant) { startedAt = now }
+    mutating func noteStart(at now: Instant) { (startedAt, isEvaluated) = (now, false) }
+
+    mutating func noteEvaluation() { isEvaluated = true }
 
     /// - Parameter cost: the usual duration of an evaluation.
     mutating func noteEnd(_ outcome: RefreshOutcome, cost: Duration, at now: Instant) {
@@ -25,6 +30,7 @@ struct ClockWatch: Sendable {
         switch outcome {
         case .done, .unchanged:
             (checkedAt, confirmedAt, outdatedSince) = (start, max(confirmedAt, start), nil)
+            if isEvaluated { verifiedAt = start }
             pause = if case .done = outcome { .zero } else { cost * 5 }
         // A commit during the probe may have made the change.
         case .outdated: if confirmedAt <= start { outdatedSince = outdatedSince ?? now }

@@ -160,6 +160,7 @@ struct RefreshRound {
             guard
                 let refresher = ViewRefresher(
                     own.view, on: node, clock: clock, currentAt: currentAt,
+                    verifiedAt: own.verifiedAt.flatMap { plan.reading?.time(at: $0) },
                     recomputation: own.recomputation)
             else {
                 return .lost
@@ -312,7 +313,7 @@ struct RefreshRound {
                 try await evaluator.blocking {
                     let result = try await refresher.evaluate(
                         by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
-                        at: time, in: plan)
+                        at: time, in: plan, router: reporter.router)
                     signal.yield(.evaluated(number, result))
                 }
             } catch  where plan.isProbe {

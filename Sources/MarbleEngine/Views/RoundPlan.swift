@@ -14,6 +14,8 @@ struct RoundPlan: Sendable {
         var view: MaterializedView
         /// When this node last knew that the view had all changes of its sources.
         var currentAt: Instant?
+        /// See `ClockWatch.verifiedAt`.
+        var verifiedAt: Instant?
         var usualDuration: Duration
         /// Whether an earlier attempt from the same position has failed.
         var hasFailed: Bool
@@ -44,6 +46,6 @@ struct RoundPlan: Sendable {
     var definitionChanges: [ObjectChange]
     /// A view with a long interval that is due, unless this node has yet to apply a refresh after the one at this time.
     var cause: (view: MaterializedView, refreshMicroseconds: Int64)?
-    /// Converts the members' `currentAt` to wall times. Nil during the replay of the log, when those are unreliable.
+    /// Converts the members' instants to wall times. Nil during the replay of the log, when those are unreliable.
     var reading: ClockReading?
 }

@@ -31,6 +31,7 @@ final class ViewRefresher: Sendable {
     private let currentAt: CommitTime?
     let started: CommitTime
     private let rollup: RollupTracker?
+    private let verifiedAt: CommitTime?
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
     /// For a replacement that is being built: a time before the oldest write that its predecessor lacks.
@@ -56,12 +57,12 @@ final class ViewRefresher: Sendable {
     /// Nil if the view has been dropped. It precedes the snapshot, so a write that the snapshot lacks is later than its times.
     init?(
         _ view: MaterializedView, on node: NodeContext, clock: ViewClock, currentAt: CommitTime?,
-        recomputation: BucketRecomputation? = nil
+        verifiedAt: CommitTime?, recomputation: BucketRecomputation?
     ) {
         let (catalog, now) = (node.database.catalog, node.runtime.wallTime)
         guard let progress = catalog.progress(of: view) else { return nil }
         (self.view, self.progress, self.node) = (view, progress, node)
-        (self.currentAt, started) = (currentAt, now)
+        (self.currentAt, self.verifiedAt, started) = (currentAt, verifiedAt, now)
         rollup = RollupTracker(
             view, after: progress.position, on: node, clock: clock, at: now,
             recomputation: recomputation)
@@ -132,7 +133,8 @@ final class ViewRefresher: Sendable {
     /// - Parameter outputs: by name, those of the sources that the round has refreshed.
     func evaluate(
         by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
-        budget: SharedCommitBudget, at time: CommitTime?, in round: RoundPlan
+        budget: SharedCommitBudget, at time: CommitTime?, in round: RoundPlan,
+        router: CommitRouter
     ) async throws -> Evaluation {
         defer {
             releaseInputs()
@@ -152,13 +154,17 @@ final class ViewRefresher: Sendable {
         var builds =
             !view.isIncremental || progress.position.staleMicroseconds != nil
             || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
+        let aging = AgingTracker(
+            view, after: progress.position, on: node, by: evaluator, verifiedAt: verifiedAt,
+            replacedWatermark: replacedWatermark)
         var snapshot = try takeSnapshot(after: outputs, builds: builds)
         while true {
             var next = rollup?.inheritedPosition ?? progress.position
             next.clockMicroseconds = time?.microseconds
             (next.staleMicroseconds, next.confirmedMicroseconds) = (nil, nil)
-            let (refresh, origin) = try await begin(
-                from: &snapshot, after: outputs, builds: builds, by: evaluator, next: &next)
+            let (refresh, origin, first) = try await begin(
+                from: &snapshot, after: outputs, builds: builds, by: evaluator, aging: aging,
+                next: &next)
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
             let start = node.runtime.now
@@ -185,6 +191,10 @@ final class ViewRefresher: Sendable {
                         and: outputs[source.table], clock: nil)
                     return changes.isComplete ? changes.rows : nil
                 }
+            }
+            if let aging, aging.suspects(refresh, origin: origin, firstChange: first), !isSuperseded
+            {
+                try await aging.report(through: router)
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(refresh.examinedRowCount)
@@ -222,8 +232,8 @@ final class ViewRefresher: Sendable {
     /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
     private func begin(
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
-        by evaluator: any ViewEvaluator, next: inout ViewProgress.Position
-    ) async throws -> (refresh: ViewRefresh, origin: CommitTime) {
+        by evaluator: any ViewEvaluator, aging: AgingTracker?, next: inout ViewProgress.Position
+    ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) {
         var history = rollup?.history
         let upstream = watermarks.reduce(unconsumedOrigin) {
             min($0, outputs[$1.table]?.origin ?? $1.time)
@@ -300,6 +310,7 @@ final class ViewRefresher: Sendable {
             rollup: work, backlog: skipped,
             doubts: rollup?.doubts(
                 about: changes == nil ? skipped?.looseRows : looseRows, after: outputs),
+            watch: aging.map { ($0.aging, $0.since) },
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
@@ -313,7 +324,7 @@ final class ViewRefresher: Sendable {
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",
                 metadata: ["view": "\(view.name)"])
         }
-        return (refresh, origin)
+        return (refresh, origin, first)
     }
 
     /// Waits for the flush of a snapshot's sealed rows, unless the memory budget has room for them or flushes fail.

@@ -184,6 +184,7 @@ struct ViewSchedule: Sendable {
     mutating func noteEvaluation(of view: MaterializedView, taking duration: Duration) {
         // An incremental view first builds or catches up, which says nothing about its later refreshes.
         durations = (durations?.1 ?? (view.isIncremental ? .zero : duration), duration)
+        clock?.noteEvaluation()
     }
 
     mutating func noteEnd(_ outcome: RefreshOutcome, at now: Instant) {

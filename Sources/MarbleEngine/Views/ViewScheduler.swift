@@ -212,6 +212,7 @@ struct ViewScheduler: Sendable {
             members: members.map {
                 RoundPlan.Member(
                     view: $0, currentAt: lastCurrent($0.id),
+                    verifiedAt: schedules[$0.id]?.clock?.verifiedAt,
                     usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
                     hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0,
                     followsClock: groups.followsClock($0),

@@ -297,10 +297,6 @@ package final class ViewService: Sendable {
         state.withLock { $0.analysis }?(view, table, catalog) ?? ExpiryExposure()
     }
 
-    func dropsAgedRows(_ view: MaterializedView) -> Bool {
-        state.withLock { $0.evaluator }?.dropsAgedRows(view) ?? false
-    }
-
     /// Records for which views the expiry of a table waits, so that their statuses show it. No views end the wait.
     func noteExpiryWait(of table: String, for views: [String]) {
         state.withLock { state in

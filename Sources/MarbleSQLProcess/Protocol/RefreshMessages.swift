@@ -28,6 +28,7 @@ package struct RefreshRequest: Codable, Sendable {
     package var times: [Int64] = []
     package var isPartitioned: Bool = false
     package var expiry: UpstreamExpiry?
+    package var aging: AgingWatch?
     /// Whether it needs the threads and the memory of large statements.
     package var isLarge: Bool = false
 
@@ -75,7 +76,7 @@ package enum RefreshStep: Codable, Sendable {
     case seek(Seek)
     /// The reply is a new `RefreshState`, which closes the previous one.
     case reopen
-    case finish(ignoredChangeCount: Int, lateTimes: ClosedRange<Int64>?)
+    case finish(ignoredChangeCount: Int, lateTimes: ClosedRange<Int64>?, skipsRows: Bool)
 }
 
 extension FlightData {

@@ -22,9 +22,9 @@ struct RefreshService: Sendable {
             relations: view.relations)
         do {
             try await workspace.addChanges(of: request, sent: &sent)
-            let count = try await run.refresh(
+            let (count, skipsRows) = try await run.refresh(
                 in: workspace, times: request.times, isPartitioned: request.isPartitioned,
-                expiry: request.expiry)
+                expiry: request.expiry, aging: request.aging)
             let lateTimes =
                 count == 0
                 ? nil
@@ -34,7 +34,8 @@ struct RefreshService: Sendable {
             // After an error, the connection is discarded with whatever state it has.
             try Task.checkCancellation()
             memory.keep(view, of: request.viewID)
-            try await call.send(.finish(ignoredChangeCount: count, lateTimes: lateTimes))
+            try await call.send(
+                .finish(ignoredChangeCount: count, lateTimes: lateTimes, skipsRows: skipsRows))
         } catch let error as FlightError {
             if let file = error.cause as? UnreadableFile { try await node.verify(file.path) }
             throw error.namingMemorySettings

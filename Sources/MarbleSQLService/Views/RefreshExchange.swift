@@ -60,6 +60,11 @@ final class RefreshExchange {
             ExpiryAnalysis.upstreamExpiry(in: refresh, of: sql.host.database), isLarge
         )
         request.times = [refresh.times.old.microseconds, refresh.times.new.microseconds]
+        request.aging = refresh.watch.map {
+            AgingWatch(
+                sinceMicroseconds: $0.since.microseconds, agingSources: $0.aging.sources,
+                hasKey: $0.aging.hasKey)
+        }
         var sent: [FlightData] = []
         for (number, source) in view.sources.enumerated() {
             var changes: RefreshRequest.Changes?
@@ -130,8 +135,9 @@ final class RefreshExchange {
                     try await writer.write(
                         FlightData(message: seek.table, rows: rows(for: seek, in: data)))
                 case .reopen: return true
-                case .finish(let count, let lateTimes):
+                case .finish(let count, let lateTimes, let skipsRows):
                     (refresh.ignoredChangeCount, refresh.lateTimes) = (count, lateTimes)
+                    refresh.skipsRows = skipsRows
                     return false
                 }
             }

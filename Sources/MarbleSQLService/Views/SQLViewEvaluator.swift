@@ -98,9 +98,8 @@ package final class SQLViewEvaluator: ViewEvaluator {
         return times.first.map { CommitTime(microseconds: $0 + 1) }
     }
 
-    package func dropsAgedRows(_ view: MaterializedView) -> Bool {
-        // A full refresh has no plan that could rule it out.
-        view.isVolatile && (try? ViewProgram(view))?.plan?.mayDropAgedRows != false
+    package func aging(of view: MaterializedView) -> ViewAging? {
+        AgingAnalysis.aging(of: view, in: sql.host.database.catalog)
     }
 
     package func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord? {

@@ -42,6 +42,15 @@ struct HoldAction: Sendable {
             let expected = ViewForecast.changes(of: hold.table, in: engine.node.database.catalog)
             if expected.updates { writer.member("updates", true) }
             if expected.deletes { writer.member("deletes", true) }
+            if hasUncheckedAging(hold.table) { writer.member("unchecked_aging", true) }
+        }
+    }
+
+    private func hasUncheckedAging(_ table: String) -> Bool {
+        let catalog = engine.node.database.catalog
+        guard let view = catalog.views.owner(of: table) else { return false }
+        return catalog.views.withUpstream([view]).contains {
+            AgingAnalysis.aging(of: $0, in: catalog)?.isChecked == false
         }
     }
 

@@ -79,7 +79,7 @@ extension ServerAction {
                     #"{"name"}, {"name", "table"}, {"name", "id", "delivered", "offered"}, {"name", "id", "appends"}, or {"name", "remove": true}"#,
                 details: "See [Holds](../formats/holds.md)",
                 result:
-                    #"`{"id", "table", "delivered", "offered", "appends", "warning", "warning_is_new", "updates", "deletes"}`; without a hold, `{}`"#
+                    #"`{"id", "table", "delivered", "offered", "appends", "warning", "warning_is_new", "updates", "deletes", "unchecked_aging"}`; without a hold, `{}`"#
             )
         case .materializedViews:
             Declaration(

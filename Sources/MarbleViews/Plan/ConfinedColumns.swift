@@ -40,7 +40,7 @@ package enum ConfinedColumns {
                 if traced[join.right] != nil, inputs.count > 1 || !join.isPlain { found = [:] }
             case .aggregate(_, let keys, _): found = found?.filter { keys.contains($0.key) }
             case .window(let window):
-                guard !window.isArrangement || window.limit != nil else { break }
+                guard !window.onlyArranges else { break }
                 found = found?.filter { window.keys.contains($0.key) }
             }
             traced.append(found?.filter { own.columns.contains($0.key) })

@@ -10,11 +10,13 @@ extension ViewPlan {
             switch own.kind {
             case .source(let table, _): result = isRevised(table)
             case .constant, .clock, .project, .union: break
-            case .window: result = true
+            case .window(let window): result = result || !window.onlyArranges
             case .aggregate: result = result || usesStates(own)
             case .join(let join):
                 // A filter that waits for the clock is taken to select final rows.
-                result = clockBounds(of: join)?.high == nil && (result || join.isOuter)
+                result =
+                    clockBounds(of: join)?.high == nil
+                    && (result || join.isOuter || join.asOf != nil)
             }
             revises.append(result)
         }
@@ -33,7 +35,7 @@ extension ViewPlan {
             case .constant, .project, .union: break
             case .aggregate: result = isChanged
             case .window(let window):
-                if !window.isArrangement || window.limit != nil { result = isChanged }
+                if !window.onlyArranges { result = isChanged }
             case .join(let join):
                 result = adds[join.left] || (join.isPlain ? adds[join.right] : changes[join.right])
             }
@@ -61,16 +63,48 @@ extension ViewPlan {
         }
     }
 
-    /// The same, but true for any use of the clock other than a filter that only admits rows.
-    package var mayDropAgedRows: Bool {
+    /// Whether it has a use of the clock other than a plain filter. That may drop aged rows too.
+    package var usesClockAsValue: Bool {
         operators.contains { own in
             switch own.kind {
-            case .project: return false
-            case .join(let join) where clockBounds(of: join) != nil:
-                return clockBounds(of: join)?.low != nil
-            default: return own.inputs.contains(where: isClock)
+            case .project: false
+            case .join(let join) where clockBounds(of: join) != nil: false
+            default: own.inputs.contains(where: isClock)
             }
         }
+    }
+
+    /// Whether an `AgingRun` finds every row that a refresh skips.
+    package func findsSkippedRows(agingSources: [String], hasKey: Bool) -> Bool {
+        var (ages, agingColumns): ([Bool], Set<Column>) = ([], [])
+        guard hasKey || agingSources.isEmpty else { return false }
+        for own in operators {
+            var result: Bool = own.inputs.contains { ages[$0] }
+            switch own.kind {
+            case .source(let table, _): result = agingSources.contains(table)
+            case .constant, .clock, .project, .union: break
+            case .aggregate: if !hasKey { return false }
+            case .window(let window): if !window.onlyArranges, result || !hasKey { return false }
+            case .join(let join):
+                guard let bounds = clockBounds(of: join) else {
+                    // A row's partner can arrive shortly before the row ages out.
+                    if result || !hasKey { return false }
+                    break
+                }
+                // A row can age out of the input before this filter admits it.
+                if bounds.high != nil,
+                    !hasKey || !agingSources.isEmpty
+                        || !agingColumns.isSubset(of: self[join.left].columns)
+                {
+                    return false
+                }
+                guard bounds.low != nil else { break }
+                agingColumns.insert(bounds.column)
+                result = true
+            }
+            ages.append(result)
+        }
+        return !usesClockAsValue
     }
 
     /// False for `DISTINCT`, of which only the keys are read.
@@ -83,7 +117,7 @@ extension ViewPlan {
             }
     }
 
-    private func clockBounds(of join: Join) -> Bounds? {
+    func clockBounds(of join: Join) -> Bounds? {
         isClock(join.right) ? join.passedBounds : nil
     }
 

@@ -28,6 +28,9 @@ struct Window: Codable, Sendable {
     /// Whether it has no function, and only stores its input for lookups.
     var isArrangement: Bool { definitions.isEmpty }
 
+    /// Whether it is an arrangement that keeps all rows of its input.
+    var onlyArranges: Bool { isArrangement && limit == nil }
+
     var rowNumber: String {
         "row_number() OVER (\(keys.clause("PARTITION BY"))\(order.clause("ORDER BY")))"
     }

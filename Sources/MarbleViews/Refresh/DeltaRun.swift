@@ -59,7 +59,11 @@ struct DeltaRun {
     /// After `run`: the change of the view; nil if there is none.
     mutating func storedChange() async throws -> ScratchTable? { try await stored(plan.root) }
 
-    private mutating func stored(_ node: Node) async throws -> ScratchTable? {
+    /// After `run`: the query of an operator's change; nil if it has none.
+    func query(of node: Node) -> String? { changes[node]?.sql }
+
+    /// The change of an operator that has run; nil if it has none.
+    mutating func stored(_ node: Node) async throws -> ScratchTable? {
         if let change = changes[node], change.stored == nil {
             changes[node] = try await net(change, of: node)
         }

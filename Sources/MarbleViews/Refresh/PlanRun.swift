@@ -48,14 +48,15 @@ package struct PlanRun {
         return result?.findings
     }
 
-    /// Applies the changes of the sources, and returns how many of them belonged to frozen buckets.
+    /// Applies the changes of the sources. Returns how many of them belonged to frozen buckets, and what `aging` has found.
     ///
     /// - Parameters:
     ///   - times: those of the old and the new position, in microseconds since 1970.
     ///   - expiry: nil unless the view is a rollup whose source passes on expiry.
     package func refresh(
-        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiry: UpstreamExpiry?
-    ) async throws -> Int {
+        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiry: UpstreamExpiry?,
+        aging: AgingWatch? = nil
+    ) async throws -> (ignoredCount: Int, skipsRows: Bool) {
         var sql = sql
         if plan.readsClock {
             var rows = try WeightedBatch(
@@ -67,18 +68,23 @@ package struct PlanRun {
         }
         var run: DeltaRun = DeltaRun(sql, in: workspace, expiry: expiry)
         try await run.run()
+        var findings = (ignoredCount: run.ignoredCount, skipsRows: false)
+        if let aging {
+            findings.skipsRows = try await AgingRun(sql: sql, workspace: workspace, watch: aging)
+                .findsRows(after: &run)
+        }
         if !isPartitioned, let rows = run.insertions {
             try await workspace.insert(rows, into: view.name)
-            return run.ignoredCount
+            return findings
         }
-        guard var change = try await run.storedChange() else { return run.ignoredCount }
+        guard var change = try await run.storedChange() else { return findings }
         if isPartitioned, change.removedCount > 0 {
             let copies = try await workspace.store(
                 copies(among: stored(in: view), removedBy: change.sql))
             change = try await workspace.store(replacing(copies: copies.name, in: change.sql))
         }
         try await workspace.apply(change, to: view.name)
-        return run.ignoredCount
+        return findings
     }
 
     /// The times to report after `refresh` has ignored changes, in microseconds since 1970.

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import pytest
+from archives import Archive
 from kafka_outlet import new_outlet, single_node  # noqa: F401
 from lakes import Lake
 
@@ -16,7 +17,7 @@ from rig.commits import last_index
 from rig.grants import SharedCluster
 from rig.monitoring import lines
 from rig.processes import wait_until
-from rig.sql import REFUSED, changes, sql
+from rig.sql import REFUSED, sql
 
 pytestmark = pytest.mark.cluster(size=1)
 SLOW = pytest.mark.slow
@@ -25,24 +26,6 @@ RETENTION = "with (retention = '1 second', retention_column = 'taken')"
 RARELY = "with (refresh_interval = '30 days')"
 FULLY = "with (refresh = 'full', refresh_interval = '30 days')"
 OLD = "'2001-01-01'"
-
-
-class Archive:
-    """Reads what an appending sink of a view would deliver."""
-
-    def __init__(self, node, view, appends=None, name=None):
-        self.node, self.view, self.name = node, view, name or view
-        hold = act(node, "hold_changes", {"name": self.name, "table": view})
-        if appends is not None:
-            assert act(node, "hold_changes", {"name": self.name, "id": hold["id"], "appends": appends})["appends"] == appends
-        self.index = act(node, "pin", {"seconds": 1})["index"]
-
-    def ids(self):
-        rows = changes(self.node, self.view, sink=self.name, after=self.index).to_pylist()
-        return sorted(row["id"] for row in rows if row["_operation"] == "insert")
-
-    def warning(self):
-        return act(self.node, "hold_changes", {"name": self.name}).get("warning")
 
 
 def create_source(node, table, key="", layout=""):
@@ -200,33 +183,6 @@ def test_only_the_run_that_passes_that_expiry_fails(out):
     for code in (1, 0):
         assert "may have missed new rows" in out.once("--envelope", "append", "--ignore-deletes", code=code)
         assert out.values() == [{"id": 1}]
-
-
-@pytest.mark.quick_cases("plain-failure")
-@pytest.mark.parametrize("cause", ["failure", "pause"])
-@pytest.mark.parametrize("alternative", ["", "or id = 0"], ids=["plain", "disjunction"])
-def test_a_stopped_view_that_drops_aged_rows_is_reported_after_its_repair(cluster, table, cause, alternative):
-    (node,) = cluster.nodes
-    sql(node, f"create table {table} (id int, taken timestamptz, amount varchar)")
-    sql(node, f"create materialized view {table}_parsed as select id, taken, amount::int as amount from {table}")
-    for name, condition in ("final", "< now() - interval 1 second"), ("recent", f"> now() - interval 1 second {alternative}"):
-        sql(node, f"create materialized view {table}_{name} as from {table}_parsed where taken {condition}")
-    # The leader examines the holds in the order of their names.
-    final, keyed, recent = (
-        Archive(node, f"{table}_{view}", appends, f"{table}_{number}")
-        for number, (view, appends) in enumerate([("final", True), ("recent", False), ("recent", True)])
-    )
-    stop, repair = {
-        "failure": (f"insert into {table} values (9, now(), 'n/a')", f"delete from {table} where id = 9"),
-        "pause": (f"alter materialized view {table}_parsed pause", f"alter materialized view {table}_parsed resume"),
-    }[cause]
-    assert recent.warning() is None
-    sql(node, stop)
-    wait_until(recent.warning, 60, "the sink gets a warning")
-    sql(node, repair)
-    sql(node, f"refresh materialized view {table}_recent")
-    assert "a filter on now()" in str(sql(node, f"select problems from marble.sinks where sink = '{recent.name}'"))
-    assert final.warning() is keyed.warning() is None
 
 
 REPAIRS = {

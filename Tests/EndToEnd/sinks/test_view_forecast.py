@@ -11,6 +11,8 @@ VIEWS = {
     "filter": ("as from $_plain where n > 0", set()),
     "distinct": ("as select distinct n from $_plain", set()),
     "recent": ("as from $_plain where t > now() - interval 1 hour", {"deletes"}),
+    "arranged": ("as from $_keyed where t > now() - interval 1 hour", {"deletes"}),
+    "nearest": ("as select a.n, b.t from $_plain a asof join $_keyed b on a.n = b.n and a.t >= b.t", {"updates"}),
     "expiring": ("as from $_log", {"deletes"}),
     "nested": ("as from $_expiring", {"deletes"}),
     "rollup": (ROLLUP, {"updates"}),
@@ -29,6 +31,7 @@ def test_a_hold_predicts_the_updates_and_deletes_of_a_view(cluster, table):
         return {each for each in ("updates", "deletes") if hold.get(each)}
 
     run("create table $_plain (t timestamptz, n int)")
+    run("create table $_keyed (id int primary key, t timestamptz, n int)")
     run("create table $_log (t timestamptz) with (retention = '1 day', retention_column = 't')")
     for name, (definition, _) in VIEWS.items():
         run(f"create materialized view $_{name} {definition}")

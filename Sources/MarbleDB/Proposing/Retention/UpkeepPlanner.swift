@@ -86,8 +86,11 @@ package struct UpkeepPlanner: Sendable {
 
     /// Whether another node may ask the leader to propose a command.
     package static func isRequest(_ command: ByteBuffer) -> Bool {
-        guard !isExpiry(command) else { return false }
-        return (try? CommandDecoder.decode(command)) != nil
+        guard !isExpiry(command) || CommandFormat.operation(of: command) == .holdChanges,
+            let decoded = try? CommandDecoder.decode(command)
+        else { return false }
+        guard case .holdChanges(let hold) = decoded else { return true }
+        return if case .noteExpiry(_, _, .netted) = hold.step { true } else { false }
     }
 
     private mutating func expiries(

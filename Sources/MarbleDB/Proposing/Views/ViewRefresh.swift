@@ -5,6 +5,19 @@ import Synchronization
 /// Reads the changes of a refresh's source again, with other columns. Returns nil if the journal lacks them.
 package typealias SourceChangeReader = @Sendable (ViewSource) async throws -> WeightedRows?
 
+/// Describes a materialized view that rows may leave as time passes.
+package struct ViewAging: Sendable {
+    /// Whether an incremental refresh finds every row that it skips.
+    package let isChecked: Bool
+    /// The sources whose changes it searches for rows that have come and gone, with the columns that identify a row.
+    package let sources: [String: [String]]
+    package let hasKey: Bool
+
+    package init(isChecked: Bool, sources: [String: [String]], hasKey: Bool) {
+        (self.isChecked, self.sources, self.hasKey) = (isChecked, sources, hasKey)
+    }
+}
+
 /// Computes the rows of materialized views. The server has DuckDB do that.
 package protocol ViewEvaluator: Sendable {
     /// Changes if the same query may give other keys or values. Throws if this node can't evaluate views.
@@ -25,8 +38,8 @@ package protocol ViewEvaluator: Sendable {
     func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
     /// The record of the removals that were late for the buckets of their rows; nil if none was.
     func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord?
-    /// Whether rows may leave a view as time passes.
-    func dropsAgedRows(_ view: MaterializedView) -> Bool
+    /// Nil unless rows may leave a view, or one of its upstream views, as time passes.
+    func aging(of view: MaterializedView) -> ViewAging?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
     /// Runs a task that may block.
@@ -43,7 +56,7 @@ extension ViewEvaluator {
         .unconfined(removals.last)
     }
 
-    package func dropsAgedRows(_ view: MaterializedView) -> Bool { view.isVolatile }
+    package func aging(of view: MaterializedView) -> ViewAging? { nil }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.
@@ -68,6 +81,9 @@ package final class ViewRefresh: Sendable {
     package let rollup: RollupWork?
     /// Nil unless a cleanup may count as punctual for a rollup, although it was late.
     package let doubts: RollupDoubts?
+    /// Nil unless a sink must learn of the rows that the refresh skips. The view last had the rows of its query at that time.
+    package let watch: (aging: ViewAging, since: CommitTime)?
+    private let hasSkippedRows: Atomic<Bool> = Atomic(false)
     private let sourceChanges: Mutex<[String: WeightedRows]?>
     private let recordsChanges: Atomic<Bool> = Atomic(false)
     private let lateRange: Mutex<ClosedRange<Int64>?> = Mutex(nil)
@@ -84,11 +100,12 @@ package final class ViewRefresh: Sendable {
         appended: [String: AppendedRows],
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
         times: (old: CommitTime, new: CommitTime), rollup: RollupWork?, backlog: RollupBacklog?,
-        doubts: RollupDoubts?, transaction: DatabaseTransaction
+        doubts: RollupDoubts?, watch: (aging: ViewAging, since: CommitTime)?,
+        transaction: DatabaseTransaction
     ) {
         (self.times, self.rollup, self.doubts) = (times, rollup, doubts)
         (self.view, self.history) = (view, history)
-        self.backlog = backlog
+        (self.backlog, self.watch) = (backlog, watch)
         sourceChanges = Mutex(changes)
         (self.appended, self.expiryHorizon) = (appended, expiryHorizon)
         var transaction: DatabaseTransaction = transaction
@@ -111,6 +128,12 @@ package final class ViewRefresh: Sendable {
     package var ignoredChangeCount: Int {
         get { ignoredChanges.load(ordering: .relaxed) }
         set { ignoredChanges.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Whether the `watch` has found rows. The evaluator sets it.
+    package var skipsRows: Bool {
+        get { hasSkippedRows.load(ordering: .relaxed) }
+        set { hasSkippedRows.store(newValue, ordering: .relaxed) }
     }
 
     /// The times of the rows that a rollup reports as late, in microseconds since 1970. The evaluator sets it.

@@ -50,7 +50,7 @@ package struct ChangeHold: Sendable, Equatable {
 
     /// Follows the name of a sink for which `hasNettedExpiry` is true.
     package static let nettedExpirySymptom: String =
-        "may have missed new rows, because its view may have received equal rows and their table's expiry in one refresh, or rows may have passed a filter on now() while a view had failed or was paused"
+        "may have missed new rows, because its view may have received equal rows and their table's expiry in one refresh, or rows may have passed a filter on now() between two refreshes"
     package static let nettedExpiryRemedy: String =
         "compare the destination with the rows' origin, and deliver an incremental view without such a filter that includes the table's primary key, or at least its retention column"
 
@@ -112,7 +112,7 @@ struct HoldRegistry: Sendable {
             ? sorted.filter { !$0.openExpiries.isEmpty } : []
     }
 
-    private func holds(of table: String) -> [ChangeHold] {
+    func holds(of table: String) -> [ChangeHold] {
         namesByTable[table]?.compactMap { byName[$0] } ?? []
     }
 

@@ -26,6 +26,11 @@ package struct HoldStatus: Sendable {
 extension SharedCatalog {
     package func hold(named name: String) -> ChangeHold? { withLock { $0.holds[name] } }
 
+    /// The intact holds of a view whose destinations may keep the rows that leave it.
+    package func appendingHolds(of table: String) -> [ChangeHold] {
+        withLock { $0.holds.holds(of: table) }.filter { $0.loss == nil && $0.appends != false }
+    }
+
     /// By the bytes of the sinks' names.
     package var holdStatuses: [HoldStatus] {
         let catalog = current

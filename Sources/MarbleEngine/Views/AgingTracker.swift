@@ -1,0 +1,92 @@
+internal import Foundation
+internal import Logging
+internal import MarbleDB
+
+/// Warns the appending sinks of a view when a refresh has skipped rows, such as those that passed a filter on the time only since the
+/// last one (`docs/internals/sinks.md`).
+struct AgingTracker: Sendable {
+    let aging: ViewAging
+    /// When the view, or the one that it replaces, last had the rows of its query.
+    let since: CommitTime
+    private let view: MaterializedView
+    private let node: NodeContext
+    /// Whether `since` is recent as long as the view is healthy. The position of an idle incremental view can be old.
+    private let isRecent: Bool
+
+    /// A refresh that can't search for skipped rows is late if it exceeds twice its usual period by this much.
+    private static let delayMax: Duration = .seconds(10)
+    /// A report is renewed this often, so that it lasts for about a day after the last skipped row.
+    private static let renewalInterval: Duration = .seconds(600)
+
+    /// Nil if no sink can miss such rows.
+    ///
+    /// - Parameters:
+    ///   - verifiedAt: see `ClockWatch.verifiedAt`.
+    ///   - replacedWatermark: for a replacement, a time before the oldest write that its predecessor lacks.
+    init?(
+        _ view: MaterializedView, after position: ViewProgress.Position, on node: NodeContext,
+        by evaluator: any ViewEvaluator, verifiedAt: CommitTime?, replacedWatermark: CommitTime?
+    ) {
+        guard node.database.catalog.views.withUpstream([view]).contains(where: \.isVolatile),
+            !Self.holds(behind: view, on: node).isEmpty, node.database.membersHave(.checkedExpiry),
+            let aging = evaluator.aging(of: view)
+        else { return nil }
+        (self.view, self.node, self.aging) = (view, node, aging)
+        let committed = position.clock ?? CommitTime(microseconds: position.microseconds)
+        since = replacedWatermark ?? max(committed, verifiedAt ?? committed)
+        isRecent =
+            replacedWatermark != nil || verifiedAt != nil || view.isVolatile && !view.readsClock
+    }
+
+    /// Whether an evaluated refresh has skipped rows, or is late and can't rule that out.
+    ///
+    /// - Parameters:
+    ///   - origin: a time before the oldest write that the refresh has applied.
+    ///   - firstChange: the same for the changes of the view's own sources.
+    func suspects(_ refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) -> Bool {
+        if refresh.skipsRows { return true }
+        if aging.isChecked, refresh.changes != nil { return false }
+        let catalog = node.database.catalog
+        let period = catalog.views.withUpstream([view]).reduce(view.interval) {
+            $0 + .microseconds(catalog.progress(of: $1)?.position.elapsedMicroseconds ?? 0)
+        }
+        // The rebuild of a checked view is rare, so it can afford more false alarms.
+        let limit = period * 2 + (aging.isChecked ? .zero : Self.delayMax)
+        let start = isRecent ? since : view.readsClock ? origin : firstChange
+        return start < refresh.times.new.rewound(by: limit)
+    }
+
+    /// Records the suspicion in the sinks' holds. It precedes the refresh's commit, so that no failure can lose it.
+    func report(through router: CommitRouter) async throws {
+        let now = node.runtime.wallTime
+        for hold in Self.holds(behind: view, on: node) {
+            let isRenewed = hold.nettedExpiryTime.map { $0 > now.rewound(by: Self.renewalInterval) }
+            // A run with `--once` fails only for a report that is newer than its last delivery.
+            guard isRenewed != true || !hold.hasNettedExpiry(since: hold) else { continue }
+            let command = HoldCommand(
+                name: hold.name, .noteExpiry(id: hold.id, table: hold.table, .netted))
+            do { try await router.request(node.database.commands.holdCommand(command)) } catch {
+                throw EngineError(
+                    .unavailable,
+                    "the refresh waits until it can warn the sink \"\(hold.name)\": \(EngineError(answering: error).message)"
+                )
+            }
+            guard !hold.hasNettedExpiry(at: now) else { continue }
+            node.logger.warning(
+                "a sink may miss rows that have passed a view's filter on now() between two refreshes",
+                metadata: [
+                    "sink": "\(hold.name)", "view": "\(view.name)",
+                    "since": "\(Date(timeIntervalSince1970: Double(since.microseconds) / 1e6))",
+                ])
+        }
+    }
+
+    private static func holds(behind view: MaterializedView, on node: NodeContext) -> [ChangeHold] {
+        let catalog = node.database.catalog
+        // The sinks and the readers of a replacement are still those of its predecessor.
+        guard let published = catalog.views.owner(of: view.name) else { return [] }
+        return catalog.views.withDownstream([published]).flatMap {
+            catalog.appendingHolds(of: $0.table)
+        }
+    }
+}
