@@ -48,6 +48,17 @@ import Testing
         #expect(verdict(usedMiB: 1000, ownMiB: 20) != .exit)
     }
 
+    @Test func `a node counts on the memory of the children that would exit`() {
+        let files = [
+            "/proc/self/task/1/children": "7 8 ", "/proc/self/task/2/children": "9 10 ",
+            "/proc/7/status": "RssAnon:\t \(100 << 10) kB\n",
+            "/proc/8/status": "RssAnon:\t \(20 << 10) kB\n",
+            "/proc/9/status": "RssAnon:\t \(70 << 10) kB\n",
+        ]
+        let memory = SystemMemory(limitPaths: []) { files[$0] }
+        #expect(memory.yieldedByteCount(byChildrenOf: ["1", "2", "3"]) == 170 << 20)
+    }
+
     @Test func `it checks more often as memory gets scarce`() {
         guard case .checkAgain(let early) = verdict(usedMiB: 400),
             case .checkAgain(let late) = verdict(usedMiB: 880)

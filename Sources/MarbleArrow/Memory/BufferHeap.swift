@@ -11,7 +11,11 @@ internal import Synchronization
 /// Supplies the memory for the buffers that exceed a `BufferHeap`'s limit.
 package protocol BufferOverflow: Sendable {
     /// Returns writable memory that is aligned to 16 bytes and lives as long as its owner; nil if none is available.
-    func allocate(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)?
+    ///
+    /// - Parameter heapGrowth: how many bytes the heap takes instead if the result is nil.
+    func allocate(byteCount: Int, heapGrowth: Int) -> (
+        base: UnsafeMutableRawPointer, owner: AnyObject
+    )?
 }
 
 /// Allocates the memory of Arrow buffers, and can limit how much of it is on the heap (`docs/internals/memory.md`).
@@ -95,7 +99,8 @@ package final class BufferHeap: Sendable {
         let total = heapCount.wrappingAdd(byteCount - counted, ordering: .relaxed).newValue
         let limit = limit.load(ordering: .relaxed)
         guard total > limit + (byteCount < Self.largeByteCountMin ? limit / 8 : 0),
-            let (base, owner) = overflow.withLock({ $0 })?.allocate(byteCount: byteCount)
+            let (base, owner) = overflow.withLock({ $0 })?.allocate(
+                byteCount: byteCount, heapGrowth: byteCount - counted)
         else { return nil }
         heapCount.subtract(byteCount - counted, ordering: .relaxed)
         overflowCount.add(byteCount, ordering: .relaxed)

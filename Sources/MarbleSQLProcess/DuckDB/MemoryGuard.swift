@@ -13,7 +13,7 @@ package struct MemoryGuard: Sendable {
     /// How fast statements are assumed to allocate at most.
     private static let bytesPerSecondMax = 8e9
     /// Ending a process that holds less wouldn't help.
-    private static let ownByteCountMin = 64 << 20
+    static let ownByteCountMin: Int = 64 << 20
 
     /// - Parameter limitPaths: the files that may hold a control group's memory limit.
     package init(

@@ -37,7 +37,13 @@ package struct SystemMemory: Sendable {
     }
 
     /// The resident memory of this process that belongs to no file.
-    var ownByteCount: Int { (Self.number("RssAnon:", in: read("/proc/self/status")) ?? 0) << 10 }
+    var ownByteCount: Int { anonymousByteCount(of: "self") }
+
+    /// The memory that the children of these threads free by exiting, if they have a `MemoryGuard`.
+    package func yieldedByteCount(byChildrenOf threads: [String]) -> Int {
+        threads.flatMap { (read("/proc/self/task/\($0)/children") ?? "").split(separator: " ") }
+            .map(anonymousByteCount(of:)).filter { $0 >= MemoryGuard.ownByteCountMin }.reduce(0, +)
+    }
 
     /// The memory that is left above a part of a reserve, under the tightest limit; nil where the system doesn't report it.
     package func spareByteCount(aboveQuarters quarters: Int) -> Int? {
@@ -65,6 +71,10 @@ package struct SystemMemory: Sendable {
             spares.append(spare(limit - usage + cache, of: limit))
         }
         return spares.min()
+    }
+
+    private func anonymousByteCount(of process: Substring) -> Int {
+        (Self.number("RssAnon:", in: read("/proc/\(process)/status")) ?? 0) << 10
     }
 
     /// The number after a key at the start of a line.

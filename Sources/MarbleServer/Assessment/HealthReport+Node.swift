@@ -86,6 +86,7 @@ extension HealthReport {
             reasons.append(
                 "new rows stay in memory because table files can't be written: \(failure.message)")
         }
+        if let failure = OverflowFiles.failure { reasons.append(failure) }
         for table in storage.tablesAwaitingJournalSpace.prefix(shownCountMax) {
             reasons.append(
                 "deletes and truncations free no space until the changes of table \"\(table)\" are written; add disk space, or discard those changes: drop the table's incremental materialized views, reset its keep_changes, and release all pins"

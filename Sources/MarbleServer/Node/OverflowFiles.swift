@@ -22,6 +22,12 @@ final class OverflowFiles: BufferOverflow {
     /// The node leaves so much of the system's reserve to the threads that can't wait.
     private static let reserveQuarters: Int = 2
     private static let retrySeconds: Double = 0.2
+    private static let waitingCount: Atomic<Int> = Atomic(0)
+    private static let waitReason: String =
+        "rows fit neither in memory nor in a temporary file, so their write waits; add disk space or delete other programs' files, and it resumes"
+
+    /// Why a thread of this process waits for a buffer; nil if none does.
+    static var failure: String? { waitingCount.load(ordering: .relaxed) > 0 ? waitReason : nil }
 
     private let memory: SystemMemory = SystemMemory(
         limitPaths: ProcessMemory.limitPaths(
@@ -35,20 +41,30 @@ final class OverflowFiles: BufferOverflow {
     init(directory: String, logger: Logger) { (self.directory, self.logger) = (directory, logger) }
 
     /// If the heap has no room either, a thread that may block waits for one or the other, because the kernel would kill the node.
-    func allocate(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {
-        while true {
-            if let mapped = map(byteCount: byteCount) { return mapped }
-            guard NamedThread.isCurrent,
-                let spare = memory.spareByteCount(aboveQuarters: Self.reserveQuarters),
-                spare < byteCount
-            else { return nil }
+    func allocate(byteCount: Int, heapGrowth: Int) -> (
+        base: UnsafeMutableRawPointer, owner: AnyObject
+    )? {
+        if let mapped = map(byteCount: byteCount) { return mapped }
+        guard NamedThread.isCurrent, !heapHasRoom(for: heapGrowth) else { return nil }
+        Self.waitingCount.add(1, ordering: .relaxed)
+        defer { Self.waitingCount.subtract(1, ordering: .relaxed) }
+        repeat {
             if warnings.admit(.critical, at: .now) {
-                logger.critical(
-                    "rows fit neither in memory nor in a temporary file, so their write waits; add disk space or delete other programs' files, and it resumes",
-                    metadata: ["bytes": "\(byteCount)"])
+                logger.critical("\(Self.waitReason)", metadata: ["bytes": "\(byteCount)"])
             }
             Thread.sleep(forTimeInterval: Self.retrySeconds)
-        }
+            if let mapped = map(byteCount: byteCount) { return mapped }
+        } while !heapHasRoom(for: heapGrowth)
+        return nil
+    }
+
+    /// The memory of the SQL processes counts as free, because they exit as the node takes it.
+    private func heapHasRoom(for byteCount: Int) -> Bool {
+        guard let spare = memory.spareByteCount(aboveQuarters: Self.reserveQuarters),
+            spare < byteCount
+        else { return true }
+        let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/task"))
+        return spare + memory.yieldedByteCount(byChildrenOf: threads ?? []) >= byteCount
     }
 
     private func map(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {

@@ -133,12 +133,14 @@ def test_a_replica_without_memory_and_temporary_files_waits(cluster):
     documents.merge(documents.keys, [1] * count)
     wait_until(is_waiting, 120, "the replica waits")
     assert buffered(replica, "files") == 0
+    assert "fit neither in memory" in act(replica, "health")["components"]["tables"].get("reason", "")
     replica.kill()
     replica.start(wait=False)
     wait_until(is_waiting, 120, "the replica waits again when it repeats the write")
     obstacle.rmdir()
     replica.wait_ready(300)
     documents.check("select count(*), sum(views) from documents", (count, count))
+    assert act(replica, "health")["components"]["tables"]["healthy"]
 
 
 @pytest.mark.slow

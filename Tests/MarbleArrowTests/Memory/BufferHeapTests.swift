@@ -5,8 +5,12 @@ import Testing
 @Suite struct BufferHeapTests {
     private struct Overflow: BufferOverflow {
         var isFull = false
+        var growthMax = Int.max
 
-        func allocate(byteCount: Int) -> (base: UnsafeMutableRawPointer, owner: AnyObject)? {
+        func allocate(byteCount: Int, heapGrowth: Int) -> (
+            base: UnsafeMutableRawPointer, owner: AnyObject
+        )? {
+            #expect(heapGrowth <= growthMax)
             let memory = ArrowMemory(capacity: byteCount)
             return isFull ? nil : (memory.base, memory)
         }
@@ -29,9 +33,9 @@ import Testing
 
     @Test func `a buffer stays on the heap if the overflow has no room`() {
         let heap = BufferHeap()
-        heap.setLimit(byteCount: 0, overflow: Overflow(isFull: true))
-        let allocation = heap.allocate(byteCount: 1 << 20)
-        #expect(heap.heapByteCount == 1 << 20 && heap.overflowByteCount == 0)
+        heap.setLimit(byteCount: 0, overflow: Overflow(isFull: true, growthMax: 1 << 20))
+        let allocation = heap.grow(heap.allocate(byteCount: 1 << 20), to: 2 << 20)
+        #expect(heap.heapByteCount == 2 << 20 && heap.overflowByteCount == 0)
         heap.release(allocation)
         #expect(heap.heapByteCount == 0)
     }
