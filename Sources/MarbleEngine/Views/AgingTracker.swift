@@ -10,8 +10,8 @@ struct AgingTracker: Sendable {
     let since: CommitTime
     private let view: MaterializedView
     private let node: NodeContext
-    /// Whether `since` is recent as long as the view is healthy. The position of an idle incremental view can be old.
-    private let isRecent: Bool
+    /// Whether a delay counts from `since`, instead of from the oldest write. The position of an idle incremental view can be old.
+    private let countsFromSince: Bool
 
     /// A refresh that can't search for skipped rows is late if it exceeds twice its usual period by this much.
     private static let delayMax: Duration = .seconds(10)
@@ -33,9 +33,17 @@ struct AgingTracker: Sendable {
         else { return nil }
         (self.view, self.node, self.aging) = (view, node, aging)
         let committed = position.clock ?? CommitTime(microseconds: position.microseconds)
-        since = replacedWatermark ?? max(committed, verifiedAt ?? committed)
-        isRecent =
-            replacedWatermark != nil || verifiedAt != nil || view.isVolatile && !view.readsClock
+        if let replacedWatermark {
+            let catalog = node.database.catalog
+            let replaced = aging.admitsRows ? catalog.views.owner(of: view.name) : nil
+            let clock = replaced.flatMap { catalog.progress(of: $0)?.position.clock }
+            since = min(replacedWatermark, clock ?? replacedWatermark)
+        } else {
+            since = max(committed, verifiedAt ?? committed)
+        }
+        countsFromSince =
+            replacedWatermark != nil || verifiedAt != nil || aging.admitsRows
+            || view.isVolatile && !view.readsClock
     }
 
     /// Whether an evaluated refresh has skipped rows, or is late and can't rule that out.
@@ -52,7 +60,7 @@ struct AgingTracker: Sendable {
         }
         // The rebuild of a checked view is rare, so it can afford more false alarms.
         let limit = period * 2 + (aging.isChecked ? .zero : Self.delayMax)
-        let start = isRecent ? since : view.readsClock ? origin : firstChange
+        let start = countsFromSince ? since : view.readsClock ? origin : firstChange
         return start < refresh.times.new.rewound(by: limit)
     }
 

@@ -8,8 +8,10 @@ package enum AgingAnalysis {
         let chain = catalog.views.withUpstream([view])
         guard chain.contains(where: \.isVolatile) else { return nil }
         var (aging, plan): (Set<String>, ViewPlan?) = ([], nil)
+        var admitsRows = false
         for own in chain {
             plan = (try? ViewProgram(own))?.plan
+            if let plan, plan.admitsAgedRows || plan.usesClockAsValue { admitsRows = true }
             // A full refresh has no plan that could rule it out.
             if own.isVolatile && plan.map({ $0.dropsAgedRows || $0.usesClockAsValue }) != false
                 || own.sources.contains(where: { aging.contains($0.table) })
@@ -35,6 +37,8 @@ package enum AgingAnalysis {
         let isChecked =
             chain.allSatisfy(\.isIncremental) && identities.count == sources.count
             && plan?.findsSkippedRows(agingSources: sources.map(\.table), hasKey: hasKey) == true
-        return ViewAging(isChecked: isChecked, sources: identities, hasKey: hasKey)
+        return ViewAging(
+            isChecked: isChecked, sources: identities, hasKey: hasKey,
+            admitsRows: admitsRows && view.readsClock)
     }
 }

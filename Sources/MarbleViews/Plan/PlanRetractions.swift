@@ -63,6 +63,14 @@ extension ViewPlan {
         }
     }
 
+    /// Whether rows enter a filter as time passes.
+    package var admitsAgedRows: Bool {
+        operators.contains { own in
+            guard case .join(let join) = own.kind else { return false }
+            return clockBounds(of: join)?.high != nil
+        }
+    }
+
     /// Whether it has a use of the clock other than a plain filter. That may drop aged rows too.
     package var usesClockAsValue: Bool {
         operators.contains { own in
@@ -77,13 +85,24 @@ extension ViewPlan {
     /// Whether an `AgingRun` finds every row that a refresh skips.
     package func findsSkippedRows(agingSources: [String], hasKey: Bool) -> Bool {
         var (ages, agingColumns): ([Bool], Set<Column>) = ([], [])
+        // The aggregates of aging rows. A condition on them can hold only between two refreshes.
+        var totals: Set<Column> = []
         guard hasKey || agingSources.isEmpty else { return false }
         for own in operators {
             var result: Bool = own.inputs.contains { ages[$0] }
             switch own.kind {
             case .source(let table, _): result = agingSources.contains(table)
-            case .constant, .clock, .project, .union: break
-            case .aggregate: if !hasKey { return false }
+            case .constant, .clock, .union: break
+            case .project(_, let definitions, let filter):
+                if let filter, !totals.isDisjoint(with: filter.columns) { return false }
+                for definition in definitions where !totals.isDisjoint(with: definition.sql.columns)
+                {
+                    if definition.expands { return false }
+                    totals.insert(definition.column)
+                }
+            case .aggregate(_, let keys, _):
+                if !hasKey || !totals.isDisjoint(with: keys) { return false }
+                if result { totals.formUnion(Set(own.columns).subtracting(keys)) }
             case .window(let window): if !window.onlyArranges, result || !hasKey { return false }
             case .join(let join):
                 guard let bounds = clockBounds(of: join) else {
@@ -91,6 +110,7 @@ extension ViewPlan {
                     if result || !hasKey { return false }
                     break
                 }
+                if totals.contains(bounds.column) { return false }
                 // A row can age out of the input before this filter admits it.
                 if bounds.high != nil,
                     !hasKey || !agingSources.isEmpty

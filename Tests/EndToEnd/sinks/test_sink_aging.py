@@ -1,5 +1,7 @@
 """The appending sink of a view with a filter on now() receives each row that passes it, or reports that it hasn't."""
 
+import time
+
 import pytest
 from archives import Archive
 from kafka_outlet import new_outlet, single_node  # noqa: F401
@@ -113,6 +115,9 @@ def test_a_new_row_that_equals_an_aging_one_is_reported(cluster, table):
         ("from {t}_recent", False),
         ("select 1 as id from {t} where taken > now() - interval 1 hour", False),
         ("select id, count(*) from {t} where taken > now() - interval 1 hour group by id", False),
+        ("select id, count(distinct amount), avg(id) from {t} where taken > now() - interval 1 hour group by id having id > 0", False),
+        ("select id from {t} where taken > now() - interval 1 hour group by id having count(*) >= 3", True),
+        ("select n as id, count(*) from (select id, count(*) n from {t} where taken > now() - interval 1 hour group by id) group by n", True),
         ("select id, case when taken > now() then 'scheduled' else 'due' end from {t}", True),
         ("select length(amount) as id, count(*) from {t}_recent group by all", True),
         ("select id from {t} a join {t} b using (id) where a.taken > now() - interval 1 hour", True),
@@ -188,6 +193,36 @@ def test_the_replacement_of_a_failed_view_reports_its_outage(cluster, table):
     wait_aged(node, f"(from {table} where id = 1)", 4)
     sql(node, f"create or replace materialized view {table}_v as {query} and id < 9")
     assert archive.ids() == [] and archive.warning()
+
+
+@SLOW
+def test_a_replacement_reports_the_rows_that_its_range_has_passed_without_writes(cluster, table):
+    (node,) = cluster.nodes
+    create_table(node, table)
+    sql(node, f"insert into {table} values (1, now() + interval 3 second, '1')")
+    query = f"from {table} where taken between now() - interval 1 second and now()"
+    sql(node, f"create materialized view {table}_v as {query}")
+    archive = Archive(node, f"{table}_v", appends=True)
+    sql(node, f"alter materialized view {table}_v pause")
+    wait_aged(node, table, 2)
+    sql(node, f"create or replace materialized view {table}_v as {query} and id < 9")
+    assert (archive.ids() == []) == bool(archive.warning())
+
+
+@SLOW
+def test_an_unchecked_view_reports_a_restart_without_writes(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    create_table(node, "t")
+    sql(node, "insert into t values (1, now() + interval 12 second, '1')")
+    passed = time.time() + 15
+    sql(node, "create materialized view v as from t where taken between now() - interval 1 second and now() or id = 0")
+    archive = Archive(node, "v", appends=True)
+    node.kill()
+    wait_until(lambda: time.time() > passed, 60, "the row ages")
+    node.start()
+    sql(node, "insert into t values (0, now(), '0')")
+    sql(node, "refresh materialized view v")
+    assert archive.ids() == [0] and archive.warning()
 
 
 @SLOW

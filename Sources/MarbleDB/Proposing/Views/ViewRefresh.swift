@@ -12,9 +12,12 @@ package struct ViewAging: Sendable {
     /// The sources whose changes it searches for rows that have come and gone, with the columns that identify a row.
     package let sources: [String: [String]]
     package let hasKey: Bool
+    /// Whether time may also add rows, so that an outage without writes can skip some.
+    package let admitsRows: Bool
 
-    package init(isChecked: Bool, sources: [String: [String]], hasKey: Bool) {
+    package init(isChecked: Bool, sources: [String: [String]], hasKey: Bool, admitsRows: Bool) {
         (self.isChecked, self.sources, self.hasKey) = (isChecked, sources, hasKey)
+        self.admitsRows = admitsRows
     }
 }
 
