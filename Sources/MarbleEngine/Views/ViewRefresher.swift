@@ -180,6 +180,17 @@ final class ViewRefresher: Sendable {
             } catch {
                 // A probe discards its error.
                 if round.isProbe { throw error }
+                // The first shortage of a small refresh may be another view's fault.
+                if refresh.changes != nil, EngineError(answering: error).reason == .outOfMemory,
+                    snapshot.hasManyChanges || progress.report?.error != nil
+                {
+                    node.logger.warning(
+                        "the changes of a materialized view need too much memory, so it is rebuilt",
+                        metadata: ["view": "\(view.name)"])
+                    builds = true
+                    snapshot.forgetAppendedRows()
+                    continue
+                }
                 diagnosed.withLockedValue { $0 = EngineError(answering: error) }
                 defer { diagnosed.withLockedValue { $0 = nil } }
                 throw await evaluator.explaining(

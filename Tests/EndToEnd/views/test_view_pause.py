@@ -4,6 +4,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from pyarrow import flight
 from rig.client import act, read_system
 from rig.commands import at, marble
 from rig.commits import repeating, restart, restored
@@ -151,3 +152,17 @@ def test_a_pause_is_replicated_and_survives_restarts_and_backups(make_cluster, t
             own.run(RESUME)
             own.check()
             assert own.status()["builds"] == 1
+
+
+@pytest.mark.slow
+def test_a_view_catches_up_with_a_backlog_that_exceeds_its_memory(make_cluster):
+    with session(make_cluster(size=1, flags=["--sql-memory-bytes", 256 << 20]).nodes[0]) as db:
+        db.options = flight.FlightCallOptions(timeout=600)
+        db.run(
+            "create table t (id bigint primary key, k int, note text, n double)",
+            "insert into t select range, range % 50000, md5(range::text) || md5((range + 1)::text), range % 977 from range(1500000)",
+        )
+        db.create("v", "select k, count(*), sum(n), max(note) from t group by k")
+        db.run(PAUSE, "update t set n = n + 1 where id < 700000", "delete from t where id % 10 = 0")
+        db.run("insert into t select range, range % 50000, lpad(range::text, 100, '0'), 1 from range(3000000, 4500000)", RESUME)
+        db.check()
