@@ -36,6 +36,8 @@ package protocol SQLHost: Sendable {
 
     /// Waits until the replica has every write that was acknowledged before the call.
     func linearize() async throws(FlightError)
+    /// Whether this node knows a leader right now.
+    var hasLeader: Bool { get }
 
     /// Captures tables at one log index, including their shards on other nodes.
     ///

@@ -49,6 +49,10 @@ struct ChangeRun: Sendable {
             break
         default: try transaction?.checkWritable()
         }
+        // The later waits for a leader can't be interrupted, because the change may have been sent by then.
+        if !host.hasLeader, transaction?.hasSnapshot != true {
+            try await RunningStatements.interruptibly { try await host.linearize() }
+        }
         do {
             switch change {
             case .object, .type, .create, .drop, .alter, .index:

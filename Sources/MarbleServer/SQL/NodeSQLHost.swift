@@ -44,6 +44,8 @@ struct NodeSQLHost: SQLHost {
         StreamMemory(of: memory, besides: heldByteCount, coveredByteCount: coveredByteCount)
     }
 
+    var hasLeader: Bool { engine.node.raft.leaderID != nil }
+
     func linearize() async throws(FlightError) {
         try await answering { try await engine.node.barrier.linearize() }
     }

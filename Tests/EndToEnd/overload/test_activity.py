@@ -326,10 +326,12 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     assert "could not signal" in operator.warnings[-1]
     assert rows(operator, "select pid from pg_stat_activity where datname = current_database()") == [(operator.info.backend_pid,)]
     terminate(operator, login(own).info.backend_pid)
-    # A query can be interrupted while it waits for a leader.
+    # A statement can be interrupted while it waits for a leader.
     act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 1})
     with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms"):
         sql(own, "select 1")
+    with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms.*changed nothing"):
+        sql(own, "create table unwritten (id int)")
 
 
 @pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.slow)])
