@@ -24,6 +24,12 @@ struct TypedStatement: Sendable {
         let literals = LiteralRewrite(session: session, transaction: transaction)
         let uses = try ParameterUses(
             await literals.parameterSites(in: sql), declaredTypes: declaredTypes)
+        guard uses.positions.count <= ArrowLimits.columnCountMax else {
+            throw WireError(
+                .programLimitExceeded,
+                "the statement has \(uses.positions.count) parameters, but the limit is \(ArrowLimits.columnCountMax); divide it, or pass an array"
+            )
+        }
         let prepared = try await session.prepare(
             SQLTicket(sql: uses.describedText, transaction: transaction))
         let description =

@@ -99,6 +99,12 @@ def test_an_array_parameter_is_refused_by_its_items_and_the_connection_continues
     assert session.execute("select len(%s::int[])", [[1] * 10_000]).fetchone() == (10_000,)
 
 
+def test_too_many_parameters_are_refused_for_good(client):
+    count = 16_385
+    with pytest.raises(psycopg.errors.ProgramLimitExceeded, match=f"{count} parameters"):
+        client.postgres().execute(f"select 1 in ({', '.join(['%s'] * count)})", [1] * count)
+
+
 def test_a_binary_array_is_refused_by_its_inner_arrays(client):
     lengths = [120_000] + [1] * 15
     array = struct.pack("!3I", len(lengths), 0, 23) + b"".join(struct.pack("!2I", each, 1) for each in lengths)
