@@ -180,9 +180,10 @@ final class ViewRefresher: Sendable {
             } catch {
                 // A probe discards its error.
                 if round.isProbe { throw error }
-                // The first shortage of a small refresh may be another view's fault.
+                // A small refresh's shortage may be another view's fault. A rollup's build would lack the rows of a cleanup.
                 if refresh.changes != nil, EngineError(answering: error).reason == .outOfMemory,
-                    snapshot.hasManyChanges || progress.report?.error != nil
+                    snapshot.hasManyChanges,
+                    catalog.views.withDownstream([view]).allSatisfy({ $0.freeze == nil })
                 {
                     node.logger.warning(
                         "the changes of a materialized view need too much memory, so it is rebuilt",

@@ -155,14 +155,22 @@ def test_a_pause_is_replicated_and_survives_restarts_and_backups(make_cluster, t
 
 
 @pytest.mark.slow
-def test_a_view_catches_up_with_a_backlog_that_exceeds_its_memory(make_cluster):
+@pytest.mark.parametrize("has_rollup", [False, True])
+def test_a_view_whose_backlog_exceeds_its_memory_is_rebuilt_unless_a_rollup_reads_it(make_cluster, has_rollup):
     with session(make_cluster(size=1, flags=["--sql-memory-bytes", 256 << 20]).nodes[0]) as db:
         db.options = flight.FlightCallOptions(timeout=600)
         db.run(
             "create table t (id bigint primary key, k int, note text, n double)",
             "insert into t select range, range % 50000, md5(range::text) || md5((range + 1)::text), range % 977 from range(1500000)",
         )
-        db.create("v", "select k, count(*), sum(n), max(note) from t group by k")
+        db.create("v", "select k, count(*), sum(n), max(note), to_timestamp(k) as taken from t group by k")
+        if has_rollup:
+            db.create("r", "select time_bucket(interval 1 hour, taken), count(*) from v group by all", "with (freeze_after = '2 days')")
         db.run(PAUSE, "update t set n = n + 1 where id < 700000", "delete from t where id % 10 = 0")
         db.run("insert into t select range, range % 50000, lpad(range::text, 100, '0'), 1 from range(3000000, 4500000)", RESUME)
-        db.check()
+        if has_rollup:
+            with pytest.raises(REFUSED, match="memory"):
+                db.run("refresh materialized view v")
+        else:
+            db.check()
+        assert db.status()["builds"] == (1 if has_rollup else 2)
