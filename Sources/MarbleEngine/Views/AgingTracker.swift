@@ -10,6 +10,9 @@ struct AgingTracker: Sendable {
     let since: CommitTime
     private let view: MaterializedView
     private let node: NodeContext
+    private let evaluator: any ViewEvaluator
+    /// Like `since`, but it also counts the time during which a predecessor has lacked no write.
+    private let evaluatedAt: CommitTime
     /// Whether a delay counts from `since`, instead of from the oldest write. The position of an idle incremental view can be old.
     private let countsFromSince: Bool
 
@@ -28,46 +31,59 @@ struct AgingTracker: Sendable {
         by evaluator: any ViewEvaluator, verifiedAt: CommitTime?, replacedWatermark: CommitTime?
     ) {
         guard node.database.catalog.views.withUpstream([view]).contains(where: \.isVolatile),
-            !Self.holds(behind: view, on: node).isEmpty, node.database.membersHave(.checkedExpiry),
+            !Self.holds(behind: [view], on: node).isEmpty,
+            node.database.membersHave(.checkedExpiry),
             let aging = evaluator.aging(of: view)
         else { return nil }
-        (self.view, self.node, self.aging) = (view, node, aging)
+        (self.view, self.node, self.evaluator, self.aging) = (view, node, evaluator, aging)
         let committed = position.clock ?? CommitTime(microseconds: position.microseconds)
         if let replacedWatermark {
             let catalog = node.database.catalog
-            let replaced = aging.admitsRows ? catalog.views.owner(of: view.name) : nil
+            let replaced = catalog.views.owner(of: view.name)
             let clock = replaced.flatMap { catalog.progress(of: $0)?.position.clock }
-            since = min(replacedWatermark, clock ?? replacedWatermark)
+            evaluatedAt = min(replacedWatermark, clock ?? replacedWatermark)
         } else {
-            since = max(committed, verifiedAt ?? committed)
+            evaluatedAt = max(committed, verifiedAt ?? committed)
         }
+        since = aging.admitsRows ? evaluatedAt : replacedWatermark ?? evaluatedAt
         countsFromSince =
             replacedWatermark != nil || verifiedAt != nil || aging.admitsRows
             || view.isVolatile && !view.readsClock
     }
 
-    /// Whether an evaluated refresh has skipped rows, or is late and can't rule that out.
+    /// The holds of the sinks for which an evaluated refresh has skipped rows, or is late and can't rule that out.
     ///
     /// - Parameters:
     ///   - origin: a time before the oldest write that the refresh has applied.
     ///   - firstChange: the same for the changes of the view's own sources.
-    func suspects(_ refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) -> Bool {
-        if refresh.skipsRows { return true }
-        if aging.isChecked, refresh.changes != nil { return false }
+    func affectedHolds(by refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime)
+        -> [ChangeHold]
+    {
+        if refresh.skipsRows { return Self.holds(behind: [view], on: node) }
         let catalog = node.database.catalog
         let period = catalog.views.withUpstream([view]).reduce(view.interval) {
             $0 + .microseconds(catalog.progress(of: $1)?.position.elapsedMicroseconds ?? 0)
         }
-        // The rebuild of a checked view is rare, so it can afford more false alarms.
-        let limit = period * 2 + (aging.isChecked ? .zero : Self.delayMax)
-        let start = countsFromSince ? since : view.readsClock ? origin : firstChange
-        return start < refresh.times.new.rewound(by: limit)
+        let lateBefore = refresh.times.new.rewound(by: period * 2 + Self.delayMax)
+        if !aging.isChecked || refresh.changes == nil {
+            let start = countsFromSince ? since : view.readsClock ? origin : firstChange
+            // The rebuild of a checked view is rare, so it can afford more false alarms.
+            if start < (aging.isChecked ? refresh.times.new.rewound(by: period * 2) : lateBefore) {
+                return Self.holds(behind: [view], on: node)
+            }
+        }
+        // An unchecked reader sees only the net change of this refresh, and can't tell that it was late.
+        guard view.readsClock, evaluatedAt < lateBefore else { return [] }
+        let unchecked = Self.withReaders([view], on: node).filter {
+            $0.name != view.name && evaluator.aging(of: $0)?.isChecked == false
+        }
+        return Self.holds(behind: unchecked, on: node)
     }
 
     /// Records the suspicion in the sinks' holds. It precedes the refresh's commit, so that no failure can lose it.
-    func report(through router: CommitRouter) async throws {
+    func report(to holds: [ChangeHold], through router: CommitRouter) async throws {
         let now = node.runtime.wallTime
-        for hold in Self.holds(behind: view, on: node) {
+        for hold in holds {
             let isRenewed = hold.nettedExpiryTime.map { $0 > now.rewound(by: Self.renewalInterval) }
             // A run with `--once` fails only for a report that is newer than its last delivery.
             guard isRenewed != true || !hold.hasNettedExpiry(since: hold) else { continue }
@@ -89,12 +105,17 @@ struct AgingTracker: Sendable {
         }
     }
 
-    private static func holds(behind view: MaterializedView, on node: NodeContext) -> [ChangeHold] {
-        let catalog = node.database.catalog
-        // The sinks and the readers of a replacement are still those of its predecessor.
-        guard let published = catalog.views.owner(of: view.name) else { return [] }
-        return catalog.views.withDownstream([published]).flatMap {
-            catalog.appendingHolds(of: $0.table)
-        }
+    private static func holds(behind views: [MaterializedView], on node: NodeContext)
+        -> [ChangeHold]
+    {
+        withReaders(views, on: node).flatMap { node.database.catalog.appendingHolds(of: $0.table) }
+    }
+
+    /// The sinks and the readers of a replacement are still those of its predecessor, so this returns the predecessor.
+    private static func withReaders(_ views: [MaterializedView], on node: NodeContext)
+        -> [MaterializedView]
+    {
+        let all = node.database.catalog.views
+        return all.withDownstream(views.compactMap { all.owner(of: $0.name) })
     }
 }

@@ -204,9 +204,9 @@ final class ViewRefresher: Sendable {
                     return changes.isComplete ? changes.rows : nil
                 }
             }
-            if let aging, aging.suspects(refresh, origin: origin, firstChange: first), !isSuperseded
-            {
-                try await aging.report(through: router)
+            if let aging {
+                let holds = aging.affectedHolds(by: refresh, origin: origin, firstChange: first)
+                if !isSuperseded { try await aging.report(to: holds, through: router) }
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(refresh.examinedRowCount)

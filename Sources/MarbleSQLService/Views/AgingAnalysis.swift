@@ -37,8 +37,9 @@ package enum AgingAnalysis {
         let isChecked =
             chain.allSatisfy(\.isIncremental) && identities.count == sources.count
             && plan?.findsSkippedRows(agingSources: sources.map(\.table), hasKey: hasKey) == true
+        // In an unchecked view, a row that ages out can add another, as in a top N.
         return ViewAging(
             isChecked: isChecked, sources: identities, hasKey: hasKey,
-            admitsRows: admitsRows && view.readsClock)
+            admitsRows: (admitsRows || !isChecked) && view.readsClock)
     }
 }

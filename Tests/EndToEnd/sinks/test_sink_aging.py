@@ -226,6 +226,42 @@ def test_an_unchecked_view_reports_a_restart_without_writes(make_cluster):
 
 
 @SLOW
+def test_a_count_that_falls_during_a_restart_is_reported_to_the_sinks_that_filter_it(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    counts = "select id, count(*) as n from {} where taken > now() - interval 1 second group by id"
+    for table in "t", "u":
+        create_table(node, table, key="")
+        sql(node, f"insert into {table} values (1, now() + interval 11 second, '1'), (1, now() + interval 13 second, '1')")
+    passed = time.time() + 16
+    sql(node, f"create materialized view whole as {counts.format('t')} having n = 1")
+    sql(node, f"create materialized view counts as {counts.format('u')}")
+    sql(node, "create materialized view split as from counts where n = 1")
+    whole, checked, split = (Archive(node, view, appends=True) for view in ("whole", "counts", "split"))
+    node.kill()
+    wait_until(lambda: time.time() > passed, 60, "the rows age")
+    node.start()
+    for view in "whole", "counts", "split":
+        sql(node, f"refresh materialized view {view}")
+    assert whole.ids() == split.ids() == []
+    assert [bool(each.warning()) for each in (whole, checked, split)] == [True, False, True]
+
+
+@SLOW
+def test_an_idle_reader_of_an_aging_count_reports_nothing(cluster, table):
+    (node,) = cluster.nodes
+    create_table(node, table)
+    sql(node, f"insert into {table} values (1, now(), '1')")
+    counts = f"select id, count(*) as n from {table} where taken > now() - interval 1 hour group by id"
+    sql(node, f"create materialized view {table}_counts as {counts}")
+    sql(node, f"create materialized view {table}_v as from {table}_counts where n = 1")
+    archive = Archive(node, f"{table}_v", appends=True)
+    wait_aged(node, table, 15)
+    sql(node, f"insert into {table} values (2, now(), '1')")
+    sql(node, f"refresh materialized view {table}_v")
+    assert archive.ids() == [2] and archive.warning() is None
+
+
+@SLOW
 def test_a_full_refresh_reports_a_long_delay(cluster, table):
     (node,) = cluster.nodes
     create_table(node, table)
