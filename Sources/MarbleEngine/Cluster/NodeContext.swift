@@ -21,6 +21,8 @@ package final class NodeContext: Sendable {
     package let barrier: ReadBarrier
     package let directory: ShardDirectory
     let scrubStatus = NIOLockedValueBox(ScrubStatus())
+    /// See `LoggedChangeReader`.
+    let logReadTurns: TurnQueue = TurnQueue()
 
     /// Whether a round can take longer on the network than on the processors.
     var hasDistantMembers: Bool { raft.longestRoundTrip >= .milliseconds(2) }

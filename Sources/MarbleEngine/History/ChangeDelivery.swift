@@ -184,13 +184,9 @@ struct ChangeDelivery: Delivery {
 
     /// Sends the changes up to an entry, as far as this node's log determines them.
     private mutating func sendFromLog(through end: RaftIndex) async throws {
-        guard var changes = subscription.loggedChanges(after: index, through: end) else { return }
-        var log = InlinedLog(from: changes.nextIndex, through: end, on: node)
-        try await memory.reserveLog()
-        while !changes.isStopped, let entries = try await log.next(countMax: .max),
-            var window = changes.window(of: entries)
-        {
-            try memory.hold(logged: window)
+        guard let changes = subscription.loggedChanges(after: index, through: end) else { return }
+        var reader = LoggedChangeReader(changes, memory: memory, on: node)
+        while var window = try await reader.next() {
             // Only the nodes that stored a shard know which identities its rows have kept.
             var search = ShardSearch(node)
             if node.raft.shards?.pool?.placements != nil {

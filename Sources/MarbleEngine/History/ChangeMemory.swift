@@ -43,16 +43,9 @@ struct ChangeMemory {
         return shared
     }
 
-    /// Reserves the next part of the log.
-    func reserveLog() async throws {
-        if !tryHold(InlinedLog.byteCountMax) { try await allowance?.wait() }
-    }
-
-    /// Reserves a window that was read from the log, whose last entry may be larger than `reserveLog` expects.
-    func hold(logged window: ChangeWindow) throws {
-        try allowance?.hold(
-            besides: charge(for: max(window.byteCount, InlinedLog.byteCountMax))
-                + nettingByteCount(for: window.byteCount))
+    /// Reserves changes of a size that the subscriber has yet to read.
+    func reserve(byteCount: Int) async throws {
+        if !tryHold(byteCount) { try await allowance?.wait() }
     }
 
     /// Like `JournalReader.fill`. If the rows don't fit, it discards them, waits for memory, and returns nil.
@@ -65,7 +58,8 @@ struct ChangeMemory {
         return nil
     }
 
-    private func tryHold(_ byteCount: Int) -> Bool {
+    /// Reserves changes of a size if they fit at once.
+    func tryHold(_ byteCount: Int) -> Bool {
         allowance?.tryHold(
             batchByteCount: min(byteCount, Self.batchByteCountMax),
             besides: charge(for: byteCount) + nettingByteCount(for: byteCount)) ?? true

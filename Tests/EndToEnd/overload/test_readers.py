@@ -5,6 +5,7 @@ import json
 import random
 import re
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -200,6 +201,32 @@ def test_the_history_of_a_lagging_subscriber_is_reserved_and_returned(node, stac
     for version in range(12):
         assert bodies(reader) == pages(version)["body"].to_pylist()
     wait_until(lambda: reserved(node) < MIB, 60, "the idle subscriber has returned its memory")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("clause", ["", "partitioned by (id)"])
+@pytest.mark.parametrize("shape", ["parts", "one entry"])
+def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_as_busy(tmp_path, clause, shape):
+    batch = pages(0, 90_000) if shape == "parts" else pa.record_batch({"id": [0], "body": ["x" * 40 * MIB]})
+    with limited(Cluster(tmp_path, size=1, flags=["--changes-memory-bytes", MIB])) as watch, ExitStack() as stack:
+        (node,) = watch.cluster.nodes
+        create(node, "logged", clause)
+        write(node, "logged", [batch, pages(1, 2000)])
+
+        def receives_rows(_):
+            reasons = Reasons()
+            try:
+                with ExitStack() as own:
+                    return bool(bodies(get(node, own, [reasons], changes="logged", after=0), 1))
+            except (pa.ArrowException, flight.FlightError):
+                assert reasons.seen == ["overloaded"]
+                return False
+
+        with ThreadPoolExecutor(60) as pool:
+            assert any(list(pool.map(receives_rows, range(60))))
+        wait_until(lambda: reserved(node) == 0, 60, "the subscribers' memory is returned")
+        found = bodies(get(node, stack, changes="logged", after=0), len(batch) + 2000)
+        assert sorted(found[: len(batch)]) == sorted(batch["body"].to_pylist())
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@ import MarbleArrow
 package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
+import NIOCore
 
 /// Derives a table's changes from the entries of the log, for a subscriber whose changes are no longer in memory.
 ///
@@ -15,6 +16,8 @@ package struct LoggedChanges: Sendable {
     package let end: RaftIndex
     /// Whether it has met an entry that it can't continue with.
     package private(set) var isStopped: Bool = false
+    /// The size of the entries that it retains, because they are the earlier parts of a multi-part batch.
+    package private(set) var stagedByteCount: Int = 0
 
     private let catalog: SharedCatalog
     private let writeID: UInt64
@@ -90,11 +93,15 @@ package struct LoggedChanges: Sendable {
             table.writeIDs.contains($0.tableID)
         }
         if let write = writes.first, let part = write.part {
-            if part.number == 0 { staged = (write.streamID, []) }
+            if part.number == 0 { (staged, stagedByteCount) = ((write.streamID, []), 0) }
             let isNext: Bool =
                 staged.streamID == write.streamID && staged.parts.count == part.number
-            if isNext { staged.parts.append(write) }
+            if isNext {
+                staged.parts.append(write)
+                stagedByteCount += entry.payload.readableBytes
+            }
             guard part.role == .last else { return [] }
+            stagedByteCount = 0
             let parts: [WriteCommand] = exchange(&staged, with: (nil, [])).parts
             guard effective.contains(entry.index) else { return [] }
             return isNext ? try change(of: parts, in: table, at: entry.index).map { [$0] } : nil
