@@ -231,6 +231,11 @@ package struct SQLState: Codable, Sendable {
         package var bounds: [SQLColumnBounds?]?
         /// The statement's comparisons, in the syntax of `where`.
         var condition: String?
+        /// Whether it has enough rows, or bytes, to fill the buffers of a scan.
+        private(set) var fillsBuffers: Bool
+
+        private static let bufferedRowCountMin: Int = 50_000
+        private static let bufferedByteCountMin: Int = 512 << 10
 
         package init(
             name: String, schema: Data, rowCount: Int, isCountedByScan: Bool, hasRemoteRows: Bool
@@ -240,6 +245,13 @@ package struct SQLState: Codable, Sendable {
             self.name = name
             self.schema = schema
             self.rowCount = rowCount
+            fillsBuffers = rowCount >= Self.bufferedRowCountMin
+        }
+
+        /// Notes the mean size of a row, which is computed only if the table has few rows.
+        package mutating func note(rowByteCount: @autoclosure () throws -> Int) rethrows {
+            guard !fillsBuffers else { return }
+            fillsBuffers = try rowCount * rowByteCount() >= Self.bufferedByteCountMin
         }
 
         func decodedSchema() throws(ArrowError) -> ArrowSchema {

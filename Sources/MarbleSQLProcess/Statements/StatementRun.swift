@@ -5,8 +5,6 @@ internal import NIOConcurrencyHelpers
 
 /// Runs or describes the statement of one call, within the capacity of the process.
 final class StatementRun {
-    /// A table with so many rows fills the buffers of a scan.
-    private static let bufferedRowCountMin: Int = 50_000
     /// An unfinished result with so many rows counts as large, so that a cursor is refused before its first row.
     private static let largeResultRowCountMin: Int = 8192
 
@@ -238,7 +236,7 @@ final class StatementRun {
             || request.prelude?.isEmpty == false
         if readsRows, !tables.isEmpty || syntax.isUnbounded || syntax.generatesSeries && !inspects {
             step.lane = .ordinary
-            if tables.contains(where: { $0.rowCount >= Self.bufferedRowCountMin }) {
+            if tables.contains(where: \.fillsBuffers) {
                 step.byteCount += 2 << 20 + service.memory.bufferByteCount
             }
         }

@@ -222,6 +222,8 @@ package final class SQLTables: FlightService {
             opened.recordsReads = scope?.recordsReads == true
             if case .refresh = source {
                 opened.isLookedUp = !table.primaryKey.isEmpty || !opened.indexedColumns.isEmpty
+            } else {
+                try opened.note(rowByteCount: rows.meanRowByteCount(of: table.askedName))
             }
             if request.wantsBounds, case let columns = opened.firstBoundedColumns(of: table.schema),
                 !columns.isEmpty

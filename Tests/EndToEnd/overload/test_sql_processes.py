@@ -1,10 +1,11 @@
 """Queries, refreshes and cancelled work cannot starve or end each other."""
 
 import json
+import select
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -223,6 +224,23 @@ def test_one_user_leaves_slots_to_the_others(tmp_path):
         [node] = cluster.nodes
         with running(cluster.caller("greedy", node), SLEEP, 12, admin=node):
             assert sql(cluster.caller("modest", node), "select count(*) from range(5)") == [(5,)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("count", "repeats"), [(20_000, 16), (2000, 160), (200, 1600)])
+def test_a_burst_of_unread_wide_rows_leaves_other_queries_running(tmp_path, count, repeats):
+    with limited(Cluster(tmp_path, size=1)) as watch, ExitStack() as stack:
+        (node,) = watch.cluster.nodes
+        sql(node, f"create table pages as select i as id, repeat(sha256(i::varchar), {repeats}) as body from range({count}) t(i)")
+        sessions = [psycopg.connect(f"postgresql://{node.endpoint}/marble") for _ in range(300)]
+        for session in sessions:
+            stack.callback(session.close)
+        with running(node, SLEEP) as [call]:
+            for session in sessions:
+                session.pgconn.send_query(b"copy pages to stdout")
+            wait_until(lambda: len(select.select(sessions, [], [], 0)[0]) == len(sessions), 120, "each client has an answer")
+            assert sql(node, "select count(*) from pages where id >= 0") == [(count,)]
+            assert not call.done()
 
 
 @pytest.mark.slow

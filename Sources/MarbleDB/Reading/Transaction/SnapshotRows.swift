@@ -22,6 +22,11 @@ package struct SnapshotRows: Sendable {
         return (capture.rowCount + (remoteCount ?? 0), remoteCount != nil)
     }
 
+    /// About how large this node's rows of a table are; 0 if it has none.
+    package func meanRowByteCount(of name: String) throws -> Int {
+        try state.captured(name).capture.meanRowByteCount
+    }
+
     /// The number of rows in a table.
     package func rowCount(of name: String) async throws -> Int {
         let table = try state.captured(name).table
