@@ -52,7 +52,11 @@ package struct InlinedLog {
                 // An archive gets everything before the entry. The next call fails in the same way.
                 break
             }
-            _ = pending.popFirst()
+            if !pending.isEmpty {
+                // A slice retains the elements that it has removed.
+                pending[pending.startIndex].entry.payload = ByteBuffer()
+                pending.removeFirst()
+            }
             for position in range {
                 guard let piece = slots[position].piece.take(), isComplete else { continue }
                 RaftLinks.inline(piece, into: &entry.payload)
@@ -62,6 +66,16 @@ package struct InlinedLog {
             entries.append(entry)
         }
         return entries.isEmpty ? nil : entries
+    }
+
+    /// Discards what it has read ahead if that includes a large entry or piece, which `next` then reads again.
+    mutating func discardLargeReadAhead() {
+        let byteCount =
+            pending.reduce(0) { $0 + $1.entry.payload.readableBytes }
+            + slots.reduce(0) { $0 + ($1.piece?.readableBytes ?? 0) }
+        guard byteCount > 2 * Self.byteCountMax else { return }
+        nextIndex = pending.first?.entry.index ?? nextIndex
+        (pending, slots) = ([], [])
     }
 
     private mutating func readEntries() async throws {

@@ -41,7 +41,10 @@ struct LoggedChangeReader {
     private mutating func read(reserved reservedByteCount: Int) async throws -> Outcome {
         let turns = node.logReadTurns
         await withCheckedContinuation { continuation in turns.take { continuation.resume() } }
-        defer { turns.end() }
+        defer {
+            log.discardLargeReadAhead()
+            turns.end()
+        }
         var last: ChangeWindow?
         repeat {
             try Task.checkCancellation()

@@ -77,11 +77,10 @@ enum RemoteChanges {
             node.database.changes, subscription.table, subscription.columns
         )
         try await send(source.shardChanges(of: table, filling: gap, columns: columns), to: sink)
-        guard var logged = source.loggedChanges(of: table, filling: gap) else { return }
-        var log = InlinedLog(from: logged.nextIndex, through: last, on: node)
-        while !logged.isStopped, let entries = try await log.next(countMax: .max),
-            let window = logged.window(of: entries)
-        {
+        guard let logged = source.loggedChanges(of: table, filling: gap) else { return }
+        var reader = LoggedChangeReader(
+            logged, memory: ChangeMemory(allowance: nil, isNetted: false), on: node)
+        while let window = try await reader.next() {
             try await send(
                 logged.shardChanges(in: window, of: gap.shards, columns: columns), to: sink)
         }

@@ -230,6 +230,25 @@ def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("clause", ["", "partitioned by (id)"])
+def test_subscribers_keep_no_large_entry_of_another_table_that_they_pass_in_the_log(tmp_path, clause):
+    with limited(Cluster(tmp_path, size=1, flags=["--changes-memory-bytes", MIB])) as watch, ExitStack() as stack:
+        (node,) = watch.cluster.nodes
+        for table in "small", "large":
+            create(node, table, clause)
+        for version, count in enumerate([1, 3000, 1000]):
+            write(node, "small", [pages(version, count)])
+            write(node, "large", [pa.record_batch({"id": [version], "body": ["x" * 40 * MIB]})])
+        write(node, "small", [pages(3, 2000)])
+        before = resident(node)
+        watch.peaks.clear()
+        with ThreadPoolExecutor(20) as pool:
+            readers = list(pool.map(lambda _: get(node, stack, changes="small", after=0), range(20)))
+            assert set(pool.map(lambda reader: len(bodies(reader, 6001)), readers)) == {6001}
+        assert watch.peaks[node] - before < 400 * MIB
+
+
+@pytest.mark.slow
 def test_stalled_keyed_subscribers_spill_their_scratch_tables(node, stack):
     create(node, "drafts")
     sql(node, "create materialized view copies as select id, body from drafts")
