@@ -46,6 +46,11 @@ def create(node, table, clause=""):
     sql(node, f"create table {table} (id bigint primary key, body varchar) {clause}")
 
 
+def retain_log(node):
+    """Keeps snapshots from shortening the log while subscribers read it."""
+    act(node, "retain_log", {"archive": "test", "location": "nowhere", "index": 1})
+
+
 def pages(version, count=ROW_COUNT):
     """Rows of 1 KiB."""
     bodies = [hashlib.sha256(f"{version} {row}".encode()).hexdigest() * 16 for row in range(count)]
@@ -210,6 +215,7 @@ def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_
     batch = pages(0, 90_000) if shape == "parts" else pa.record_batch({"id": [0], "body": ["x" * 40 * MIB]})
     with limited(Cluster(tmp_path, size=1, flags=["--changes-memory-bytes", MIB])) as watch, ExitStack() as stack:
         (node,) = watch.cluster.nodes
+        retain_log(node)
         create(node, "logged", clause)
         write(node, "logged", [batch, pages(1, 2000)])
 
@@ -234,6 +240,7 @@ def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_
 def test_subscribers_keep_no_large_entry_of_another_table_that_they_pass_in_the_log(tmp_path, clause):
     with limited(Cluster(tmp_path, size=1, flags=["--changes-memory-bytes", MIB])) as watch, ExitStack() as stack:
         (node,) = watch.cluster.nodes
+        retain_log(node)
         for table in "small", "large":
             create(node, table, clause)
         for version, count in enumerate([1, 3000, 1000]):
