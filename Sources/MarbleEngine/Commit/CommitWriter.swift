@@ -69,9 +69,7 @@ struct CommitWriter: Sendable {
         async throws -> WriteReceipt
     {
         var (parts, last): (BatchParts, Proposal) = (parts, last)
-        await withCheckedContinuation { (turn: CheckedContinuation<Void, Never>) in
-            pipeline.multipartTurns.take { turn.resume() }
-        }
+        await pipeline.multipartTurns.take()
         defer { pipeline.multipartTurns.end() }
         // The earlier parts reach the log before the last one is validated, so nothing may overtake them.
         if reservation == nil, !commit.reads.tablesWithRows.isEmpty {

@@ -25,6 +25,11 @@ final class TurnQueue: Sendable {
         if isFree { body() }
     }
 
+    /// Waits until the caller has the turn, which lasts until `end()`.
+    func take() async {
+        await withCheckedContinuation { continuation in take { continuation.resume() } }
+    }
+
     /// Ends a turn, which begins the next one.
     func end() {
         let next = state.withLockedValue { state in

@@ -40,7 +40,7 @@ struct LoggedChangeReader {
 
     private mutating func read(reserved reservedByteCount: Int) async throws -> Outcome {
         let turns = node.logReadTurns
-        await withCheckedContinuation { continuation in turns.take { continuation.resume() } }
+        await turns.take()
         defer {
             log.discardLargeReadAhead()
             turns.end()

@@ -78,8 +78,11 @@ enum RemoteChanges {
         )
         try await send(source.shardChanges(of: table, filling: gap, columns: columns), to: sink)
         guard let logged = source.loggedChanges(of: table, filling: gap) else { return }
+        // Another node's read is counted but never refused, so only one at a time may hold entries of the log.
+        await node.logAnswerTurns.take()
+        defer { node.logAnswerTurns.end() }
         var reader = LoggedChangeReader(
-            logged, memory: ChangeMemory(allowance: nil, isNetted: false), on: node)
+            logged, memory: ChangeMemory(allowance: sink.allowance, isNetted: false), on: node)
         while let window = try await reader.next() {
             try await send(
                 logged.shardChanges(in: window, of: gap.shards, columns: columns), to: sink)

@@ -68,11 +68,7 @@ struct SequenceAllocator: SequenceSource {
     }
 
     /// Waits until no other task of this node changes a counter.
-    private func takeTurn() async {
-        await withCheckedContinuation { (turn: CheckedContinuation<Void, Never>) in
-            ranges.turns.take { turn.resume() }
-        }
-    }
+    private func takeTurn() async { await ranges.turns.take() }
 
     /// Nil if the sequence of the column's default has been dropped with its schema.
     private func definition(of field: ArrowField) -> SequenceDefinition? {

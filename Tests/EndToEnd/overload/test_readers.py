@@ -14,6 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pytest
 from pyarrow import flight
+from rig import placement
 from rig.client import OPTIONS, act, read, write
 from rig.cluster import Cluster
 from rig.memory_limits import limited
@@ -89,6 +90,20 @@ def bodies(reader, count=ROW_COUNT):
     while len(found) < count:
         found += reader.read_chunk().data["body"].to_pylist()
     return found
+
+
+def receives_logged_rows(node, stalled=None):
+    """Whether a subscriber of the table `logged` receives its first rows. The only permitted error is overload.
+
+    With `stalled`, the subscriber then stays connected until that stack is closed.
+    """
+    reasons = Reasons()
+    try:
+        with ExitStack() as stack:
+            return bool(bodies(get(node, stalled or stack, [reasons], changes="logged", after=0), 1))
+    except (pa.ArrowException, flight.FlightError):
+        assert reasons.seen == ["overloaded"]
+        return False
 
 
 def test_hundreds_of_idle_subscribers_fit_and_continue(node, stack):
@@ -218,21 +233,31 @@ def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_
         retain_log(node)
         create(node, "logged", clause)
         write(node, "logged", [batch, pages(1, 2000)])
-
-        def receives_rows(_):
-            reasons = Reasons()
-            try:
-                with ExitStack() as own:
-                    return bool(bodies(get(node, own, [reasons], changes="logged", after=0), 1))
-            except (pa.ArrowException, flight.FlightError):
-                assert reasons.seen == ["overloaded"]
-                return False
-
         with ThreadPoolExecutor(60) as pool:
-            assert any(list(pool.map(receives_rows, range(60))))
+            assert any(list(pool.map(receives_logged_rows, [node] * 60)))
         wait_until(lambda: reserved(node) == 0, 60, "the subscribers' memory is returned")
         found = bodies(get(node, stack, changes="logged", after=0), len(batch) + 2000)
         assert sorted(found[: len(batch)]) == sorted(batch["body"].to_pylist())
+
+
+@pytest.mark.slow
+def test_subscribers_that_resume_from_the_log_reserve_the_upserts_of_other_nodes(tmp_path):
+    flags = [*placement.FLAGS, "--shard-replicas", "1", "--changes-memory-bytes", MIB]
+    with limited(Cluster(tmp_path, size=1, flags=flags)) as watch:
+        retain_log(watch.cluster.nodes[0])
+        placement.distribute(watch.cluster, 2)
+        first = watch.cluster.nodes[0]
+        columns = "site bigint default 0, id bigint, kept bigint generated always as identity, body varchar"
+        sql(first, f"create table logged ({columns}, primary key (site, id)) partitioned by (site)")
+        for version, count in enumerate([30_000, 4000, 1]):
+            write(first, "logged", [pages(version, count).append_column("site", pa.array([0] * count))])
+        # All rows are in one shard, so only one of the nodes has their identities.
+        for node in watch.cluster.nodes:
+            with ExitStack() as stalled, ThreadPoolExecutor(60) as pool:
+                assert any(list(pool.map(receives_logged_rows, [node] * 60, [stalled] * 60)))
+            wait_until(lambda: sum(map(reserved, watch.cluster.nodes)) == 0, 60, "the subscribers' memory is returned")
+            with ExitStack() as stack:
+                assert bodies(get(node, stack, changes="logged", after=0), 30_000)[:30_000] == pages(0, 30_000)["body"].to_pylist()
 
 
 @pytest.mark.slow

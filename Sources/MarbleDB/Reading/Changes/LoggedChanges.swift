@@ -164,6 +164,10 @@ package struct LoggedChanges: Sendable {
             change.batchShards = known.map(\.shard)
             change.missingShards = ShardSet(shards: pieces.map(\.shard))
                 .subtracting(ShardSet(shards: change.batchShards))
+            // The rows that other nodes supply differ from the logged ones only in their kept values.
+            change.byteCount += pieces.reduce(0) {
+                $0 + (change.missingShards[$1.shard] ? $1.rows.byteCount : 0)
+            }
         }
         return change
     }
