@@ -36,8 +36,6 @@ package protocol SQLHost: Sendable {
 
     /// Waits until the replica has every write that was acknowledged before the call.
     func linearize() async throws(FlightError)
-    /// Whether this node knows a leader right now.
-    var hasLeader: Bool { get }
 
     /// Captures tables at one log index, including their shards on other nodes.
     ///
@@ -66,7 +64,10 @@ package protocol SQLHost: Sendable {
     func commit(_ commit: Commit) async throws -> Int64
 
     /// Runs attempts of a statement until one commits, and returns its result and how many rows it changed.
+    ///
+    /// - Parameter linearize: precedes each attempt.
     func autocommit<Attempt: StatementAttempt, Result>(
+        linearize: () async throws -> Void,
         begin: (_ draftsByEstimate: Bool) -> Attempt,
         execute: (Attempt) async throws -> (result: Result, commit: Commit?)
     ) async throws -> (result: Result, rowCount: Int64)
@@ -136,11 +137,20 @@ package func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) thro
 }
 
 extension SQLHost {
+    /// Like `linearize`, but a cancellation or the timeout ends the wait. The statement must have had no effect yet.
+    func linearizeInterruptibly() async throws {
+        try await RunningStatements.interruptibly { try await linearize() }
+    }
+
     /// Runs a statement outside a transaction until it commits, with a new scope for each attempt.
+    ///
+    /// - Parameter isOnlyStep: whether the commit is the statement's only effect, so that it can be interrupted between attempts.
     func autocommit<Result>(
+        isOnlyStep: Bool = false,
         _ attempt: (StatementScope) async throws -> (result: Result, commit: Commit?)
     ) async throws -> (result: Result, rowCount: Int64) {
         try await autocommit(
+            linearize: { try await isOnlyStep ? linearizeInterruptibly() : linearize() },
             begin: { StatementScope(self, draftsByEstimate: $0) }, execute: attempt)
     }
 

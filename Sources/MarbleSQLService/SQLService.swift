@@ -85,7 +85,7 @@ package struct SQLService: Sendable {
     /// Runs a check of the caller's permissions against the current catalog.
     func authorize(_ check: (StatementAccess) throws -> Void) async throws {
         try await host.access.check({ try check(StatementAccess(host)) }) {
-            try await host.linearize()
+            try await host.linearizeInterruptibly()
         }
     }
 
@@ -135,7 +135,7 @@ package struct SQLService: Sendable {
     func scope(in name: String) async throws -> StatementScope {
         let transaction = try resources.transactions.find(name)
         if !transaction.hasSnapshot { try await ViewWait(self)?.wait(in: transaction) { _ in [] } }
-        if !transaction.hasSnapshot { try await host.linearize() }
+        if !transaction.hasSnapshot { try await host.linearizeInterruptibly() }
         return try await StatementScope(host, in: transaction)
     }
 

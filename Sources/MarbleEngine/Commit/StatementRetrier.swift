@@ -7,12 +7,14 @@ package struct StatementRetrier: Sendable {
     private var node: NodeContext { router.pipeline.node }
 
     /// - Parameters:
-    ///   - begin: creates an attempt, once this node has all acknowledged writes.
+    ///   - linearize: waits until this node has all acknowledged writes.
+    ///   - begin: creates an attempt after that.
     ///   - execute: runs the statement, and returns its result and what has to be committed.
     ///   - send: commits that, which ends the reservation.
     /// - Returns: the result, and how many rows the commit changed.
     /// - Throws: the last error of one of the closures, or an `EngineError`.
     package func run<Attempt: StatementAttempt, Value>(
+        linearize: () async throws -> Void,
         begin: (_ draftsByEstimate: Bool) -> Attempt,
         execute: (Attempt) async throws -> (result: Value, commit: Commit?),
         send: (Commit, WriteGate.ReservationID?) async throws -> Int64
@@ -21,7 +23,7 @@ package struct StatementRetrier: Sendable {
         var reservation: WriteGate.ReservationID?
         defer { release(reservation) }
         while true {
-            try await node.barrier.linearize()
+            try await linearize()
             let start = node.runtime.now
             let attempt = begin(policy.draftsByEstimate)
             var reads: ReadSet?

@@ -27,7 +27,7 @@ package struct BulkInsert: Sendable {
     package init(into name: [String], _ session: SQLSession, transaction: String?) async throws {
         let sql = session.sql
         try transaction.map(sql.transaction)?.checkWritable()
-        if transaction == nil { try await sql.host.linearize() }
+        if transaction == nil { try await sql.host.linearizeInterruptibly() }
         let scope =
             if let transaction { try await sql.scope(in: transaction) } else {
                 StatementScope(sql.host)

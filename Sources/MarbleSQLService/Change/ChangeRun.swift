@@ -49,14 +49,10 @@ struct ChangeRun: Sendable {
             break
         default: try transaction?.checkWritable()
         }
-        // The later waits for a leader can't be interrupted, because the change may have been sent by then.
-        if !host.hasLeader, transaction?.hasSnapshot != true {
-            try await RunningStatements.interruptibly { try await host.linearize() }
-        }
         do {
             switch change {
             case .object, .type, .create, .drop, .alter, .index:
-                try await host.linearize()
+                try await host.linearizeInterruptibly()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let warnings = LocalTimeWarnings(before: statement.change, sql)
                 let rowCount: Int64 = try await DefinitionRun(sql: sql, transaction: transaction)
@@ -131,7 +127,7 @@ struct ChangeRun: Sendable {
         _ attempt: (StatementScope) async throws -> SQLChangeResult
     ) async throws -> SQLChangeResult {
         guard let transaction else {
-            let (result, rowCount) = try await host.autocommit {
+            let (result, rowCount) = try await host.autocommit(isOnlyStep: true) {
                 scope in
                 let result = try await attempt(scope)
                 return (result, try await scope.commit())

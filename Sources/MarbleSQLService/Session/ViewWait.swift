@@ -31,7 +31,7 @@ struct ViewWait: Sendable {
         async throws
     {
         if transaction?.hasSnapshot != true {
-            try await sql.host.linearize()
+            try await sql.host.linearizeInterruptibly()
             let index = sql.host.database.lastApplied
             let named = try Set(tables(nil).compactMap { try? sql.table($0).name })
             for table in named.sorted() { try await refresh(table, to: index) }

@@ -37,7 +37,7 @@ struct StatementDescriber: Sendable {
         if !hasResult || isCurrent, let known = known(database.catalog.version) {
             return known
         }
-        if !statement.readsOnlyActivity { try await host.linearize() }
+        if !statement.readsOnlyActivity { try await host.linearizeInterruptibly() }
         if let transaction, transaction.hasOlderCatalog {
             let scope = try await StatementScope(host, in: transaction)
             do { return try await describe(statement, ticket, in: scope) } catch {

@@ -34,7 +34,7 @@ struct StatementParser: Sendable {
             guard error.reason != .syntaxError, error.code != .unimplemented else {
                 throw error
             }
-            try await host.linearize()
+            try await host.linearizeInterruptibly()
             return try parse(text)
         }
     }

@@ -44,8 +44,6 @@ struct NodeSQLHost: SQLHost {
         StreamMemory(of: memory, besides: heldByteCount, coveredByteCount: coveredByteCount)
     }
 
-    var hasLeader: Bool { engine.node.raft.leaderID != nil }
-
     func linearize() async throws(FlightError) {
         try await answering { try await engine.node.barrier.linearize() }
     }
@@ -84,11 +82,14 @@ struct NodeSQLHost: SQLHost {
     }
 
     func autocommit<Attempt: StatementAttempt, Result>(
+        linearize: () async throws -> Void,
         begin: (_ draftsByEstimate: Bool) -> Attempt,
         execute: (Attempt) async throws -> (result: Result, commit: Commit?)
     ) async throws -> (result: Result, rowCount: Int64) {
         do {
-            return try await engine.statements.run(begin: begin, execute: execute) {
+            return try await engine.statements.run(
+                linearize: linearize, begin: begin, execute: execute
+            ) {
                 try await commit($0, reservation: $1)
             }
         } catch let error as EngineError { throw FlightError(error) }

@@ -326,12 +326,33 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     assert "could not signal" in operator.warnings[-1]
     assert rows(operator, "select pid from pg_stat_activity where datname = current_database()") == [(operator.info.backend_pid,)]
     terminate(operator, login(own).info.backend_pid)
-    # A statement can be interrupted while it waits for a leader.
-    act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 1})
-    with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms"):
-        sql(own, "select 1")
-    with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms.*changed nothing"):
-        sql(own, "create table unwritten (id int)")
+
+
+@pytest.mark.slow
+def test_statements_that_wait_for_a_leader_time_out_from_the_moment_the_quorum_is_lost(make_cluster):
+    cluster = make_cluster()
+    own = cluster.followers()[0]
+    sql(own, "create table known (id int primary key)")
+    for node in cluster.nodes:
+        if node is not own:
+            node.pause()
+    act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 200})
+
+    def times_out(statement):
+        with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms"):
+            sql(own, statement)
+
+    statements = [
+        "select 1",
+        "create table unwritten (id int)",
+        "insert into known values (1)",
+        "truncate known",
+        "insert into unknown values (1)",
+    ]
+    # In the first round, the node still knows the former leader.
+    for _ in range(2):
+        with ThreadPoolExecutor(len(statements)) as pool:
+            list(pool.map(times_out, statements))
 
 
 @pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.slow)])

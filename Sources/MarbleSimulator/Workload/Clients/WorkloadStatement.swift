@@ -30,7 +30,9 @@ final class WorkloadStatement: StatementAttempt, @unchecked Sendable {
     func run() async {
         let start = context.start(on: node)
         var answer = await node.perform(timeout: WorkloadContext.timeout) { [self] engine in
-            _ = try await engine.statements.run { _ in
+            _ = try await engine.statements.run {
+                try await engine.node.barrier.linearize()
+            } begin: { _ in
                 (attemptCount, latest, isAnswerLost) = (attemptCount + 1, nil, false)
                 return self
             } execute: { _ in
