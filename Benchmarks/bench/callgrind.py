@@ -17,6 +17,7 @@ from pathlib import Path
 #: The entry points of glibc's allocator and of mimalloc. Valgrind reports any one of a function's aliases.
 ALLOCATOR = re.compile(
     r"(__libc_|__)?(malloc|calloc|realloc|reallocarray|posix_memalign|memalign|aligned_alloc|p?valloc)"
+    r"|_mid_memalign(\.\w+)*"
     r"|mi_(heap_)?(new|malloc|zalloc|calloc|realloc|posix_memalign|memalign|aligned_alloc)"
     r"(_small|_aligned|_nothrow|n|array)*"
     r"|operator new.*"

@@ -102,6 +102,12 @@ def test_other_allocators_count_alike(name):
     assert callgrind.parse(PROFILE.replace("(7) malloc", f"(7) {name}").splitlines()).allocations == 3
 
 
+def test_an_aligned_allocation_counts_once():
+    calls = ["fn=(1) apply", "cfn=(2) posix_memalign", "fn=(2)", "cfn=(3) _mid_memalign.constprop.0", "fn=(3)", "cfn=(4) malloc"]
+    lines = [line for each in calls for line in ([each, "calls=1 0", "0 0"] if each.startswith("cfn") else [each])]
+    assert callgrind.parse(["events: Ir sysCount", *lines, "totals: 0"]).allocations == 1
+
+
 @pytest.mark.parametrize(
     ("removed", "message"), [("totals: 400 12 3", "incomplete"), ("3 90", "incomplete"), (" sysCount", "required")]
 )
