@@ -1,3 +1,4 @@
+import Foundation
 import MarbleEnvironment
 import Testing
 
@@ -115,5 +116,19 @@ import Testing
         let afterWithdrawal = slots.withdraw(2)
         #expect(admitted == [true, true, false, true] && afterRelease.isEmpty)
         #expect(!isRunning && afterWithdrawal == [4])
+    }
+
+    @Test(arguments: [
+        (1000, 8, true, false), (1000, 1024, false, true), (1000, 0, true, true),
+        (0, 0, true, false), (50_000, 1, false, true),
+    ])
+    func `a table fills a scan's buffers unless it is known to be small`(
+        rowCount: Int, rowByteCount: Int, hasRemoteRows: Bool, fills: Bool
+    ) {
+        var table = SQLState.Table(
+            name: "t", schema: Data(), rowCount: rowCount, isCountedByScan: false,
+            hasRemoteRows: hasRemoteRows)
+        table.note(rowByteCount: rowByteCount)
+        #expect(table.fillsBuffers == fills)
     }
 }

@@ -251,7 +251,11 @@ package struct SQLState: Codable, Sendable {
         /// Notes the mean size of a row, which is computed only if the table has few rows.
         package mutating func note(rowByteCount: @autoclosure () throws -> Int) rethrows {
             guard !fillsBuffers else { return }
-            fillsBuffers = try rowCount * rowByteCount() >= Self.bufferedByteCountMin
+            let byteCount = try rowByteCount()
+            // A node without rows of the table doesn't know how wide the other nodes' rows are.
+            fillsBuffers =
+                byteCount == 0
+                ? hasRemoteRows && rowCount > 0 : rowCount * byteCount >= Self.bufferedByteCountMin
         }
 
         func decodedSchema() throws(ArrowError) -> ArrowSchema {
