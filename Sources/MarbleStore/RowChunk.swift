@@ -150,7 +150,8 @@ final class ChunkRows: Sendable {
         byteCount = batch.byteCount
         columnMap = nil
         if byteCount >= MemtableChunks.byteCountMin, let directory = directory() {
-            let rows = MemtableRows(batch, byteCount: byteCount, keyColumns: keyColumns, keys: keys)
+            let rows = MemtableRows(
+                batch, byteCount: byteCount, keyColumns: keyColumns, keys: keys, indexes: indexes)
             directory.memtableChunks.add(rows)
             source = .memtable(rows)
             ownKeys = nil
@@ -158,7 +159,6 @@ final class ChunkRows: Sendable {
             source = .memory(batch)
             ownKeys = keys
         }
-        memtableRows?.register(indexes)
     }
 
     /// Rows of a file, which lie in the order of their keys.
@@ -180,6 +180,11 @@ final class ChunkRows: Sendable {
         byteCount = rows.byteCount
         columnMap = map
         memtableRows?.register(indexes)
+    }
+
+    deinit {
+        // The rows outlive this object if the table's columns have changed.
+        if columnMap == nil, memtableRows != nil { indexes.release(includesFilter: true) }
     }
 
     /// Kept for rows in memory only.

@@ -20,10 +20,9 @@ struct MessageFields {
         let found = rest.withUnsafeReadableBytes { bytes in
             bytes.firstIndex(of: 0).map { end in
                 let start = bytes.assumingMemoryBound(to: UInt8.self).baseAddress
-                return (
-                    end,
-                    String(validating: UnsafeBufferPointer(start: start, count: end), as: UTF8.self)
-                )
+                // The names of most portals are empty, and validation has a high fixed cost.
+                let text = UnsafeBufferPointer(start: start, count: end)
+                return (end, text.isEmpty ? "" : String(validating: text, as: UTF8.self))
             }
         }
         guard let (end, text) = found else { throw Self.truncated }

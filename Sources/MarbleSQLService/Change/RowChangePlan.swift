@@ -6,7 +6,9 @@ internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
 /// An `INSERT`, `UPDATE`, `DELETE` or `MERGE` that is bound to its table. Running, describing and explaining all begin with it.
-struct RowChangePlan {
+///
+/// It is a class because a copy of its clauses would cost about as much as a lookup by key.
+final class RowChangePlan: Sendable {
     enum Method {
         /// Adds rows, or replaces those that they conflict with.
         case insert(SQLInsert, SQLConflictPlan?)
@@ -21,7 +23,8 @@ struct RowChangePlan {
     private let change: RowChange
 
     init(_ change: RowChange, of table: DatabaseState.TableOutline) throws(FlightError) {
-        (self.change, self.table) = (change, table)
+        self.change = change
+        self.table = table
         switch change {
         case .insert(var insert):
             try GeneratedValueRules(table.schema.fields)?.bind(&insert)

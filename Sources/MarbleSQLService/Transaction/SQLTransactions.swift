@@ -54,6 +54,11 @@ package final class SQLTransactions: Sendable {
         /// When its last statement began.
         package var lastUse: ContinuousClock.Instant
 
+        fileprivate mutating func use() -> SQLTransaction {
+            lastUse = .now
+            return transaction
+        }
+
         /// Nil until a statement has taken the snapshot.
         package var snapshotIndex: UInt64? { transaction.snapshot?.index }
         package var changedByteCount: Int { transaction.byteCount }
@@ -161,8 +166,7 @@ package final class SQLTransactions: Sendable {
 
     func find(_ name: String) throws(FlightError) -> SQLTransaction {
         let found = entries.withLockedValue { entries in
-            entries[name]?.lastUse = .now
-            return entries[name]?.transaction
+            entries[name]?.use()
         }
         guard let found else { throw notOpen(name) }
         return found

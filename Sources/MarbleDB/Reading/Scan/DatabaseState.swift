@@ -11,11 +11,30 @@ package struct DatabaseState: Sendable {
     /// The last entry that counts.
     package var index: RaftIndex
     /// By the names that they were asked for by.
-    var tables: CapturedTables = .named([:])
+    var tables: CapturedTables
     /// The shards that are on other nodes; nil if `tables` has all rows. They are released with the last copy of the state.
     package var remote: (any RemoteShards)?
     /// All schemas, views and types, whichever tables were asked for.
-    package var objects = CatalogObjects()
+    package var objects: CatalogObjects {
+        get { sharedObjects.objects }
+        set { sharedObjects = SharedObjects(newValue) }
+    }
+    private var sharedObjects: SharedObjects
+
+    /// Transactions copy their states often, which then retains one reference instead of each of the objects' collections.
+    private final class SharedObjects: Sendable {
+        let objects: CatalogObjects
+
+        init(_ objects: CatalogObjects) { self.objects = objects }
+    }
+
+    init(
+        index: RaftIndex, tables: CapturedTables = .named([:]), remote: (any RemoteShards)? = nil,
+        objects: CatalogObjects = CatalogObjects()
+    ) {
+        (self.index, self.tables, self.remote) = (index, tables, remote)
+        sharedObjects = SharedObjects(objects)
+    }
 
     /// What statements need to know of a table.
     package struct TableOutline: Sendable {
