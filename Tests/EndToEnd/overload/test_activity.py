@@ -11,7 +11,7 @@ import pyarrow as pa
 import pytest
 from psycopg import errors
 from pyarrow import flight
-from rig.client import TIMEOUT, act, connected, read_system
+from rig.client import TIMEOUT, act, connected, read_system, status_of
 from rig.commands import marble
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
@@ -339,7 +339,8 @@ def test_statements_that_wait_for_a_leader_time_out_from_the_moment_the_quorum_i
     act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 200})
 
     def times_out(statement):
-        with pytest.raises(flight.FlightTimedOutError, match="sql_statement_timeout_ms"):
+        effect = "" if statement.startswith("select") else ".*changed nothing"
+        with pytest.raises(flight.FlightTimedOutError, match=f"sql_statement_timeout_ms{effect}"):
             sql(own, statement)
 
     statements = [
@@ -349,10 +350,11 @@ def test_statements_that_wait_for_a_leader_time_out_from_the_moment_the_quorum_i
         "truncate known",
         "insert into unknown values (1)",
     ]
-    # In the first round, the node still knows the former leader.
-    for _ in range(2):
-        with ThreadPoolExecutor(len(statements)) as pool:
-            list(pool.map(times_out, statements))
+    with ThreadPoolExecutor(len(statements)) as pool:
+        # At first, the node still knows the former leader.
+        list(pool.map(times_out, statements))
+        wait_until(lambda: not status_of(own)["groups"][0]["leader"], 30, "the node knows no leader")
+        list(pool.map(times_out, statements))
 
 
 @pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.slow)])
