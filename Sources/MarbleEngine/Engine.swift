@@ -68,12 +68,15 @@ package final class Engine: Sendable {
     }
 
     /// Answers another node's `PeerPort.read`.
-    package func answer(_ kind: PeerRead, _ request: ByteBuffer, to sink: any MessageSink)
+    package func answer(
+        _ kind: PeerRead, _ request: ByteBuffer, from requester: SocketAddress? = nil,
+        to sink: any MessageSink
+    )
         async throws
     {
         switch kind {
         case .shards: try await shardReads.read(request, to: sink)
-        case .changes: try await RemoteChanges.answer(request, node, to: sink)
+        case .changes: try await RemoteChanges.answer(request, from: requester, node, to: sink)
         case .journal: try await JournalReader.answer(request, node, to: sink)
         case .sections: try await BackupStream.answer(request, node, to: sink)
         case .pieces: try await InlinedLog.answer(request, node.raft, to: sink)

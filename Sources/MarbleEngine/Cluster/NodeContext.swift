@@ -23,8 +23,8 @@ package final class NodeContext: Sendable {
     let scrubStatus = NIOLockedValueBox(ScrubStatus())
     /// See `LoggedChangeReader`.
     let logReadTurns: TurnQueue = TurnQueue()
-    /// Other nodes' requests for changes from the log are answered one at a time.
-    let logAnswerTurns: TurnQueue = TurnQueue()
+    /// See `RemoteChanges.answer`.
+    let logAnswerTurns: RequesterTurns = RequesterTurns()
 
     /// Whether a round can take longer on the network than on the processors.
     var hasDistantMembers: Bool { raft.longestRoundTrip >= .milliseconds(2) }

@@ -60,7 +60,10 @@ enum RemoteChanges {
     }
 
     /// Sends what this node retains of the requested rows, once it has applied their entries.
-    static func answer(_ request: ByteBuffer, _ node: NodeContext, to sink: any MessageSink)
+    static func answer(
+        _ request: ByteBuffer, from requester: SocketAddress?, _ node: NodeContext,
+        to sink: any MessageSink
+    )
         async throws
     {
         var request = request
@@ -78,14 +81,14 @@ enum RemoteChanges {
         )
         try await send(source.shardChanges(of: table, filling: gap, columns: columns), to: sink)
         guard let logged = source.loggedChanges(of: table, filling: gap) else { return }
-        // Another node's read is counted but never refused, so only one at a time may hold entries of the log.
-        await node.logAnswerTurns.take()
-        defer { node.logAnswerTurns.end() }
-        var reader = LoggedChangeReader(
-            logged, memory: ChangeMemory(allowance: sink.allowance, isNetted: false), on: node)
-        while let window = try await reader.next() {
-            try await send(
-                logged.shardChanges(in: window, of: gap.shards, columns: columns), to: sink)
+        // Another node's reads are counted but never refused, so only one at a time may hold entries of the log.
+        try await node.logAnswerTurns.run(for: requester) {
+            var reader = LoggedChangeReader(
+                logged, memory: ChangeMemory(allowance: sink.allowance, isNetted: false), on: node)
+            while let window = try await reader.next() {
+                try await send(
+                    logged.shardChanges(in: window, of: gap.shards, columns: columns), to: sink)
+            }
         }
     }
 

@@ -53,7 +53,8 @@ final class ReadService: Sendable {
             let writer = writer.metered(by: ReadMemory(context.memory, for: .result))
             writer.memory?.force(heldByteCount: 0)
             return try await engine.answer(
-                kind, request, to: FlightSink(writer: writer, allowance: allowance(of: writer)))
+                kind, request, from: context.remoteAddress,
+                to: FlightSink(writer: writer, allowance: allowance(of: writer)))
         }
         let request =
             try await RequestAdmission(ticket.bytes, context, flightSQL)?.request(

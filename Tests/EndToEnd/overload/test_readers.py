@@ -4,11 +4,13 @@ import hashlib
 import json
 import random
 import re
+import struct
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+import grpc
 import psycopg
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -240,24 +242,48 @@ def test_subscribers_that_read_a_large_batch_from_the_log_get_it_or_are_refused_
         assert sorted(found[: len(batch)]) == sorted(batch["body"].to_pylist())
 
 
-@pytest.mark.slow
-def test_subscribers_that_resume_from_the_log_reserve_the_upserts_of_other_nodes(tmp_path):
+@pytest.fixture
+def logged_upsert(tmp_path):
+    """Two nodes, and the index of a large upsert that has left their memory. Only one node has its rows' identities."""
     flags = [*placement.FLAGS, "--shard-replicas", "1", "--changes-memory-bytes", MIB]
     with limited(Cluster(tmp_path, size=1, flags=flags)) as watch:
-        retain_log(watch.cluster.nodes[0])
         placement.distribute(watch.cluster, 2)
-        first = watch.cluster.nodes[0]
-        columns = "site bigint default 0, id bigint, kept bigint generated always as identity, body varchar"
-        sql(first, f"create table logged ({columns}, primary key (site, id)) partitioned by (site)")
-        for version, count in enumerate([30_000, 4000, 1]):
-            write(first, "logged", [pages(version, count).append_column("site", pa.array([0] * count))])
-        # All rows are in one shard, so only one of the nodes has their identities.
-        for node in watch.cluster.nodes:
-            with ExitStack() as stalled, ThreadPoolExecutor(60) as pool:
-                assert any(list(pool.map(receives_logged_rows, [node] * 60, [stalled] * 60)))
-            wait_until(lambda: sum(map(reserved, watch.cluster.nodes)) == 0, 60, "the subscribers' memory is returned")
-            with ExitStack() as stack:
-                assert bodies(get(node, stack, changes="logged", after=0), 30_000)[:30_000] == pages(0, 30_000)["body"].to_pylist()
+        nodes = watch.cluster.nodes
+        for node in nodes:
+            retain_log(node)
+        columns = "site bigint, id bigint, kept bigint generated always as identity, body varchar"
+        sql(nodes[0], f"create table logged ({columns}, primary key (site, id)) partitioned by (site)")
+        indexes = [
+            write(nodes[0], "logged", [pages(version, count).append_column("site", pa.array([0] * count))])[0]["index"]
+            for version, count in enumerate([30_000, 4000, 1])
+        ]
+        yield nodes, indexes[0]
+
+
+@pytest.mark.slow
+def test_subscribers_that_resume_from_the_log_reserve_the_upserts_of_other_nodes(logged_upsert):
+    nodes, _ = logged_upsert
+    for node in nodes:
+        with ExitStack() as stalled, ThreadPoolExecutor(60) as pool:
+            assert any(list(pool.map(receives_logged_rows, [node] * 60, [stalled] * 60)))
+        wait_until(lambda: sum(map(reserved, nodes)) == 0, 60, "the subscribers' memory is returned")
+        with ExitStack() as stack:
+            found = bodies(get(node, stack, changes="logged", after=0), 30_000)
+        assert found[:30_000] == pages(0, 30_000)["body"].to_pylist()
+
+
+@pytest.mark.slow
+def test_a_node_that_stalls_while_it_fetches_logged_upserts_delays_no_other(logged_upsert):
+    nodes, index = logged_upsert
+    # This is the request of a node that has no shards.
+    request = b"marble.changes/" + struct.pack("<3Q", index - 1, index, 2**64 - 1) + b'{"changes": "logged"}'
+    with ExitStack() as stack:
+        for node in nodes:
+            channel = stack.enter_context(grpc.insecure_channel(node.endpoint, [("grpc.http2.bdp_probe", 0)]))
+            do_get = channel.unary_stream("/arrow.flight.protocol.FlightService/DoGet")
+            stack.callback(do_get(bytes([10, len(request)]) + request).cancel)
+        wait_until(lambda: sum(map(reserved, nodes)) > 25 * MIB, 60, "the holder counts the stalled answer")
+        assert all(receives_logged_rows(node) for node in nodes)
 
 
 @pytest.mark.slow
