@@ -168,14 +168,16 @@ final class ViewRefresher: Sendable {
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
             let start = node.runtime.now
+            func switchToBuild(_ message: Logger.Message) {
+                node.logger.warning(message, metadata: ["view": "\(view.name)"])
+                builds = true
+                snapshot.forgetAppendedRows()
+            }
             do { try await evaluator.evaluate(refresh) } catch is ViewRefresh.Divergence
                 where !builds
             {
-                node.logger.warning(
-                    "a materialized view lacks a row that its refresh removes, and is rebuilt",
-                    metadata: ["view": "\(view.name)"])
-                builds = true
-                snapshot.forgetAppendedRows()
+                switchToBuild(
+                    "a materialized view lacks a row that its refresh removes, and is rebuilt")
                 continue
             } catch {
                 // A probe discards its error.
@@ -185,11 +187,8 @@ final class ViewRefresher: Sendable {
                     snapshot.hasManyChanges,
                     catalog.views.withDownstream([view]).allSatisfy({ $0.freeze == nil })
                 {
-                    node.logger.warning(
-                        "the changes of a materialized view need too much memory, so it is rebuilt",
-                        metadata: ["view": "\(view.name)"])
-                    builds = true
-                    snapshot.forgetAppendedRows()
+                    switchToBuild(
+                        "the changes of a materialized view need too much memory, so it is rebuilt")
                     continue
                 }
                 diagnosed.withLockedValue { $0 = EngineError(answering: error) }
