@@ -17,7 +17,7 @@ inline ClientContext &ContextOf(void *connection) { return *static_cast<Connecti
 
 inline SQLStatement &StatementOf(void *extracted) { return *static_cast<ExtractStatementsWrapper *>(extracted)->statements[0]; }
 
-inline bool CreateView(void *connection, const char *name, const char *function, int64_t argument) try {
+inline bool CreateView(void *connection, const char *name, const char *function, int64_t argument, bool *lacks_memory) try {
   vector<unique_ptr<ParsedExpression>> arguments;
   arguments.push_back(ConstantExpression::Integer(argument));
   auto call = make_uniq<TableFunctionRef>();
@@ -33,7 +33,8 @@ inline bool CreateView(void *connection, const char *name, const char *function,
   ClientContext &context = ContextOf(connection);
   context.RunFunctionInTransaction([&] { Catalog::GetCatalog(context, Identifier(TEMP_CATALOG)).CreateView(context, view); });
   return true;
-} catch (const std::exception &) {
+} catch (const std::exception &error) {
+  *lacks_memory = ErrorData(error).Type() == ExceptionType::OUT_OF_MEMORY;
   return false;
 }
 

@@ -7,7 +7,7 @@
 // to DuckDB's optimizer. docs/internals/scans.md describes the plan that passes through it.
 
 /// Changes with every change of this file or of the plan.
-#define MARBLE_SCAN_HOOKS_VERSION 6
+#define MARBLE_SCAN_HOOKS_VERSION 7
 /// Changes if a query for holders, or the states of its aggregates, get another meaning.
 #define MARBLE_HOLDER_QUERY_VERSION 3
 
@@ -71,8 +71,9 @@ typedef struct {
   bool (*install)(void *connection, void *function, const marble_scan_callbacks *callbacks);
   /// Replaces duckdb_fetch_chunk; it takes a pointer to the duckdb_result.
   void *(*fetch_chunk)(void *result);
-  /// Creates the temporary view `FROM function(argument)` without binding it. Returns false on failure.
-  bool (*create_view)(void *connection, const char *name, const char *function, int64_t argument);
+  /// Creates the temporary view `FROM function(argument)` without binding it. Returns false on failure, and then sets
+  /// whether DuckDB lacked memory.
+  bool (*create_view)(void *connection, const char *name, const char *function, int64_t argument, bool *lacks_memory);
   /// Has the effect of BEGIN TRANSACTION READ ONLY. Returns false on failure.
   bool (*begin_read_only)(void *connection);
   /// The duckdb_statement_type of the first of some duckdb_extracted_statements; 0 if it must be prepared.

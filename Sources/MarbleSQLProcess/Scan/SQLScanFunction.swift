@@ -20,7 +20,9 @@ enum SQLScanFunction {
     static func createView(
         _ name: String, of source: Int64, _ schema: ArrowSchema, on connection: SQLConnection
     ) throws(FlightError) {
-        if !SQLScanType.needsCasts(schema), ScanHooks.createView(name, of: source, on: connection) {
+        if !SQLScanType.needsCasts(schema),
+            try ScanHooks.createView(name, of: source, on: connection)
+        {
             return
         }
         try connection.run("CREATE TEMP VIEW \(name.sqlName) AS \(query(source, schema))")

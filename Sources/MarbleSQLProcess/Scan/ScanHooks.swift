@@ -31,10 +31,22 @@ enum ScanHooks {
     }
 
     /// Creates a temporary view of a source without binding its scan. Returns false if that needs a statement.
-    static func createView(_ name: String, of source: Int64, on connection: SQLConnection) -> Bool {
+    static func createView(_ name: String, of source: Int64, on connection: SQLConnection)
+        throws(FlightError) -> Bool
+    {
         guard let library, !name.utf8.contains(0) else { return false }
-        return library.pointee.create_view(
-            UnsafeMutableRawPointer(connection.handle), name, SQLScanFunction.name, source)
+        var lacksMemory = false
+        let isCreated = library.pointee.create_view(
+            UnsafeMutableRawPointer(connection.handle), name, SQLScanFunction.name, source,
+            &lacksMemory)
+        // DuckDB may then have kept a part of the view, with which a statement would conflict.
+        guard !lacksMemory else {
+            throw FlightError(
+                .resourceExhausted, "Out of Memory Error: failed to open a table",
+                reason: .outOfMemory
+            ).namingMemorySettings
+        }
+        return isCreated
     }
 
     /// Returns false if that needs a statement.

@@ -76,16 +76,20 @@ final class StatementWorkspace {
     private func defineTables() throws(FlightError) -> [NodeTable] {
         var emptyTables: [NodeTable] = []
         for table in inputs.tables {
-            // DuckDB may refuse a key that a table has; the view then still has the names and types.
-            if (try? table.definition?.createEmpty(as: table.name, on: connection, in: database))
-                != nil
-            {
-                emptyTables.append(table)
-                continue
+            do throws(FlightError) {
+                if try table.definition?.createEmpty(as: table.name, on: connection, in: database)
+                    != nil
+                {
+                    emptyTables.append(table)
+                    continue
+                }
+            } catch {
+                // DuckDB may refuse a key that a table has; the view then still has the names and types.
+                guard error.reason != .outOfMemory else { throw error }
             }
             do throws(FlightError) { try show(table, as: table.name) } catch {
                 // If the statement needs the table, DuckDB reports it as missing.
-                guard inputs.tables.count > 1 else { throw error }
+                guard inputs.tables.count > 1, error.reason != .outOfMemory else { throw error }
             }
         }
         for (rows, table) in inputs.existing { try show(table, as: rows.view) }
