@@ -13,6 +13,8 @@ package final class SQLProcessService: FlightService {
     let holderThreads: StatementThreads
     let calls: OpenCalls = OpenCalls()
     let results: NIOLockedValueBox<OpenResults>
+    /// The results that the node writes have their own limit, so that idle cursors stop no change.
+    let writtenResults: NIOLockedValueBox<OpenResults>
     let trees: BoundedCache<ExactText, [SQLSyntaxTree]> = .forTrees()
     let rowwiseQueries: RowwiseQueries
     private let refreshes: RefreshService
@@ -38,6 +40,7 @@ package final class SQLProcessService: FlightService {
                     ? statementCountMax : SQLDatabases.parallelThreadCount,
                 byteCountMax: memory.overheadByteCountMax, limitsCallers: false))
         results = NIOLockedValueBox(OpenResults(byteCountMax: memory.resultByteCountMax))
+        writtenResults = NIOLockedValueBox(OpenResults(byteCountMax: memory.resultByteCountMax))
         rowwiseQueries = RowwiseQueries(database: databases.serial, threads: threads)
         refreshes = RefreshService(
             databases: databases, node: self.node, threads: threads,

@@ -41,6 +41,16 @@ struct SQLProcessClient: Sendable {
         }
     }
 
+    /// The same for the rows that a statement writes. It may wait while the process has many large results of that kind.
+    func readForWrite(
+        _ request: SQLRequest, from source: StatementSource,
+        _ take: (FlightData) async throws -> Void
+    ) async throws {
+        var request: SQLRequest = request
+        request.isForWrite = true
+        try await read(request, from: source, take)
+    }
+
     /// Has DuckDB find the rows of a write, and returns them as one batch.
     func findRows(
         _ text: String, _ change: SQLSearchSteps, _ parameters: ArrowRecordBatch?,
@@ -49,7 +59,7 @@ struct SQLProcessClient: Sendable {
         let byteCountMax: Int = sql.host.statementByteCountMax
         var rows = CollectedRows(byteCountMax: byteCountMax)
         let request = try SQLRequest(sql: text, change: change, parameters: parameters)
-        try await read(request, from: StatementSource(scope)) { data in
+        try await readForWrite(request, from: StatementSource(scope)) { data in
             guard try rows.append(data) else {
                 throw FlightError.statementTooLarge(limit: "\(byteText(byteCountMax)) of rows")
             }
@@ -78,7 +88,7 @@ struct SQLProcessClient: Sendable {
                 try await take(rows.take(byteCountMax: drafting.partByteCount), isWhole)
             }
         }
-        try await read(
+        try await readForWrite(
             SQLRequest(sql: search.text, change: search.change, parameters: parameters),
             from: .scope(scope)
         ) { data in

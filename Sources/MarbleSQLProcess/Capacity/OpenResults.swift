@@ -1,10 +1,15 @@
 internal import MarbleFlight
 
-/// Limits the large results that are open at a time. Each retains its buffers for as long as its client doesn't read.
+/// Limits the large results that are open at a time. Each retains its buffers until it has been read.
 struct OpenResults: Sendable {
     static let refusal: FlightError = FlightError(
         .resourceExhausted,
         "too many cursors and large results are open on this node; close some or read them to their end and try again, or raise sql_memory_bytes",
+        reason: .overloaded)
+
+    static let refusalOfWrite: FlightError = FlightError(
+        .resourceExhausted,
+        "too many statements are changing many rows on this node; try again when some have ended, or raise sql_memory_bytes",
         reason: .overloaded)
 
     private let byteCountMax: Int

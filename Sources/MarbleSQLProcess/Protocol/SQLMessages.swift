@@ -43,6 +43,8 @@ package struct SQLRequest: Codable, Sendable {
     package var isRefresh: Bool?
     /// For the SQL process: whether a client reads the result, and can stall it. The node reads all other results to their end.
     package var isForClient: Bool?
+    /// For the SQL process: whether the node writes the result to a table, which it may do more slowly than DuckDB produces it.
+    package var isForWrite: Bool?
 
     package init(
         sql: String, change: SQLSearchSteps? = nil, parameters: ArrowRecordBatch? = nil,

@@ -14,6 +14,8 @@ struct SQLSyntax: Sendable {
     private(set) var isUnbounded: Bool = false
     /// Whether it calls `generate_series`, which catalog queries do with short ranges.
     private(set) var generatesSeries: Bool = false
+    /// Whether it has a table function whose number of rows is an argument.
+    private(set) var generatesRows: Bool = false
 
     /// That of a `PRAGMA`.
     static let pragma = SQLSyntax()
@@ -48,6 +50,9 @@ struct SQLSyntax: Sendable {
             $0.tableFunctions.contains("generate_series")
                 || $0.functions.contains("generate_series")
         }
+        generatesRows =
+            generatesSeries
+            || all.contains { $0.tableFunctions.contains(where: Self.unboundedFunctions.contains) }
         guard !readsAnyTable else { return }
         catalogUse = CatalogUse(trees + others, views: Array(views.joined()))
         // All uses of a table share one view, so a condition reaches its scan only if there is a single use. Names that merely

@@ -7,6 +7,13 @@ internal import NIOConcurrencyHelpers
 final class StatementRun {
     /// An unfinished result with so many rows counts as large, so that a cursor is refused before its first row.
     private static let largeResultRowCountMin: Int = 8192
+    /// How long a change waits for room for its large result.
+    private static let writePatience: Duration = .seconds(10)
+
+    /// A change has no room for its result. It frees its buffers, waits for so many bytes, and runs again.
+    private struct Postponement: Error {
+        let byteCount: Int
+    }
 
     /// Why a statement is run again after it has failed for lack of memory in the serial instance.
     private enum Repetition {
@@ -64,7 +71,7 @@ final class StatementRun {
     }
 
     func write(to writer: FlightWriter<FlightData>) async throws {
-        defer { if isResultOpen { service.results.withLockedValue { $0.close(call) } } }
+        defer { if isResultOpen { results.withLockedValue { $0.close(call) } } }
         let parameters = parameters
         try await withQuery(isOnlyRun: parameters == nil, isOnlyBound: false) { query, state in
             var output = ResultWriter(writer)
@@ -107,26 +114,47 @@ final class StatementRun {
         }
     }
 
-    /// Throws if a client could stall the result with these rows, and the process has no room for that.
-    private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool) throws(FlightError) {
-        guard !isResultOpen else { return }
-        let buffer = service.memory.bufferByteCount
+    /// Throws if the result could back up with these rows, and the process has no room for that.
+    private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool) throws {
+        let earlierByteCount = sentByteCount
         let byteCount = batches.reduce(0) { $0 + $1.byteCount }
-        let total = (sentByteCount ?? 0) + byteCount
+        let total = (earlierByteCount ?? 0) + byteCount
         sentByteCount = total
+        let buffer = service.memory.bufferByteCount
         let isLarge =
             total >= buffer
             || !isAtEnd && batches.reduce(0) { $0 + $1.rowCount } >= Self.largeResultRowCountMin
-        guard isLarge, isReadByClient else { return }
+        guard !isResultOpen, isLarge, isReadByClient || isWritten else { return }
         let retained = 2 << 20 + 4 * buffer + 2 * byteCount + request.overheadByteCount
         // Idle results must not fill the memory to which other statements are displaced.
-        guard repetition != .displaced,
-            service.results.withLockedValue({ $0.open(call, byteCount: retained) })
-        else { throw OpenResults.refusal }
+        if isWritten || repetition != .displaced {
+            isResultOpen = results.withLockedValue { $0.open(call, byteCount: retained) }
+        }
+        guard !isResultOpen else { return }
+        guard isWritten else { throw OpenResults.refusal }
+        // A result that has begun with small batches continues, because the node can't take back its rows.
+        guard earlierByteCount == nil else { return }
+        sentByteCount = nil
+        throw Postponement(byteCount: retained)
+    }
+
+    private func waitForRoom(byteCount: Int) async throws {
+        let deadline = ContinuousClock.now + Self.writePatience
+        while !results.withLockedValue({ $0.open(call, byteCount: byteCount) }) {
+            guard .now < deadline else { throw OpenResults.refusalOfWrite }
+            try await Task.sleep(for: .milliseconds(20))
+        }
         isResultOpen = true
     }
 
     private var isReadByClient: Bool { request.isForClient == true }
+
+    /// The node limits refreshes itself.
+    private var isWritten: Bool { request.isForWrite == true && service.memory.role != .refreshes }
+
+    private var results: NIOLockedValueBox<OpenResults> {
+        isWritten ? service.writtenResults : service.results
+    }
 
     private var hasOpenResults: Bool { service.results.withLockedValue { !$0.isEmpty } }
 
@@ -142,6 +170,8 @@ final class StatementRun {
                     if kind == .parallel { await threads.cleanUp { query.abandon() } }
                     throw error
                 }
+            } catch let postponement as Postponement {
+                try await waitForRoom(byteCount: postponement.byteCount)
             } catch let error as FlightError {
                 if let file = error.cause as? UnreadableFile {
                     try await service.node.verify(file.path)
@@ -212,7 +242,8 @@ final class StatementRun {
         kind = state.isLarge ? .parallel : smallKind
         // The setting costs another statement, so it is skipped where few results can be large.
         let limitsBuffer =
-            isReadByClient && service.memory.bufferByteCount < SQLMemoryPlan.bufferByteCountMax
+            (isReadByClient || isWritten)
+            && service.memory.bufferByteCount < SQLMemoryPlan.bufferByteCountMax
             && (hasOpenResults
                 || (step.byteCount > 0 || syntax.isUnbounded) && service.calls.count > 2)
         let query = try await run(nil) { [request, service, kind] in
@@ -236,7 +267,7 @@ final class StatementRun {
             || request.prelude?.isEmpty == false
         if readsRows, !tables.isEmpty || syntax.isUnbounded || syntax.generatesSeries && !inspects {
             step.lane = .ordinary
-            if tables.contains(where: \.fillsBuffers) {
+            if syntax.generatesRows || tables.contains(where: \.fillsBuffers) {
                 step.byteCount += 2 << 20 + service.memory.bufferByteCount
             }
         }

@@ -189,7 +189,8 @@ struct TableChangeRun: Sendable {
         return try await publication.run { stagingTable, scope in
             try await host.load(into: stagingTable, operation: .upsert) { send in
                 var decoder = FlightBatchDecoder(validation: .structure)
-                try await sql.process.read(request, from: .scope(transactionScope ?? scope)) {
+                try await sql.process.readForWrite(request, from: .scope(transactionScope ?? scope))
+                {
                     data in
                     if decoder.schema == nil {
                         _ = try decoder.decode(data)

@@ -4,6 +4,7 @@ import json
 import select
 import socket
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -258,6 +259,50 @@ def test_a_burst_of_unread_results_leaves_other_queries_running(tmp_path):
             assert not call.done()
             for reader in readers:
                 reader.cancel()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("target", ["insert into copies", "create table copy_{} as"])
+def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target):
+    def change(number):
+        with connect(node) as session:
+            barrier.wait()
+            try:
+                rows = f"select {number} as batch, i, 'x' as body from range(300000) t(i)"
+                return session.execute(f"{target.format(number)} {rows}").rowcount
+            except psycopg.OperationalError as error:
+                assert "retry" in str(error) or "try again" in str(error)
+                return None
+
+    barrier = threading.Barrier(100)
+    with limited(Cluster(tmp_path, size=1)) as watch:
+        (node,) = watch.cluster.nodes
+        sql(node, "create table copies (batch bigint, i bigint, body varchar, primary key (batch, i))")
+        with running(node, SLEEP) as [call], ThreadPoolExecutor(100) as pool:
+            counts = list(pool.map(change, range(100)))
+            assert not call.done()
+        assert set(counts) - {None} == {300_000}
+        tables = [f"copy_{number}" for number, count in enumerate(counts) if count] if "{}" in target else ["copies"]
+        found = [row for table in tables for row in sql(node, f"select batch, count(*) from {table} group by batch")]
+        assert sorted(found) == [(number, count) for number, count in enumerate(counts) if count]
+
+
+@pytest.mark.slow
+def test_a_statement_that_lacks_the_memory_to_open_its_tables_reports_that(tmp_path):
+    def state(statement):
+        with connect(node) as session:
+            try:
+                return session.execute(statement) and None
+            except psycopg.Error as error:
+                return error.sqlstate
+
+    greedy = "select len(list(range)) from range(100000000)"
+    joined = "select count(*) from " + ", ".join(f"small_{number}" for number in range(8))
+    with limited(Cluster(tmp_path, size=1)) as watch, ThreadPoolExecutor(60) as pool:
+        (node,) = watch.cluster.nodes
+        for number in range(8):
+            sql(node, f"create table small_{number} as select 1 as id")
+        assert set(pool.map(state, [greedy, joined, joined, "from small_0"] * 500)) == {None, "53200"}
 
 
 @pytest.mark.slow
