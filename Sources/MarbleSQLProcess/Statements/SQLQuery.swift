@@ -20,6 +20,8 @@ final class SQLQuery: @unchecked Sendable {
     private let existing: [(SQLExistingRows, NodeTable)]
     /// Whether a table has an `ENUM`, whose values results have as the table's strings.
     private let readsEnums: Bool
+    /// Whether it calls `nextval`, so that a second run would use further values.
+    let usesSequences: Bool
     /// Whether the connection has begun its read-only transaction.
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
@@ -47,6 +49,7 @@ final class SQLQuery: @unchecked Sendable {
         self.change = change
         existing = inputs.existing
         readsEnums = inputs.hasEnums
+        usesSequences = inputs.sequences != nil
         let workspace = try StatementWorkspace(for: request, reading: inputs, in: database)
         self.workspace = workspace
         let isStored = request.isStored == true

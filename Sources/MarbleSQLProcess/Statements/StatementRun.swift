@@ -74,6 +74,11 @@ final class StatementRun {
         defer { if isResultOpen { results.withLockedValue { $0.close(call) } } }
         let parameters = parameters
         try await withQuery(isOnlyRun: parameters == nil, isOnlyBound: false) { query, state in
+            // It can't be postponed, so it waits before it has produced anything.
+            if isWritten, query.usesSequences, step.byteCount > 0, !isResultOpen {
+                try await waitForRoom(
+                    byteCount: retainedByteCount(afterStepOf: service.memory.bufferByteCount))
+            }
             var output = ResultWriter(writer)
             var next: Int = 0
             while next < parameters?.rowCount ?? 1 {
@@ -106,7 +111,7 @@ final class StatementRun {
             return try query.nextBatches(byteCountMax: byteCountMax)
         }
         while true {
-            try admit(next.batches, isAtEnd: next.isAtEnd)
+            try await admit(next.batches, isAtEnd: next.isAtEnd, of: query)
             try await output.begin(query.resultSchema)
             try await output.write(next.batches, isFollowed: next.isAtEnd)
             guard !next.isAtEnd else { return }
@@ -115,7 +120,9 @@ final class StatementRun {
     }
 
     /// Throws if the result could back up with these rows, and the process has no room for that.
-    private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool) throws {
+    private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool, of query: SQLQuery)
+        async throws
+    {
         let earlierByteCount = sentByteCount
         let byteCount = batches.reduce(0) { $0 + $1.byteCount }
         let total = (earlierByteCount ?? 0) + byteCount
@@ -125,7 +132,7 @@ final class StatementRun {
             total >= buffer
             || !isAtEnd && batches.reduce(0) { $0 + $1.rowCount } >= Self.largeResultRowCountMin
         guard !isResultOpen, isLarge, isReadByClient || isWritten else { return }
-        let retained = 2 << 20 + 4 * buffer + 2 * byteCount + request.overheadByteCount
+        let retained = retainedByteCount(afterStepOf: byteCount)
         // Idle results must not fill the memory to which other statements are displaced.
         if isWritten || repetition != .displaced {
             isResultOpen = results.withLockedValue { $0.open(call, byteCount: retained) }
@@ -134,8 +141,14 @@ final class StatementRun {
         guard isWritten else { throw OpenResults.refusal }
         // A result that has begun with small batches continues, because the node can't take back its rows.
         guard earlierByteCount == nil else { return }
+        guard !query.usesSequences else { return try await waitForRoom(byteCount: retained) }
         sentByteCount = nil
         throw Postponement(byteCount: retained)
+    }
+
+    /// What an open result holds, if one step produces so many bytes.
+    private func retainedByteCount(afterStepOf byteCount: Int) -> Int {
+        2 << 20 + 4 * service.memory.bufferByteCount + 2 * byteCount + request.overheadByteCount
     }
 
     private func waitForRoom(byteCount: Int) async throws {
@@ -244,7 +257,7 @@ final class StatementRun {
         let limitsBuffer =
             (isReadByClient || isWritten)
             && service.memory.bufferByteCount < SQLMemoryPlan.bufferByteCountMax
-            && (hasOpenResults
+            && (results.withLockedValue { !$0.isEmpty }
                 || (step.byteCount > 0 || syntax.isUnbounded) && service.calls.count > 2)
         let query = try await run(nil) { [request, service, kind] in
             let inputs = try StatementInputs(

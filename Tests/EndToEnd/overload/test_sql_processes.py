@@ -262,13 +262,22 @@ def test_a_burst_of_unread_results_leaves_other_queries_running(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("target", ["insert into copies", "create table copy_{} as"])
-def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target):
+@pytest.mark.parametrize(
+    ("target", "key", "size"),
+    [
+        ("insert into copies", "i", 300_000),
+        ("create table copy_{} as", "i", 300_000),
+        ("insert into copies", "nextval('keys_{}')", 60_000),
+    ],
+)
+def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target, key, size):
     def change(number):
         with connect(node) as session:
+            # A statement that ran twice would exhaust it.
+            session.execute(f"create sequence keys_{number} maxvalue {size * 3 // 2}")
             barrier.wait()
             try:
-                rows = f"select {number} as batch, i, 'x' as body from range(300000) t(i)"
+                rows = f"select {number} as batch, {key.format(number)} as i, 'x' as body from range({size}) t(i)"
                 return session.execute(f"{target.format(number)} {rows}").rowcount
             except psycopg.OperationalError as error:
                 assert "retry" in str(error) or "try again" in str(error)
@@ -281,7 +290,7 @@ def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target)
         with running(node, SLEEP) as [call], ThreadPoolExecutor(100) as pool:
             counts = list(pool.map(change, range(100)))
             assert not call.done()
-        assert set(counts) - {None} == {300_000}
+        assert set(counts) - {None} == {size}
         tables = [f"copy_{number}" for number, count in enumerate(counts) if count] if "{}" in target else ["copies"]
         found = [row for table in tables for row in sql(node, f"select batch, count(*) from {table} group by batch")]
         assert sorted(found) == [(number, count) for number, count in enumerate(counts) if count]
