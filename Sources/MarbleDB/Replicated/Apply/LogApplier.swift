@@ -1,7 +1,6 @@
 import MarbleReplication
 import MarbleStore
 import NIOCore
-import Synchronization
 
 /// Applies committed entries in order, and stops at the first one that this version doesn't understand.
 final class LogApplier: Sendable {
@@ -12,8 +11,6 @@ final class LogApplier: Sendable {
     private let progress: ApplyProgress
     private let pins: PinRegistry
     private let standIns: StandInTables
-    /// An empty array whose capacity the next call reuses.
-    private let spareEnds: Mutex<[Int]> = Mutex([])
 
     init(_ state: ReplicatedState, pins: PinRegistry, watches: TableWatches) {
         commands = CommandApplier(state, pins: pins)
@@ -43,11 +40,7 @@ final class LogApplier: Sendable {
         // All outcomes lie in one buffer: slices cost no allocation.
         var buffer = ByteBufferAllocator().buffer(
             capacity: entries.count * AppliedOutcome.fixedByteCount)
-        var ends: [Int] = spareEnds.withLock { exchange(&$0, with: []) }
-        defer {
-            ends.removeAll(keepingCapacity: true)
-            spareEnds.withLock { swap(&$0, &ends) }
-        }
+        var ends: [Int] = []
         ends.reserveCapacity(entries.count)
         var unknown: RaftError? = progress.unknownEntry
         while unknown == nil, ends.count < entries.count {

@@ -416,18 +416,14 @@ final class RowStateMachine: Sendable {
         guard storage.files?.jobs.backlog ?? 0 <= 1 else { return false }
         var byteCount = 0
         var (batchCount, rowCount) = (0, 0)
-        // Most calls have one table, which then needs no allocation.
-        var tableIDs: (first: UInt64?, others: [UInt64]) = (nil, [])
+        var tableIDs: [UInt64] = []
         // Upserts that are applied together cost little more than one. Other writes take microseconds each.
         var separateCount: Int = 0
         var joinedTableID: UInt64?
         func count(_ batchRowCount: Int, for tableID: UInt64) {
             batchCount += 1
             rowCount += batchRowCount
-            if tableIDs.first == nil { tableIDs.first = tableID }
-            if tableID != tableIDs.first, !tableIDs.others.contains(tableID) {
-                tableIDs.others.append(tableID)
-            }
+            if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
         }
         for entry in entries {
             byteCount += entry.appliedByteCount
@@ -460,14 +456,12 @@ final class RowStateMachine: Sendable {
                 count(write.rowCount, for: write.tableID)
             }
         }
-        func takesPromptly(_ id: UInt64) -> Bool {
+        return tableIDs.allSatisfy { id in
             guard let table = catalog.withLock({ $0.byID[id] }) else { return true }
             // Checking for duplicates may have to build an index.
             return table.indexes.unique.isEmpty && table.options.versionColumn == nil
                 && table.store.takesPromptly(
                     batchCount: batchCount, rowCount: rowCount, byteCount: byteCount)
         }
-        return (tableIDs.first.map(takesPromptly) ?? true)
-            && tableIDs.others.allSatisfy(takesPromptly)
     }
 }
