@@ -1,18 +1,16 @@
-"""A TCP relay between a client and a node."""
+"""A TCP relay between a client and a server."""
 
 import contextlib
 import socket
 import threading
 import time
 
-from .cluster import Node
-
 
 class Relay:
-    """Passes a client's bytes on to a node, and breaks its connections on request."""
+    """Passes a client's bytes on to the server at `target`, and breaks its connections on request."""
 
-    def __init__(self, node: Node, delay_seconds: float = 0) -> None:
-        self.node: Node = node
+    def __init__(self, target: str, delay_seconds: float = 0) -> None:
+        self.target: str = target
         self.delay_seconds: float = delay_seconds
         self.sockets: list[socket.socket] = []
         self.listener: socket.socket = socket.create_server(("127.0.0.1", 0))
@@ -24,18 +22,22 @@ class Relay:
         with contextlib.suppress(OSError):
             while True:
                 client, _ = self.listener.accept()
-                host, port = self.node.endpoint.rsplit(":", 1)
+                host, port = self.target.rsplit(":", 1)
                 server = socket.create_connection((host, int(port)))
                 self.sockets += [client, server]
-                for ends in (client, server), (server, client):
+                for copy, ends in (self.copy, (client, server)), (self.copy_responses, (server, client)):
                     ends[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    threading.Thread(target=self.copy, args=ends, daemon=True).start()
+                    threading.Thread(target=copy, args=ends, daemon=True).start()
 
     def copy(self, source: socket.socket, target: socket.socket) -> None:
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 time.sleep(self.delay_seconds)
                 target.sendall(data)
+
+    def copy_responses(self, server: socket.socket, client: socket.socket) -> None:
+        """A subclass can change what the client receives."""
+        self.copy(server, client)
 
     def cut(self) -> None:
         sockets, self.sockets = self.sockets, []

@@ -137,6 +137,8 @@ struct ChangeStream {
         let parent: UInt32? = described.take()
         switch message {
         case .keepalive(let sent, let isRequest):
+            // The server answers a confirmation between any two messages, including those that describe a partition.
+            described = parent
             needsReply = needsReply || isRequest
             guard !isInTransaction else { break }
             isBehind = false

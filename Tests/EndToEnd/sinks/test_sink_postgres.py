@@ -120,7 +120,7 @@ def test_a_report_in_flight_does_not_restore_a_refused_sink(mirror):
         "create function f() returns event_trigger language plpgsql as $$begin perform pg_sleep(nextval('public.tries') % 25 * 0.01); end$$",
         "create event trigger e on ddl_command_start execute function f()",
     )
-    with contextlib.closing(Relay(mirror.cluster.leader(), delay_seconds=0.015)) as relay:
+    with contextlib.closing(Relay(mirror.cluster.leader().endpoint, delay_seconds=0.015)) as relay:
         options = ["--table", mirror.name, "--name", mirror.name, "--once", "--endpoint", relay.endpoint]
         for _ in range(40):
             done = subprocess.run([binary("marble"), "sink", "postgres", mirror.url, *options], capture_output=True, text=True)

@@ -3,6 +3,7 @@
 import contextlib
 
 import pytest
+from keepalive_relay import KeepaliveRelay
 from postgres_pipeline import TABLE, shared_pipeline, single_node  # noqa: F401
 
 VIA_ROOT = "with (publish_via_partition_root)"
@@ -83,6 +84,18 @@ def test_a_partitioned_table_is_equal_after_its_partitions_change(pipeline, chan
     with pipeline.stopped():
         pipeline.upstream(*change, "insert into t values (15, 'e')")
     pipeline.check()
+
+
+@pytest.mark.parametrize("change", cases(PARTITION_CHANGES, quick=["new and dropped"]))
+def test_a_keepalive_between_any_two_messages_changes_nothing(pipeline, change):
+    pipeline.may_fall_back = True
+    with contextlib.closing(KeepaliveRelay(f"127.0.0.1:{pipeline.database.port}")) as relay:
+        pipeline.url = f"postgresql://postgres@{relay.endpoint}/{pipeline.name}?sslmode=disable&gssencmode=disable"
+        pipeline.follow(PARTITIONED, tables="t", options=VIA_ROOT)
+        with pipeline.stopped():
+            pipeline.upstream(*change, "insert into t values (15, 'e')")
+        pipeline.check()
+        assert relay.keepalive_count > 0
 
 
 def test_new_partitions_and_columns_without_a_default_need_no_copy(pipeline):

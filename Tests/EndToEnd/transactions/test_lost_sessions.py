@@ -43,7 +43,7 @@ def site(request):
 def relayed(node, options, autocommit=True):
     """A connection, and a function that makes its driver reconnect."""
     with (
-        contextlib.closing(Relay(node)) as relay,
+        contextlib.closing(Relay(node.endpoint)) as relay,
         adbc.connect(relay.location, options, autocommit=autocommit) as connection,
     ):
 
@@ -225,7 +225,7 @@ def test_a_statement_s_own_credential_does_not_replace_the_connection_s(secured,
 @pytest.mark.parametrize("reconnects", [False, True])
 def test_a_statement_s_credential_does_not_stay_with_a_connection_that_has_none(secured, reconnects):
     options = {CALL_TOKEN: f"Bearer {secured.tokens['root']}"}
-    with contextlib.closing(Relay(secured.nodes[0])) as relay, adbc.connect(relay.location, autocommit=True) as connection:
+    with contextlib.closing(Relay(secured.nodes[0].endpoint)) as relay, adbc.connect(relay.location, autocommit=True) as connection:
         if reconnects:
             relay.cut()
         with connection.cursor(adbc_stmt_kwargs=options) as cursor:
