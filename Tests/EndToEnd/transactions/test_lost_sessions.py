@@ -48,7 +48,7 @@ def relayed(node, options, autocommit=True):
     ):
 
         def reconnect(target=node, waits=True):
-            relay.node = target
+            relay.target = target.endpoint
             relay.cut()
             # Waiting makes the driver collect garbage, and so read the marks of its updates.
             if waits:
