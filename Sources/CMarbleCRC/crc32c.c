@@ -120,6 +120,33 @@ __attribute__((target(MARBLE_CRC_TARGET))) static uint32_t crc32c_fast(
     return ~tail;
 }
 
+// Scattered blocks are rarely in the cache. So three are summed side by side, while the next three
+// are fetched. `count` is a multiple of three.
+__attribute__((target(MARBLE_CRC_TARGET))) static bool triples_match(
+    const uint8_t *bytes, size_t block_size, const uint32_t *sums, const uint32_t *blocks,
+    size_t count) {
+    for (const uint32_t *end = blocks + count; blocks < end; blocks += 3) {
+        const uint32_t *next = blocks + 3 < end ? blocks + 3 : blocks;
+        uint64_t crcs[3] = {~sums[blocks[0]], ~sums[blocks[1]], ~sums[blocks[2]]};
+        for (size_t line = 0; line < block_size; line += 64) {
+            for (int lane = 0; lane < 3; lane += 1) {
+                __builtin_prefetch(bytes + next[lane] * block_size + line);
+                const unaligned_word *words =
+                    (const unaligned_word *)(bytes + blocks[lane] * block_size + line);
+                for (int word = 0; word < 8; word += 1) {
+                    crcs[lane] = MARBLE_CRC_WORD(crcs[lane], words[word]);
+                }
+            }
+        }
+        for (int lane = 0; lane < 3; lane += 1) {
+            if ((uint32_t)~crcs[lane] != sums[blocks[lane] + 1]) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 #endif
 
 // Before main, so that no call has to ask whether the tables are there.
@@ -152,4 +179,25 @@ uint32_t marble_crc32c(uint32_t seed, const void *bytes, size_t count) {
     }
 #endif
     return marble_crc32c_portable(seed, bytes, count);
+}
+
+bool marble_crc32c_blocks_match(
+    const void *bytes, size_t block_size, const uint32_t *sums, const uint32_t *blocks,
+    size_t count) {
+    size_t done = 0;
+#if defined(MARBLE_CRC_TARGET)
+    if (has_instructions) {
+        done = count - count % 3;
+        if (!triples_match(bytes, block_size, sums, blocks, done)) {
+            return false;
+        }
+    }
+#endif
+    for (; done < count; done += 1) {
+        const uint8_t *block = (const uint8_t *)bytes + blocks[done] * block_size;
+        if (marble_crc32c(sums[blocks[done]], block, block_size) != sums[blocks[done] + 1]) {
+            return false;
+        }
+    }
+    return true;
 }

@@ -13,6 +13,31 @@ extension ArrowArray {
         }
     }
 
+    /// The same for many pairs of a row and the other array's row.
+    func areIdentical(_ pairs: [RowIndex.Match], to other: ArrowArray) -> Bool {
+        if nullCount == 0, other.nullCount == 0, !type.isNested {
+            if type.byteWidth == 8 { return areIdentical(pairs, to: other, as: UInt64.self) }
+            if type.byteWidth == 4 { return areIdentical(pairs, to: other, as: UInt32.self) }
+        }
+        return pairs.allSatisfy { isIdentical($0.row, to: other, $0.first) }
+    }
+
+    private func areIdentical<Word: FixedWidthInteger & BitwiseCopyable>(
+        _ pairs: [RowIndex.Match], to other: ArrowArray, as word: Word.Type
+    ) -> Bool {
+        let width = MemoryLayout<Word>.size
+        let (start, otherStart) = (offset, other.offset)
+        return values.withUnsafeBytes { own in
+            other.values.withUnsafeBytes { others in
+                pairs.allSatisfy { row, otherRow in
+                    own.loadUnaligned(fromByteOffset: (start + row) * width, as: word)
+                        == others.loadUnaligned(
+                            fromByteOffset: (otherStart + otherRow) * width, as: word)
+                }
+            }
+        }
+    }
+
     /// Hashes of the values in some rows, which are equal for identical values.
     func identityHashes(of rows: [Int32], seed: UInt64) -> [UInt64] {
         if nullCount == 0, !type.isNested, type.byteWidth == 8 {

@@ -12,6 +12,7 @@ package struct FoundRows {
     /// - Parameter rows: by the places of the chunks; ascending, without repetitions.
     init(_ rows: [[Int]], in capture: TableCapture) {
         self.capture = capture
+        var steps: [ScanStep] = []
         for (place, own) in rows.enumerated() where !own.isEmpty {
             let countMax = Self.partByteCount / (capture.rows(at: place).rowByteCount + 1)
             var step = ScanStep(source: Int32(place), start: Int32(own[0]), count: 1)
@@ -26,18 +27,26 @@ package struct FoundRows {
             steps.append(step)
             rowCount += own.count
         }
+        self.steps = steps[...]
     }
 
     /// Some columns of the next rows; nil after the last ones.
     package mutating func next(columns: [Int], of schema: ArrowSchema) throws(StoreError)
         -> ArrowRecordBatch?
     {
-        var (part, byteCount): ([ScanStep], Int) = ([], 0)
-        while byteCount < Self.partByteCount, let step = steps.popFirst() {
-            part.append(step)
-            byteCount += Int(step.count) * (capture.rows(at: step.chunk).rowByteCount + 1)
+        var (count, byteCount) = (0, 0)
+        var (place, rowByteCount) = (-1, 0)
+        for step in steps {
+            guard byteCount < Self.partByteCount else { break }
+            if step.chunk != place {
+                (place, rowByteCount) = (step.chunk, capture.rows(at: step.chunk).rowByteCount + 1)
+            }
+            count += 1
+            byteCount += Int(step.count) * rowByteCount
         }
-        guard !part.isEmpty else { return nil }
+        guard count > 0 else { return nil }
+        let part = Array(steps.prefix(count))
+        steps = steps.dropFirst(count)
         return try ScatteredRows(found: part, columns: columns, in: capture.rows(at:))
             .gathered(schema: schema.select(columns))
     }

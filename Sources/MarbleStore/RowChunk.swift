@@ -270,10 +270,11 @@ final class ChunkRows: Sendable {
         -> CheckedRows
     {
         let (rows, verifier) = try unverified(columns: columns)
-        guard var verifier else { return rows }
-        try verifier.expect(rangeCount: ranges.count)
-        if verifier.hasVerifiedAll { return rows }
-        for range in ranges { try verifier.verify(range) }
+        guard let verifier, !verifier.hasVerifiedAll else { return rows }
+        var wanted: [Range<Int>] = []
+        wanted.reserveCapacity(ranges.count)
+        for range in ranges where !range.isEmpty { wanted.append(range) }
+        try verifier.verify(all: wanted)
         return rows
     }
 

@@ -50,7 +50,7 @@ struct RowIndex: Sendable {
     /// The positions of the columns, in the order in which lookups read them.
     private var order: [Int]
     private var columns: [Column] = []
-    private var hashes: [UInt64]
+    private(set) var hashes: [UInt64]
     /// Row numbers by open addressing; -1 for a free slot.
     private var slots: [Int32]
     private let seed: UInt64 = HashMix.makeSeed()
@@ -160,9 +160,31 @@ struct RowIndex: Sendable {
             guard keptCount > 0 else { return [] }
             candidates.removeLast(candidates.count - keptCount)
         }
+        var matches = identicalRows(among: candidates, of: arrays, hashes: sums)
+        for index in matches.indices { matches[index].row += start }
+        return matches
+    }
+
+    /// Pairs some rows with indexed ones by their hashes, and then compares all pairs one column at a time.
+    func identicalRows(among candidates: [Int32], of arrays: [ArrowArray], hashes sums: [UInt64])
+        -> [Match]
+    {
+        var matches: [Match] = []
+        matches.reserveCapacity(candidates.count)
+        for (row, hash) in zip(candidates, sums) {
+            var slot = Int(truncatingIfNeeded: hash) & (slots.count - 1)
+            while slots[slot] >= 0, hashes[Int(slots[slot])] != hash {
+                slot = (slot + 1) & (slots.count - 1)
+            }
+            if slots[slot] >= 0 { matches.append((Int(row), Int(slots[slot]))) }
+        }
+        if zip(arrays, rows.columns).allSatisfy({ $0.areIdentical(matches, to: $1) }) {
+            return matches
+        }
+        // Different rows share a hash.
         return zip(candidates, sums).compactMap { row, hash in
-            let first: Int32 = slots[slot(of: Int(row), in: arrays, hash: hash)]
-            return first < 0 ? nil : (start + Int(row), Int(first))
+            let first = slots[slot(of: Int(row), in: arrays, hash: hash)]
+            return first < 0 ? nil : (Int(row), Int(first))
         }
     }
 }

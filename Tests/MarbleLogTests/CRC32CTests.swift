@@ -33,6 +33,24 @@ struct CRC32CTests {
         }
     }
 
+    @Test("of chosen blocks notices a flipped bit in exactly those", arguments: 0...7)
+    func blocks(count: Int) {
+        var random = SplitMix64(seed: 3)
+        var bytes = (0..<9 * 128).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        let sums = (0...9).map { block in
+            bytes[..<(block * 128)].withUnsafeBytes { CRC32C.checksum($0) }
+        }
+        let blocks = Array((0..<UInt32(9)).shuffled(using: &random).prefix(count))
+        for position in bytes.indices {
+            bytes[position] ^= 4
+            let isMatch = bytes.withUnsafeBytes {
+                CRC32C.blocksMatch(blocks, of: $0, blockByteCount: 128, sums: sums)
+            }
+            #expect(isMatch == !blocks.contains(UInt32(position / 128)))
+            bytes[position] ^= 4
+        }
+    }
+
     @Test("is the same with and without the processor's instructions, at every length and split")
     func portable() {
         var random = SplitMix64(seed: 1)

@@ -1,6 +1,7 @@
 #ifndef MARBLE_CRC_H
 #define MARBLE_CRC_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -10,5 +11,11 @@ uint32_t marble_crc32c(uint32_t seed, const void *bytes, size_t count);
 
 /// The same without the processor's instructions, for processors that have none.
 uint32_t marble_crc32c_portable(uint32_t seed, const void *bytes, size_t count);
+
+/// Whether some blocks of `bytes` match their checksums: block `n`, continued from `sums[n]`, must give `sums[n + 1]`.
+/// Each block has `block_size` bytes, which is a multiple of 64.
+bool marble_crc32c_blocks_match(
+    const void *bytes, size_t block_size, const uint32_t *sums, const uint32_t *blocks,
+    size_t count);
 
 #endif

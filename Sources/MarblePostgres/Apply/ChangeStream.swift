@@ -56,7 +56,7 @@ struct ChangeStream {
     /// Whether the server is sending old transactions, so that throughput matters more than latency.
     private var isBehind: Bool = false
     private var pace: ReadPace = ReadPace()
-    /// The table that the last message has described.
+    /// The table that the last message has described, apart from keepalives and names.
     private var described: UInt32?
     /// The memory of the changes that aren't in the commit yet, and their number.
     private var buffered: (byteCount: Int, count: UInt64) = (0, 0)

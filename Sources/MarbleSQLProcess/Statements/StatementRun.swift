@@ -74,7 +74,7 @@ final class StatementRun {
         defer { if isResultOpen { results.withLockedValue { $0.close(call) } } }
         let parameters = parameters
         try await withQuery(isOnlyRun: parameters == nil, isOnlyBound: false) { query, state in
-            // It can't be postponed, so it waits before it has produced anything.
+            // A change that uses a sequence can't be postponed, so it waits before it has produced anything.
             if isWritten, query.usesSequences, step.byteCount > 0, !isResultOpen {
                 try await waitForRoom(
                     byteCount: retainedByteCount(afterStepOf: service.memory.bufferByteCount))
@@ -119,7 +119,7 @@ final class StatementRun {
         }
     }
 
-    /// Throws if the result could back up with these rows, and the process has no room for that.
+    /// Throws or waits if the result could back up with these rows, and the process has no room for that.
     private func admit(_ batches: [ArrowRecordBatch], isAtEnd: Bool, of query: SQLQuery)
         async throws
     {

@@ -72,6 +72,23 @@ struct ArrayChecksums: Sendable {
         for child in children { try child.verify(childRows) }
     }
 
+    /// The bits of each value, if a row's position alone determines its stored bytes.
+    var bitWidth: Int? {
+        guard !buffers.contains(where: \.isCompressed) else { return nil }
+        switch layout {
+        case .bits: return 1
+        case .fixed(let width): return 8 * width
+        default: return nil
+        }
+    }
+
+    /// Verifies many ranges together. The width must be this array's `bitWidth`.
+    func verify(_ rows: [Range<Int>], bitWidth: Int) throws(ArrowError) {
+        guard !hasNulls || blocks[0].isIntact(rows: rows, bitWidth: 1),
+            blocks[1].isIntact(rows: rows, bitWidth: bitWidth)
+        else { throw .corruptEncoding }
+    }
+
     /// The dictionary codes of some rows, which have been verified.
     func codes(of rows: Range<Int>) throws(ArrowError) -> [Int] {
         guard case .fixed(let width) = layout else { throw .corruptEncoding }

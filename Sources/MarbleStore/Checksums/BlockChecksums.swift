@@ -44,6 +44,40 @@ struct BlockChecksums: Sendable {
         }
     }
 
+    /// The same for ranges of rows in any order, if each row has `bitWidth` bits. It verifies each block once.
+    func isIntact(rows: [Range<Int>], bitWidth: Int) -> Bool {
+        let blockCount = sums.count - 1
+        var wanted = [UInt64](repeating: 0, count: blockCount / 64 + 1)
+        for range in rows {
+            let start = range.lowerBound * bitWidth / 8
+            let end = (range.upperBound * bitWidth + 7) / 8
+            guard start >= 0, end <= bytes.count else { return false }
+            guard start < end else { continue }
+            for block in start &>> blockShift...(end - 1) &>> blockShift {
+                wanted[block &>> 6] |= 1 &<< block
+            }
+        }
+        let wantedCount = wanted.reduce(0) { $0 + $1.nonzeroBitCount }
+        // A block takes half as long if it is read with its neighbors.
+        guard wantedCount * 2 <= blockCount else { return isIntact }
+        var blocks: [UInt32] = []
+        blocks.reserveCapacity(wantedCount)
+        for (word, var bits) in wanted.enumerated() {
+            while bits != 0 {
+                blocks.append(UInt32(word * 64 + bits.trailingZeroBitCount))
+                bits &= bits - 1
+            }
+        }
+        // The last block may be shorter.
+        if blocks.last.map(Int.init) == blockCount - 1 {
+            guard isIntact(from: bytes.count - 1, to: bytes.count) else { return false }
+            blocks.removeLast()
+        }
+        return bytes.withUnsafeBytes {
+            CRC32C.blocksMatch(blocks, of: $0, blockByteCount: 1 << blockShift, sums: sums)
+        }
+    }
+
     /// Has the processor load the checksum and both ends of the block that contains a byte.
     @inline(__always)
     func prefetch(at offset: Int) {

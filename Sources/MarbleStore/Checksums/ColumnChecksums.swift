@@ -9,11 +9,13 @@ final class ColumnChecksums: Sendable {
     private let values: ArrayChecksums
     private let dictionary: ArrayChecksums?
     private let breakEvenEntryCount: Int
+    private let bitWidth: Int?
 
     init(position: Int, values: ArrayChecksums, dictionary: ArrayChecksums? = nil) {
         self.position = position
         self.values = values
         self.dictionary = dictionary
+        bitWidth = values.bitWidth
         breakEvenEntryCount = dictionary?.breakEvenRowCount ?? 0
         breakEvenRowCount = values.breakEvenRowCount + breakEvenEntryCount
     }
@@ -25,6 +27,24 @@ final class ColumnChecksums: Sendable {
 
     func verify(_ rows: Range<Int>) throws(ArrowError) {
         try values.verify(rows)
+        try verifyEntries(of: rows)
+    }
+
+    /// Verifies ranges in any order, or the whole column if that is faster.
+    func verify(_ ranges: [Range<Int>]) throws(ArrowError) {
+        guard ranges.count > 2, let bitWidth else {
+            guard ranges.count <= breakEvenRowCount else { return try verifyAll() }
+            for rows in ranges { try verify(rows) }
+            return
+        }
+        try values.verify(ranges, bitWidth: bitWidth)
+        guard let dictionary else { return }
+        guard ranges.count <= breakEvenEntryCount else { return try dictionary.verifyAll() }
+        for rows in ranges { try verifyEntries(of: rows) }
+    }
+
+    /// Verifies the dictionary's entries for some rows, whose codes have been verified.
+    private func verifyEntries(of rows: Range<Int>) throws(ArrowError) {
         guard let dictionary else { return }
         guard rows.count <= breakEvenEntryCount else { return try dictionary.verifyAll() }
         for code in try values.codes(of: rows) { try dictionary.verify(code..<code + 1) }

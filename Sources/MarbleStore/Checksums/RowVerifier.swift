@@ -27,6 +27,15 @@ struct RowVerifier {
         }
     }
 
+    /// Verifies all rows of a lookup that knows them in advance.
+    func verify(all ranges: [Range<Int>]) throws(StoreError) {
+        for column in columns {
+            do throws(ArrowError) { try column.verify(ranges) } catch {
+                throw batch.damage(in: column.position)
+            }
+        }
+    }
+
     /// Throws `damaged` unless the rows are as they were written.
     mutating func verify(_ rows: Range<Int>) throws(StoreError) {
         if columns.isEmpty || rows.isEmpty { return }

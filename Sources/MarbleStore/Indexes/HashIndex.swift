@@ -140,11 +140,11 @@ final class HashIndex: Sendable {
     ///
     /// - Parameter hashes: ascending, without repetitions.
     func rows(with hashes: [UInt32], countMax: Int = .max) throws(Damage) -> [Int]? {
-        var rows: [Int] = []
+        var rows: [UInt32] = []
         if entryCount < hashes.count / 8 {
             try forEachEntry(in: 0 ... .max) { hash, row in
                 let position: Int = hashes.indices.partitionPoint { hashes[$0] >= hash }
-                if position < hashes.count, hashes[position] == hash { rows.append(row) }
+                if position < hashes.count, hashes[position] == hash { rows.append(UInt32(row)) }
             }
         } else {
             try bytes.withBase { (base) throws(Damage) in
@@ -162,15 +162,15 @@ final class HashIndex: Sendable {
                     for position in left {
                         let (found, row) = entry(position, bucket, base)
                         guard found == hash, rows.count <= countMax else { break }
-                        rows.append(row)
+                        rows.append(UInt32(row))
                     }
                 }
             }
         }
         guard rows.count <= countMax else { return nil }
-        if rows.count > 1 { rows.sort() }
+        if rows.count > 1 { RadixSort.sort(&rows) }
         guard rows.last ?? 0 < subject.rowCount else { throw Damage() }
-        return rows
+        return rows.map { Int($0) }
     }
 
     /// Calls `body` with the entries whose hashes are in a range.

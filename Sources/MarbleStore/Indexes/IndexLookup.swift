@@ -128,15 +128,28 @@ struct IndexLookup {
 extension TableCapture {
     /// Lists the live ones among some rows of a file's index by the places of their chunks.
     ///
-    /// - Parameter places: those of the file's batches. Each gets a list, which may be empty.
+    /// - Parameters:
+    ///   - rows: ascending.
+    ///   - places: those of the file's batches. Each gets a list, which may be empty.
     func distribute(
         _ rows: [Int], of index: HashIndex, over places: ArraySlice<UInt32>,
         in lists: inout [[Int]?]
     ) {
         for place in places { lists[Int(place)] = [] }
-        for (batch, row) in rows.lazy.map(index.locate) {
-            let place: Int = Int(places[places.startIndex + batch])
-            if chunks[place]?.isLive(row) == true { lists[place]?.append(row) }
+        var rest = rows.indices
+        while let first = rest.first {
+            let (batch, row) = index.locate(rows[first])
+            let (start, end) = (rows[first] - row, index.subject.batchEnds[batch])
+            let own = first..<rest.partitionPoint { rows[$0] >= end }
+            rest = own.upperBound..<rest.upperBound
+            let place = Int(places[places.startIndex + batch])
+            guard let chunk = chunks[place] else { continue }
+            var live: [Int] = []
+            live.reserveCapacity(own.count)
+            for position in own where chunk.isLive(rows[position] - start) {
+                live.append(rows[position] - start)
+            }
+            lists[place] = live
         }
     }
 }

@@ -50,9 +50,11 @@ struct IndexProbes {
     }
 
     private static func distinct(_ hashes: [UInt32]) -> [UInt32] {
+        var sorted = hashes
+        RadixSort.sort(&sorted)
         var distinct: [UInt32] = []
         distinct.reserveCapacity(hashes.count)
-        for hash in hashes.sorted() where hash != distinct.last { distinct.append(hash) }
+        for hash in sorted where hash != distinct.last { distinct.append(hash) }
         return distinct
     }
 }
