@@ -362,6 +362,7 @@ final class ChunkRows: Sendable {
         of sought: SoughtKeys, in prefixes: ClosedRange<UInt64> = 0 ... .max
     ) -> [(position: Int, row: Int)] {
         guard sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }),
+            sought.open.count > 1 || !isKnownAbsent(hash: sought.hashes[sought.open[0]]),
             let filter = keyFilter()
         else { return [] }
         let candidates = sought.open.filter {
@@ -395,6 +396,11 @@ final class ChunkRows: Sendable {
                 return isSame ? (position, row) : nil
             }
         }
+    }
+
+    /// Tests one key under the filter's lock. A lookup visits many small chunks, and copying each filter costs more than the test.
+    private func isKnownAbsent(hash: UInt64) -> Bool {
+        indexes.filter.withLock { $0?.mayContain(hash) == false }
     }
 
     /// Nil unless the rows are in memory and have keys.

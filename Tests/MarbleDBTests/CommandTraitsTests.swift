@@ -25,6 +25,24 @@ import Testing
         #expect(Database.spaceEffect(of: payload) == .frees)
     }
 
+    @Test(arguments: [
+        ["delete"], ["delete", "delete"], ["upsert", "delete"], ["delete", "insert"],
+    ])
+    func `a transaction frees space only if all its writes do`(operations: [String]) throws {
+        let log = LoggedDatabase()
+        try log.create("t", primaryKey: ["id"])
+        let writes = try operations.map {
+            try log.payload(
+                DatabaseFixtures.batch([.init(id: 1)]), table: "t",
+                appMetadata: #"{"operation": "\#($0)"}"#)
+        }
+        let command = CommandEncoder.transaction(writes, rowCount: writes.count, condition: nil)
+        for payload in [command, CommandEncoder.timed(command, at: CommitTime(microseconds: 1))] {
+            #expect(
+                (Database.spaceEffect(of: payload) == .frees) == (Set(operations) == ["delete"]))
+        }
+    }
+
     @Test(arguments: ["upsert", "insert", "delete"])
     func `a write skips decoding exactly if it needs no verdict`(operation: String) throws {
         let log = LoggedDatabase()

@@ -71,10 +71,8 @@ package struct SQLSession: Sendable {
         _ take: (ArrowStreamPart) async throws -> Void = { _ in }
     ) async throws -> SQLOutcome {
         let (ticket, parsed) = (statement.ticket, statement.parsed)
-        if let name = ticket.transaction {
-            try? sql.transaction(name).noteReads(
-                of: parsed.names.tables + parsed.names.views.map(\.name))
-        }
+        let transaction = ticket.transaction.flatMap { try? sql.transaction($0) }
+        transaction?.noteReads(of: parsed.names.tables + parsed.names.views.map(\.name))
         return try await track(ticket) {
             switch parsed.change {
             case .query:
@@ -93,7 +91,8 @@ package struct SQLSession: Sendable {
                 let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
                 return SQLOutcome(
                     rowCount: result.rowCount ?? 0, rows: result.rows,
-                    notices: sql.notices?.all ?? [], viewWarnings: viewWarnings(of: statement)
+                    notices: sql.notices?.all ?? [],
+                    viewWarnings: viewWarnings(of: statement, in: transaction)
                 )
             }
         }
@@ -101,9 +100,17 @@ package struct SQLSession: Sendable {
 
     /// The warnings about the failed views that a statement reads, as far as this node knows them now.
     package func viewWarnings(of statement: PreparedStatement) -> [String] {
+        let transaction = statement.ticket.transaction.flatMap { try? sql.transaction($0) }
+        return viewWarnings(of: statement, in: transaction)
+    }
+
+    private func viewWarnings(of statement: PreparedStatement, in transaction: SQLTransaction?)
+        -> [String]
+    {
         let ticket = statement.ticket
         guard statement.parsed.readsRows,
-            let warnings = FailedViewWarnings(sql, transaction: ticket.transaction)
+            let warnings = FailedViewWarnings(
+                host.database, for: host.access, earlier: transaction?.failedViews)
         else {
             return []
         }

@@ -435,6 +435,15 @@ enum CommandDecoder {
             positionLimits: PositionLimits(flags: prefix.layout))
     }
 
+    /// The operation of a transaction's first write, without decoding the rest; nil if it has none.
+    static func firstOperation(inTransaction payload: ByteBuffer) -> CommandOperation? {
+        guard let prefix = try? prefix(of: ArrowBuffer(payload)),
+            var body = try? slice(payload, prefix.body),
+            body.readInteger(endianness: .little, as: UInt64.self) != nil
+        else { return nil }
+        return CommandFormat.operation(of: body)
+    }
+
     /// The commands in the body of another one, each after its length.
     private static func commands(in body: ByteBuffer) throws(DatabaseError) -> [ByteBuffer] {
         var body = body

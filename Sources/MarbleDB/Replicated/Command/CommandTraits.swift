@@ -158,11 +158,11 @@ struct CommandTraits {
 
     /// A transaction frees space if all its writes do.
     static func spaceEffect(of payload: ByteBuffer) -> RaftSpaceEffect {
-        var operation: CommandOperation? = CommandFormat.operation(of: payload)
-        if operation == .checked || operation == .timed {
-            operation = CommandFormat.operation(of: Verdict.command(in: payload))
-        }
+        let unwrapped = Verdict.command(in: payload)
+        let operation = CommandFormat.operation(of: unwrapped)
         guard operation == .transaction || operation == .commit,
+            // Every node asks this of every entry, and the first write usually decides it.
+            CommandDecoder.firstOperation(inTransaction: unwrapped)?.traits.space != .consumes,
             let command = try? CommandDecoder.decode(payload).transaction,
             !command.staged.contains(where: \.hasStagingTables),
             command.header?.positions.isEmpty != false,
