@@ -6,10 +6,12 @@ final class ChunkIndexes: Sendable {
     let slots: Mutex<KeySlots?> = Mutex(nil)
     let filter: Mutex<KeyFilter?> = Mutex(nil)
     let hashes: HashIndexes = HashIndexes()
+    let identities: Mutex<IdentityIndex?> = Mutex(nil)
 
     var byteCount: Int {
         var byteCount = hashes.all.reduce(0) { $0 + $1.bytes.count }
         byteCount += slots.withLock { $0?.byteCount ?? 0 }
+        byteCount += identities.withLock { $0?.byteCount ?? 0 }
         byteCount += filter.withLock { $0?.byteCount ?? 0 }
         if case .permutation(let rows)? = order.withLock({ $0 }) { byteCount += 4 * rows.count }
         return byteCount
@@ -19,6 +21,7 @@ final class ChunkIndexes: Sendable {
     func release(includesFilter: Bool) {
         order.withLock { $0 = nil }
         slots.withLock { $0 = nil }
+        identities.withLock { $0 = nil }
         hashes.remove { _ in true }
         if includesFilter { filter.withLock { $0 = nil } }
     }

@@ -42,16 +42,20 @@ extension KeyedTable {
     /// - Parameters:
     ///   - batches: the write's rows, in order.
     ///   - keyColumns: the positions of the key's columns in the batches, in key order.
-    ///   - blank: null rows with the table's columns. No part has more rows than this batch.
+    ///   - blank: null rows with the columns of the previous rows. No part has more rows than this batch.
+    ///   - columns: the positions of those columns; nil for all.
     package func replacedRows(
-        by batches: [ArrowRecordBatch], keyColumns: [Int], isDelete: Bool, blank: ArrowRecordBatch
+        by batches: [ArrowRecordBatch], keyColumns: [Int], isDelete: Bool, blank: ArrowRecordBatch,
+        columns: [Int]? = nil
     ) throws -> [ReplacedRows] {
         let origins: [Origin] = try origins(of: batches, keyColumns: keyColumns, isDelete: isDelete)
         var parts: [ReplacedRows] = []
-        try PreviousRows(lookups: configuration.files?.directory.lookups, chunk: rows(ofChunk:))
-            .forEachPart(of: batches, origins: origins, isDelete: isDelete, blank: blank) {
-                parts.append($0)
-            }
+        try PreviousRows(
+            lookups: configuration.files?.directory.lookups, chunk: rows(ofChunk:), columns: columns
+        )
+        .forEachPart(of: batches, origins: origins, isDelete: isDelete, blank: blank) {
+            parts.append($0)
+        }
         return parts
     }
 

@@ -28,6 +28,8 @@ struct PreviousRows {
     let lookups: KeyLookups?
     /// The rows at a place of the table.
     let chunk: (Int) -> ChunkRows
+    /// The positions of the columns to copy; nil for all.
+    var columns: [Int]?
 
     /// - Parameter origins: one for each row of the batches.
     func forEachPart(
@@ -87,13 +89,16 @@ struct PreviousRows {
             case .none: sources.gather.append(source: 0, row: existed.count)
             case .write(let batch, let row):
                 let source: Int =
-                    try sources.written[batch] ?? sources.gather.addSource(batches[batch])
+                    try sources.written[batch]
+                    ?? sources.gather.addSource(
+                        columns.map(batches[batch].select) ?? batches[batch])
                 sources.written[batch] = source
                 sources.gather.append(source: source, row: row)
             case .table:
                 if !exchange(&hasDecoded, with: true) {
                     sources.steps = try sources.gather.addSources(
-                        for: &sources.found, columns: Array(sources.blank.columns.indices),
+                        for: &sources.found,
+                        columns: columns ?? Array(sources.blank.columns.indices),
                         byteCountMax: Self.decodedByteCountMax,
                         noting: lookups, chunk)
                 }

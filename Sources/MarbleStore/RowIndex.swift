@@ -78,6 +78,16 @@ struct RowIndex: Sendable {
         }
     }
 
+    /// The hashes that an index would give some rows of some columns.
+    static func hashes(of rows: [Int32], in arrays: [ArrowArray]) -> [UInt64] {
+        var hashes = [UInt64](repeating: 0, count: rows.count)
+        for (position, array) in arrays.enumerated() {
+            let values = array.identityHashes(of: rows, seed: HashMix.makeSeed())
+            for row in values.indices { hashes[row] &+= term(values[row], column: position) }
+        }
+        return hashes
+    }
+
     private static func powerOfTwo(from count: Int) -> Int {
         1 << (Int.bitWidth - (count - 1).leadingZeroBitCount)
     }
@@ -110,12 +120,16 @@ struct RowIndex: Sendable {
         }
     }
 
+    /// False if the statistics of a chunk rule out all indexed rows.
+    func mayIntersect(_ chunk: RowChunk) -> Bool {
+        zip(columns, chunk.rows.statistics ?? []).allSatisfy { column, statistics in
+            statistics.map(column.mayIntersect) ?? true
+        }
+    }
+
     /// The indexed rows among the live ones of a chunk, in order.
     mutating func matches(in chunk: RowChunk) throws(StoreError) -> [Match] {
-        for case (let column, let statistics?) in zip(columns, chunk.rows.statistics ?? [])
-        where !column.mayIntersect(statistics) {
-            return []
-        }
+        guard mayIntersect(chunk) else { return [] }
         var live: [Int32] = []
         live.reserveCapacity(chunk.liveCount)
         chunk.forEachLiveRun { live += Int32($0.lowerBound)..<Int32($0.upperBound) }

@@ -9,6 +9,8 @@ package struct RowMultiset: Sendable {
     private var counts: [Int]
     /// How many rows have not been found yet.
     private var openCount: Int
+    /// How many rows of captures have been compared with them.
+    package private(set) var comparedCount: Int = 0
 
     package init(_ rows: ArrowRecordBatch) {
         index = RowIndex(rows)
@@ -70,10 +72,13 @@ package struct RowMultiset: Sendable {
             }
             origins.removeAll(keepingCapacity: true)
         }
-        let candidates: [[Int]?] = capture.candidates(for: index.rows)
-        for place in places where openCount > 0 && candidates[place]?.isEmpty != true {
-            guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }
-            if let rows = candidates[place], rows.count <= chunk.rowCount / 16 {
+        var candidates = RowCandidates(for: index, in: capture)
+        for place in places where openCount > 0 {
+            guard let chunk = capture.chunks[place], case let rows = try candidates.rows(at: place),
+                rows?.isEmpty != true
+            else { continue }
+            if let rows, rows.count <= chunk.rowCount / (chunk.rows.stored == nil ? 4 : 16) {
+                comparedCount += rows.count
                 try copied.append(rows, of: chunk.rows)
                 if chunk.rows.stored != nil {
                     lookups?.note(values: Array(index.rows.columns.indices), of: chunk.rows)
@@ -83,6 +88,8 @@ package struct RowMultiset: Sendable {
                 if copied.rowCount >= openCount || copied.isFull { try removeCopied() }
             } else {
                 try removeCopied()
+                guard index.mayIntersect(chunk) else { continue }
+                comparedCount += chunk.liveCount
                 for (row, first) in try index.matches(in: chunk) where claim(first) {
                     kill(row, at: place)
                 }
@@ -126,33 +133,6 @@ package struct RowMultiset: Sendable {
 }
 
 extension TableCapture {
-    /// By place, the only live rows that can be identical to one of a batch, ascending; nil unless an index of the file determines
-    /// them. Replicas have different indexes, and find the same rows with or without them.
-    fileprivate func candidates(for rows: ArrowRecordBatch) -> [[Int]?] {
-        var found: [[Int]?] = Array(repeating: nil, count: chunks.count)
-        var probes: [[Int]: IndexProbes] = [:]
-        for (file, places) in placedFiles where rows.rowCount <= file.rowCount / 16 {
-            let usable: [HashIndex] = file.indexes.all.filter { index in
-                index.subject.columns.allSatisfy {
-                    $0 < rows.columns.count && rows.columns[$0].nullCount == 0
-                }
-                    && storedPositions(of: index.subject.columns, at: places)
-                        == index.subject.columns
-            }
-            guard
-                let index = usable.max(by: { $0.subject.columns.count < $1.subject.columns.count })
-            else { continue }
-            let columns: [Int] = index.subject.columns
-            let own: IndexProbes = probes[columns] ?? IndexProbes(rows, columns: columns)
-            probes[columns] = own
-            guard let indexed: [Int] = try? index.rows(with: own.hashes(for: index)) else {
-                continue
-            }
-            distribute(indexed, of: index, over: places, in: &found)
-        }
-        return found
-    }
-
     /// Removes the rows that the chunks at some places have in common with a multiset's remainder.
     package mutating func remove(_ rows: inout RowMultiset, at places: some Sequence<Int>)
         throws(StoreError)
@@ -160,5 +140,36 @@ extension TableCapture {
         let survivors: [(place: Int, chunk: RowChunk)] = try rows.survivors(in: self, at: places)
         shards = nil
         _ = expire(to: survivors)
+    }
+
+    /// Removes one identical row for each row of a batch, from the chunks that it shares with an earlier state of its table.
+    ///
+    /// - Returns: the rows that have none, and how many rows were compared.
+    package mutating func remove(_ batch: ArrowRecordBatch, fromChunksOf earlier: TableCapture)
+        throws(StoreError) -> (unmatched: ArrowRecordBatch, comparedCount: Int)
+    {
+        guard let divided = earlier.shards, divided.partitioning.rowHash != nil, batch.rowCount > 0
+        else {
+            var rows = RowMultiset(batch)
+            try remove(&rows, at: 0..<earlier.chunkCount)
+            return (try rows.remainder(), rows.comparedCount)
+        }
+        var (unmatched, comparedCount) = ([batch.slice(offset: 0, length: 0)], 0)
+        for piece in try divided.partitioning.split(batch, keyColumns: []) {
+            var shard = divided.captures[piece.shard]
+            guard shard.rowCount > 0 else {
+                unmatched.append(piece.rows)
+                continue
+            }
+            let first = divided.captures[..<piece.shard].reduce(0) { $0 + $1.chunkCount }
+            shard.chunks = Array(chunks[first..<first + shard.chunkCount])
+            var rows = RowMultiset(piece.rows)
+            let survivors = try rows.survivors(in: shard, at: shard.chunks.indices)
+            shards = nil
+            _ = expire(to: survivors.map { (first + $0.place, $0.chunk) })
+            unmatched.append(try rows.remainder())
+            comparedCount += rows.comparedCount
+        }
+        return (try gathering { try .concatenate(unmatched) }, comparedCount)
     }
 }

@@ -16,7 +16,7 @@ package protocol TableStore: AnyObject, Sendable {
     /// Throws what `insert` would, and changes nothing. By the writer.
     func checkInsert(_ batch: ArrowRecordBatch) throws(StoreError)
 
-    /// Removes the rows with these keys. Without a key, removes the first identical row for each row, in each shard.
+    /// Removes the rows with these keys. Without a key, removes the first identical row for each row, in each shard that can have it.
     ///
     /// - Parameters:
     ///   - batch: rows with the key's values.

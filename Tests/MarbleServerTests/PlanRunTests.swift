@@ -6,6 +6,7 @@ import Testing
 struct PlanRunTests {
     /// Has one changed row in each table, and records what is done with it.
     private final class RecordingWorkspace: Workspace {
+        func primaryKey(of table: String) -> [String] { [] }
         private let row: ScratchTable
         private(set) var calls: [String] = []
         let skipsBatches = true
@@ -47,7 +48,7 @@ struct PlanRunTests {
         ]
         let workspace = RecordingWorkspace(isRemoved: isRemoved)
         _ = try await PlanRun(plan, view: ("v", ["id"]), stageTables: [])
-            .refresh(in: workspace, times: [], isPartitioned: false, expiry: nil)
+            .refresh(in: workspace, times: [], scattersIdenticalRows: false, expiry: nil)
         #expect(workspace.calls == (isRemoved ? ["store", "apply"] : ["insert"]))
     }
 }

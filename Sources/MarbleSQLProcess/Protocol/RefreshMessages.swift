@@ -26,7 +26,7 @@ package struct RefreshRequest: Codable, Sendable {
     package var changes: [Changes?] = []
     /// The times of the old and the new position, in microseconds since 1970.
     package var times: [Int64] = []
-    package var isPartitioned: Bool = false
+    package var scattersIdenticalRows: Bool = false
     package var expiry: UpstreamExpiry?
     package var aging: AgingWatch?
     /// Whether it needs the threads and the memory of large statements.

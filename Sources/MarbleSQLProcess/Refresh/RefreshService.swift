@@ -23,7 +23,8 @@ struct RefreshService: Sendable {
         do {
             try await workspace.addChanges(of: request, sent: &sent)
             let (count, skipsRows) = try await run.refresh(
-                in: workspace, times: request.times, isPartitioned: request.isPartitioned,
+                in: workspace, times: request.times,
+                scattersIdenticalRows: request.scattersIdenticalRows,
                 expiry: request.expiry, aging: request.aging)
             let lateTimes =
                 count == 0

@@ -100,6 +100,8 @@ final class RefreshWorkspace: Workspace {
         return table
     }
 
+    func primaryKey(of name: String) -> [String] { (try? table(name).primaryKey) ?? [] }
+
     func fields(_ names: [String], of table: String) -> [ArrowField] {
         guard let schema = view.tables[table]?.schema else { return [] }
         return names.compactMap(schema.index(of:)).map { schema.fields[$0] }
@@ -152,7 +154,8 @@ final class RefreshWorkspace: Workspace {
         switch field.type {
         case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .date32,
             .timestamp(.microsecond, _), .utf8:
-            field.declaredType == nil
+            // A UUID is stored in its one canonical spelling.
+            field.declaredType == nil || field.declaredType == .uuid
         default: false
         }
     }
@@ -166,7 +169,9 @@ final class RefreshWorkspace: Workspace {
             changes = try await store(changes.sql)
         }
         if var rows = changes.rows {
-            try rows.dropOverwritten(keyCount: table(name).primaryKey.count)
+            // The leading columns of a stage's key determine any others.
+            let key = try table(name).primaryKey
+            try rows.dropOverwritten(keyCount: key.prefix { $0.hasPrefix("marble_") }.count)
             try await call.send(.write(table: name), rows.batch())
         } else {
             guard let scratch = spilled[changes.name] else {

@@ -11,11 +11,11 @@ package enum ExpiryAnalysis {
         guard let horizon = refresh.expiryHorizon,
             let source = catalog.views.sourceViews(of: refresh.view).first
         else { return nil }
-        let isPartitioned = (try? catalog.outline(of: source.table))?.partitionBy != nil
+        let isScattered = (try? catalog.outline(of: source.table))?.scattersIdenticalRows == true
         let addsRows = database.tablesWithUnseenExpiry(for: refresh.view).contains {
             let exposure = exposure(of: source, to: $0, in: catalog)
-            // To remove some of several identical rows, a partitioned view removes all, and writes the others again.
-            return exposure.addsRows || isPartitioned && exposure.twins == .ofAnyWrite
+            // To remove some of several identical rows, such a view removes all, and writes the others again.
+            return exposure.addsRows || isScattered && exposure.twins == .ofAnyWrite
         }
         return UpstreamExpiry(horizon: horizon.microseconds, addsRows: addsRows)
     }

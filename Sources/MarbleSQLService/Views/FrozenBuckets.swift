@@ -45,7 +45,7 @@ struct FrozenBuckets {
             change = try await run.change(
                 recomputing: request.times, frozenAt: work.frozenTime.microseconds,
                 expiry: BucketExpiry(of: refresh, sourceCutoff: work.cutoff),
-                isPartitioned: refresh.state.outline(of: table).partitionBy != nil)
+                scattersIdenticalRows: refresh.state.outline(of: table).scattersIdenticalRows)
         } catch var error as FlightError where !Task.isCancelled {
             error.message = plan.namingColumns(in: error.message)
             return request.finish(with: .failure(error))

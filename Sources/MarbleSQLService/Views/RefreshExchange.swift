@@ -55,7 +55,8 @@ final class RefreshExchange {
             viewID: view.programID, program: try program(), table: view.table,
             stageTables: view.stageTables,
             sources: view.sources.map(\.table))
-        request.isPartitioned = try refresh.state.outline(of: view.table).partitionBy != nil
+        request.scattersIdenticalRows = try refresh.state.outline(of: view.table)
+            .scattersIdenticalRows
         (request.expiry, request.isLarge) = (
             ExpiryAnalysis.upstreamExpiry(in: refresh, of: sql.host.database), isLarge
         )

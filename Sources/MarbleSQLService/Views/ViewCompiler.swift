@@ -27,7 +27,8 @@ struct ViewCompiler {
     }
 
     struct Compiled {
-        var isPartitioned: Bool
+        /// Nil for a view that every node stores.
+        var layout: ViewLayout?
         var view: MaterializedView
         var program: ViewProgram
         var schema: ArrowSchema
@@ -58,7 +59,7 @@ struct ViewCompiler {
         var view: MaterializedView = MaterializedView(
             id: RandomID.make(), name: name, stagingTable: StagingTable.name(RandomID.make()))
         view.isReplacing = isReplacing
-        var options = ViewOptions(isPartitioned: statement.isPartitioned)
+        var options = ViewOptions(layout: statement.partitionKey.map(ViewLayout.Request.init))
         try options.apply(statement.options)
         let names: StatementNames = try sql.resolver.names(ofNew: statement.view)
         let sources: [DatabaseState.TableOutline] = names.tables.compactMap { try? sql.table($0) }
@@ -194,14 +195,10 @@ struct ViewCompiler {
         if isUpgraded, view.isIncremental || draft.claimsOnlyUsedColumns {
             program.queries = view.isIncremental ? draft.queries : []
         }
-        if view.isIncremental, var plan = planned.plan {
-            if isUpgraded {
-                plan = PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog))
-                if !draft.options.isPartitioned { plan.storeLastStageInView() }
-            }
-            view.stageTables = StageSQL.all(of: plan).map { _ in StagingTable.name(RandomID.make())
-            }
-            program.plan = plan
+        if view.isIncremental, let plan = planned.plan {
+            program.plan =
+                isUpgraded
+                ? PlanIndexer.indexed(plan, sources: plan.sourceTraits(in: catalog)) : plan
         }
         let used = Dictionary(uniqueKeysWithValues: view.sources.map { ($0.table, $0.columns) })
         for table in sources {
@@ -235,9 +232,21 @@ struct ViewCompiler {
             program.key = KeyDerivation.key(of: plan, sourceKeys: sourceKeys)
             if program.key != nil { program.sourceKeys = sourceKeys }
         }
+        let key = keys.key(of: view, program: program, schema: draft.schema)
+        func layout() throws -> ViewLayout? {
+            try draft.options.layout.map {
+                try ViewLayout($0, schema: draft.schema, plan: program.plan, key: key, on: sql.host)
+            }
+        }
+        // A refresh finds the rows of a top N by an index only on the node that stores them.
+        if isUpgraded, try layout().map({ $0.stageHashes != nil }) != false {
+            program.plan?.storeLastStageInView()
+        }
+        view.stageTables = (program.plan.map { StageSQL.all(of: $0) } ?? []).map { _ in
+            StagingTable.name(RandomID.make())
+        }
         if let old, view.isReplacing, isUpgraded {
-            let keepsKey =
-                keys.key(of: old) == keys.key(of: view, program: program, schema: draft.schema)
+            let keepsKey = keys.key(of: old) == key
             // A rollup takes the old rows of its table for frozen buckets.
             let acceptsRows =
                 view.freeze == nil || old.freeze != nil
@@ -259,7 +268,7 @@ struct ViewCompiler {
         }
         view.writableRelations = writableRelations(of: view, basis: draft.basis, creator: creator)
         let compiled: Compiled = Compiled(
-            isPartitioned: draft.options.isPartitioned, view: view, program: program,
+            layout: try layout(), view: view, program: program,
             schema: try schemaWithOptions(of: draft, view), sources: sources, retentionRules: rules)
         // An existing rollup reports a conflict when it is refreshed.
         if draft.basis?.freeze == nil { try checkRetention(for: compiled) }

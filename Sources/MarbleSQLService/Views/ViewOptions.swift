@@ -7,7 +7,8 @@ struct ViewOptions {
     var isIncremental: Bool = true
     var intervalMilliseconds: UInt32 = 1000
     var freezeAfter: Duration?
-    var isPartitioned: Bool = false
+    /// Nil for a view that every node stores.
+    var layout: ViewLayout.Request?
     /// The changes of the options that belong to its table.
     var ofTable: [SQLTableOption] = []
 

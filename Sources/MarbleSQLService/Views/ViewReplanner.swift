@@ -4,6 +4,7 @@ internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
+internal import MarbleStore
 internal import MarbleViews
 
 /// Plans an existing materialized view again (`docs/internals/view-changes.md`).
@@ -40,7 +41,7 @@ struct ViewReplanner {
         options = ViewOptions(
             isIncremental: view.isIncremental, intervalMilliseconds: view.intervalMilliseconds,
             freezeAfter: program.plan?.freeze.map { .microseconds($0.microseconds) },
-            isPartitioned: table.partitionBy != nil)
+            layout: table.partitioning.map { .kept($0.rowHash) })
     }
 
     /// Amends the view if its tables still fit, and otherwise defines its replacement, which the refreshes then build.

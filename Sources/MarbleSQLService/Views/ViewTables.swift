@@ -14,44 +14,46 @@ struct ViewTables: Sendable {
     private var host: any SQLHost { sql.host }
 
     func create(_ compiled: ViewCompiler.Compiled) async throws {
-        func create(
-            _ table: String, _ columns: ArrowSchema, key: [String], indexes: [[String]],
-            isOrdered: Bool = false
-        )
-            async throws
-        {
-            var schema: ArrowSchema = try host.declaringTypes(
-                of: columns, table: compiled.view.name)
-            if compiled.isPartitioned, !isOrdered {
-                schema = try (key.isEmpty ? SQLPartitionKey.keyless : .columns([key[0]])).applied(
-                    to: schema, primaryKey: key)
-            }
-            try await host.apply(.create(table: table, schema: schema, primaryKey: key))
-            for columns in Self.indexable(indexes, in: schema) {
-                try await add(
-                    TableIndex(
-                        name: TableIndex.viewRowsPrefix + RandomID.make().suffix(12).lowercased(),
-                        columns: columns), to: table)
-            }
+        let (program, layout) = (compiled.program, compiled.layout)
+        let keys = Dictionary(compiled.sources.map { ($0.name, $0.primaryKey) }) { first, _ in first
         }
-        let (program, schema): (ViewProgram, ArrowSchema) = (compiled.program, compiled.schema)
-        let keys: [String: [String]] = Dictionary(compiled.sources.map { ($0.name, $0.primaryKey) })
-        { first, _ in first }
-        let identity: [Int] =
+        let identity =
             program.plan.map { PlanAccess($0).identifyingPositions(primaryKeys: keys) } ?? []
+        var schema = try host.declaringTypes(of: compiled.schema, table: compiled.view.name)
+        if let layout {
+            schema =
+                try layout.rowHash.map { RowHashRecord.requesting($0, in: schema) }
+                ?? SQLPartitionKey.keyless.applied(to: schema, primaryKey: [])
+        }
         try await create(
             compiled.view.stagingTable, schema, key: [],
             indexes: [identity.map { schema.fields[$0].name }])
         let stages: [StageSQL] = program.plan.map { StageSQL.all(of: $0) } ?? []
         for (number, stage) in stages.enumerated() {
+            var schema = try await host.declaringTypes(
+                of: SQLProcessClient(sql: sql, timeZone: program.timeZone).storedSchema(
+                    of: stage.definition), table: compiled.view.name)
+            // `marble_key` determines these columns. They are in the primary key because a partition key must be.
+            let shared = layout?.stageHashes?[number]
+            let key = stage.primaryKey + (shared ?? [])
+            if layout != nil, !stage.isOrdered {
+                schema = try SQLPartitionKey.columns(shared ?? [key[0]]).applied(
+                    to: schema, primaryKey: key)
+            }
             try await create(
-                compiled.view.stageTables[number],
-                SQLProcessClient(sql: sql, timeZone: program.timeZone).storedSchema(
-                    of: stage.definition),
-                key: stage.primaryKey,
+                compiled.view.stageTables[number], schema, key: key,
                 indexes: program.lookups(in: .stage(number))
-                    + (stage.isOrdered ? [] : [stage.primaryKey.dropLast()]),
-                isOrdered: stage.isOrdered)
+                    + (stage.isOrdered ? [] : [stage.primaryKey.dropLast()]))
+        }
+    }
+
+    private func create(_ table: String, _ schema: ArrowSchema, key: [String], indexes: [[String]])
+        async throws
+    {
+        try await host.apply(.create(table: table, schema: schema, primaryKey: key))
+        for columns in Self.indexable(indexes, in: schema) {
+            let name = TableIndex.viewRowsPrefix + RandomID.make().suffix(12).lowercased()
+            try await add(TableIndex(name: name, columns: columns), to: table)
         }
     }
 

@@ -153,7 +153,7 @@ struct DefinitionReader {
         let query = input.rest(before: "WITH", "DATA") ?? input.rest
         let view = SQLView(name: name, aliases: aliases, query: query.description)
         return .createMaterializedView(
-            try SQLMaterializedView(view, key: key, options: options), ifExists)
+            SQLMaterializedView(view, key: key, options: options), ifExists)
     }
 
     private func alterView() throws(SQLError) -> SQLObjectChange {

@@ -1,7 +1,8 @@
 /// What `CREATE MATERIALIZED VIEW` specifies.
 package struct SQLMaterializedView: Sendable, Equatable {
     package var view: SQLView
-    package var isPartitioned: Bool
+    /// Nil for a view that every node stores.
+    package var partitionKey: SQLPartitionKey?
     package private(set) var options: [SQLTableOption]
 
     package static let tableOptionNames: [String] = [
@@ -10,14 +11,7 @@ package struct SQLMaterializedView: Sendable, Equatable {
     static let optionNames: [String] =
         ["refresh", "refresh_interval", "freeze_after"] + tableOptionNames
 
-    init(_ view: SQLView, key: SQLPartitionKey?, options: [SQLTableOption]) throws(SQLError) {
-        if case .columns? = key {
-            throw SQLError(
-                .invalid,
-                "a materialized view has no primary key, so it can't be partitioned by columns; use PARTITIONED BY (*)"
-            )
-        }
-        (self.view, isPartitioned, self.options) = (view, key != nil, options)
+    init(_ view: SQLView, key: SQLPartitionKey?, options: [SQLTableOption]) {
+        (self.view, partitionKey, self.options) = (view, key, options)
     }
-
 }

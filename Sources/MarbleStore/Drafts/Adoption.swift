@@ -7,18 +7,21 @@ package struct Adoption: Sendable {
     package let shard: Int
     /// Sealed, with the store's columns.
     package let rows: TableCapture
-    /// Disjoint from the keys of `rows`.
+    /// Disjoint from the keys of `rows`. With `removals`, they are whole rows of the store.
     package let deletedKeys: TableCapture
     /// For a store without a key.
     package let removed: RowRanks?
     /// Nil for a store without a key.
     private let displaced: DisplacedRows?
+    /// Nil unless a store without a key loses rows by value.
+    private let removals: StagedRemovals?
     private let lookups: KeyLookups?
 
     package init(
         shard: Int, rows: TableCapture, deletedKeys: TableCapture, removed: RowRanks?,
-        displaced: DisplacedRows?, directory: TableDirectory?
+        displaced: DisplacedRows?, removals: StagedRemovals? = nil, directory: TableDirectory?
     ) {
+        self.removals = removals
         (self.shard, self.rows, self.deletedKeys) = (shard, rows, deletedKeys)
         (self.removed, self.displaced, lookups) = (removed, displaced, directory?.lookups)
     }
@@ -26,7 +29,10 @@ package struct Adoption: Sendable {
     private func survivors(in target: TableCapture) throws(StoreError) -> [(
         place: Int, chunk: RowChunk
     )] {
-        try displaced?.survivors(
+        if let removals {
+            return try removals.survivors(in: target, without: deletedKeys, shard: shard)
+        }
+        return try displaced?.survivors(
             in: target, of: [rows, deletedKeys], shard: shard, noting: lookups)
             ?? removed?.chunks(of: target, keepingRanked: false) ?? []
     }

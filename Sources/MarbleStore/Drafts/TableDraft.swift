@@ -8,25 +8,32 @@ package struct TableDraft: Sendable {
     /// The snapshot's rows that haven't been replaced or deleted.
     private var base: TableCapture
     package private(set) var written: SpillingRows
-    /// The key's columns of the deletes. Some of these keys may have been written again.
+    /// The key's columns of the deletes. Some of these keys may have been written again. If the table `deletesByValue`, they are
+    /// whole rows of the snapshot.
     package private(set) var deleted: SpillingRows
+    /// Whether the table has a `RowHash`. A split moves its rows, so their ranks can't identify them.
+    package let deletesByValue: Bool
+    /// The table whose chunks `base` begins with.
+    private let snapshot: TableCapture
 
     /// - Parameter changed: the snapshot after the transaction's earlier writes, all of which are in memory.
     package init(
         snapshot: TableCapture, changed: TableCapture, deletedKeys: [ArrowRecordBatch],
-        schema: ArrowSchema, keyColumns: [Int]
+        schema: ArrowSchema, keyColumns: [Int], deletesByValue: Bool = false
     )
         throws(StoreError)
     {
+        (self.snapshot, self.deletesByValue) = (snapshot, deletesByValue)
         origins = snapshot.byShard.enumerated().map { ($0, $1) }
         written = SpillingRows(schema: schema, keyColumns: keyColumns)
         deleted = SpillingRows(
-            schema: schema.select(keyColumns), keyColumns: Array(keyColumns.indices))
+            schema: deletesByValue ? schema : schema.select(keyColumns),
+            keyColumns: Array(keyColumns.indices))
         for case let chunk? in changed.chunks[snapshot.chunkCount...] { written.add(chunk) }
         base = changed
         base.chunks.removeSubrange(snapshot.chunkCount...)
         base.rowCount -= written.rowCount
-        guard !keyColumns.isEmpty else { return }
+        guard !keyColumns.isEmpty || deletesByValue else { return }
         for keys in deletedKeys { try deleted.add(keys) }
     }
 
@@ -62,7 +69,8 @@ package struct TableDraft: Sendable {
 
     /// Those of some deleted keys that haven't been written again; nil if there are none.
     package func stillDeleted(_ keys: ArrowRecordBatch) throws(StoreError) -> ArrowRecordBatch? {
-        try written.capture.missing(of: keys, keyColumns: deleted.keyColumns)
+        deletesByValue
+            ? keys : try written.capture.missing(of: keys, keyColumns: deleted.keyColumns)
     }
 
     // MARK: Tables without a key
@@ -71,12 +79,18 @@ package struct TableDraft: Sendable {
     package mutating func remove(_ batch: ArrowRecordBatch) throws(StoreError) -> ArrowRecordBatch {
         var rows: RowMultiset = RowMultiset(batch)
         try written.capture.remove(&rows, at: written.capture.chunks.indices)
+        if deletesByValue {
+            let stored = try rows.remainder()
+            if stored.rowCount > 0 { try deleted.add(stored) }
+            return try base.remove(stored, fromChunksOf: snapshot).unmatched
+        }
         try base.remove(&rows, at: base.chunks.indices)
         return try rows.remainder()
     }
 
     /// Removes rows by their ascending positions among the live and dead rows of `capture`.
     package mutating func remove(at positions: [Int]) {
+        precondition(!deletesByValue, "only refreshes write such a table, and they name whole rows")
         var (rest, start): (ArraySlice<Int>, Int) = (positions[...], 0)
         func remove(from capture: inout TableCapture) {
             var places: [KeyedTable.Place?] = []

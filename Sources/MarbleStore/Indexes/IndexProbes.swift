@@ -49,7 +49,8 @@ struct IndexProbes {
         return Self.distinct((start..<end).map { hashes[order.row(at: $0)] })
     }
 
-    private static func distinct(_ hashes: [UInt32]) -> [UInt32] {
+    /// Ascending, without repetitions.
+    static func distinct(_ hashes: [UInt32]) -> [UInt32] {
         var sorted = hashes
         RadixSort.sort(&sorted)
         var distinct: [UInt32] = []

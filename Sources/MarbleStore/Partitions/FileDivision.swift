@@ -16,7 +16,8 @@ struct FileDivision: Sendable {
         self.partitioning = partitioning
         bitmaps = try file.chunks.map { rows throws(StoreError) in
             // The file may be from before a change of columns, so the positions of the key are its own.
-            let keys = try rows.read(columns: rows.keyColumns)
+            // The columns of a table with a row hash never change.
+            let keys = try rows.read(columns: partitioning.rowHash?.columns ?? rows.keyColumns)
             let wordCount = (rows.rowCount + 63) / 64
             var words = [UInt64](repeating: 0, count: partitioning.shardCount * wordCount)
             let owners = partitioning.shards(of: keys, keyColumns: rows.keyColumns)
@@ -43,7 +44,7 @@ extension TableCapture {
     ///   - partitioning: the current one.
     ///   - isWanted: is asked before each file whether to continue.
     package func prepareSplit(of partitioning: Partitioning, while isWanted: () -> Bool) {
-        for file in (shards?.captures ?? []).flatMap(\.neededFiles) where file.keyPrefixes != nil {
+        for file in (shards?.captures ?? []).flatMap(\.neededFiles) where partitioning.isHashed {
             guard isWanted() else { return }
             // The split itself reports a damaged file, unless that has been repaired by then.
             let division = try? FileDivision(of: file, by: partitioning.doubled)

@@ -190,7 +190,7 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     package func delete(
         _ batch: ArrowRecordBatch, keyColumns: [Int], version: UInt64
     ) throws(StoreError) -> Int {
-        guard self.keyColumns.isEmpty else {
+        guard !partitioning.isHashed else {
             return try write(batch, as: .delete(keyColumns: keyColumns), version: version)
         }
         let step: ShardCopy.Step = .remove(RowMultiset(batch), version: version)
@@ -289,14 +289,14 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             }
     }
 
-    /// Divides a batch as a write at a log index does. A delete without a key, which concerns all shards, goes where an insert would.
+    /// Divides a batch as a write at a log index does. Without a hash, a delete concerns all shards, and goes where an insert would.
     package func split(
         _ batch: ArrowRecordBatch, for change: StagedChange, _ version: UInt64
     ) throws(StoreError) -> [ShardRows] {
         if case .delete(let columns) = change, !keyColumns.isEmpty {
             return try partitioning.split(batch, keyColumns: columns)
         }
-        guard keyColumns.isEmpty else {
+        guard !partitioning.isHashed else {
             return try partitioning.split(batch, keyColumns: keyColumns)
         }
         let shard = Int(version % UInt64(copies.copies.count))

@@ -2,21 +2,39 @@ package import MarbleArrow
 
 /// How a table's rows are assigned to shards (`docs/formats/shards.md`).
 package struct Partitioning: Sendable, Equatable {
-    /// Bit `i` is set if column `i` of the primary key is hashed. 0 for a table without a key, whose batches go to any shard.
+    /// Bit `i` is set if column `i` of the primary key is hashed. 0 for a table without a key.
     package var keyMask: UInt16
+    /// Only for a table without a key. If it has none, its batches go to any shard.
+    package var rowHash: RowHash?
     package var shardCount: Int
     /// How often the shards have been doubled. A split divides shard `s` of `n` into the shards `s` and `s + n`.
     package var splitCount: Int
 
-    package init(keyMask: UInt16, shardCount: Int, splitCount: Int = 0) {
+    package init(keyMask: UInt16, rowHash: RowHash? = nil, shardCount: Int, splitCount: Int = 0) {
         self.keyMask = keyMask
+        self.rowHash = rowHash
         self.shardCount = shardCount
         self.splitCount = splitCount
     }
 
     /// The partitioning after a split.
     var doubled: Partitioning {
-        Partitioning(keyMask: keyMask, shardCount: 2 * shardCount, splitCount: splitCount + 1)
+        Partitioning(
+            keyMask: keyMask, rowHash: rowHash, shardCount: 2 * shardCount,
+            splitCount: splitCount + 1)
+    }
+
+    /// Whether a row's values determine its shard.
+    package var isHashed: Bool { keyMask != 0 || rowHash != nil }
+
+    /// The positions of the columns that determine a row's shard, in the order in which they are hashed.
+    package func hashedPositions(keyColumns: [Int]) -> [Int] {
+        rowHash?.columns ?? hashed(keyColumns)
+    }
+
+    /// Whether aligned blocks of eight consecutive values share a shard.
+    package func keepsBlocks(keyColumnCount: Int) -> Bool {
+        rowHash?.keepsBlocks ?? (keyMask.nonzeroBitCount == keyColumnCount)
     }
 
     /// Selects the hashed columns from the primary key's, keeping their order.
@@ -29,9 +47,9 @@ package struct Partitioning: Sendable, Equatable {
     /// If those are the whole key, eight consecutive keys share a shard, and consecutive blocks of eight are spread evenly. Rows
     /// with ascending keys are then split and merged in runs, and a block is too small to skew a shard.
     ///
-    /// - Parameter keyColumnCount: how many columns the primary key has.
+    /// - Parameter keepsBlocks: the result of `keepsBlocks(keyColumnCount:)`.
     @inline(__always)
-    func shard(ofKey key: UnsafeRawBufferPointer, keyColumnCount: Int) -> Int {
+    func shard(ofKey key: UnsafeRawBufferPointer, keepsBlocks: Bool) -> Int {
         var hash = UInt64(truncatingIfNeeded: key.count)
         var offset = 0
         while key.count - offset > 8 {
@@ -43,7 +61,7 @@ package struct Partitioning: Sendable, Equatable {
             key.count - offset == 8
             ? UInt64(bigEndian: key.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
             : key[offset...].reduce(0) { $0 << 8 | UInt64($1) }
-        if keyMask.nonzeroBitCount == keyColumnCount {
+        if keepsBlocks {
             hash = Self.mix(hash ^ (last >> 16)) &+ ((last & 0xFFFF) >> 3) &* Self.goldenRatio
         } else {
             hash = Self.mix(hash ^ last)
@@ -73,13 +91,14 @@ package struct Partitioning: Sendable, Equatable {
     ///
     /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
     package func shards(of batch: ArrowRecordBatch, keyColumns: [Int]) -> [UInt8] {
-        let keys = ChunkKeys(of: batch, columns: hashed(keyColumns))
+        let keys = rowHash?.keys(of: batch) ?? ChunkKeys(of: batch, columns: hashed(keyColumns))
+        let keepsBlocks = keepsBlocks(keyColumnCount: keyColumns.count)
         return (0..<keys.count).map { row in
-            keys.withKey(row) { UInt8(shard(ofKey: $0, keyColumnCount: keyColumns.count)) }
+            keys.withKey(row) { UInt8(shard(ofKey: $0, keepsBlocks: keepsBlocks)) }
         }
     }
 
-    /// Divides a batch of a table with a key among the shards. Rows keep their order, and empty pieces are omitted.
+    /// Divides a batch of a table that `isHashed` among the shards. Rows keep their order, and empty pieces are omitted.
     ///
     /// - Parameters:
     ///   - keyColumns: the positions of the primary key's columns in the batch, in key order.

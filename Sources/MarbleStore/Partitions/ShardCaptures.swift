@@ -31,11 +31,12 @@ package final class ShardCaptures: Sendable {
 
     /// The shards that can have rows which match a condition, in ascending order; nil if all can.
     package func shards(matching condition: RowCondition, keyColumns: [Int]) -> [Int]? {
-        guard !keyColumns.isEmpty,
-            let keys = condition.keyBounds(partitioning.hashed(keyColumns)).points
+        guard case let hashed = partitioning.hashedPositions(keyColumns: keyColumns),
+            !hashed.isEmpty, let keys = condition.keyBounds(hashed).points
         else { return nil }
+        let keepsBlocks = partitioning.keepsBlocks(keyColumnCount: keyColumns.count)
         let shards = keys.map { key in
-            key.withUnsafeBytes { partitioning.shard(ofKey: $0, keyColumnCount: keyColumns.count) }
+            key.withUnsafeBytes { partitioning.shard(ofKey: $0, keepsBlocks: keepsBlocks) }
         }
         return shards.count == 1 ? shards : Set(shards).sorted()
     }

@@ -114,7 +114,7 @@ package struct ShardCopies {
             .divide(source, among: Dictionary(uniqueKeysWithValues: targets))
     }
 
-    /// Doubles the shards. This node has both halves of each shard that it had. Rows without a key stay where they are.
+    /// Doubles the shards. This node has both halves of each shard that it had. Rows without a hash stay where they are.
     mutating func split() throws(StoreError) {
         let count = partitioning.shardCount
         let doubled = partitioning.doubled
@@ -123,9 +123,9 @@ package struct ShardCopies {
         for shard in 0..<count {
             guard let source = self[shard] else { continue }
             let (low, high) = (
-                keyColumns.isEmpty ? source : makeStore(shard), makeStore(shard + count)
+                partitioning.isHashed ? makeStore(shard) : source, makeStore(shard + count)
             )
-            if !keyColumns.isEmpty {
+            if partitioning.isHashed {
                 try division.divide(source, among: [shard: low, shard + count: high])
             }
             (halves[shard], halves[shard + count]) = (ShardCopy(low), ShardCopy(high))

@@ -18,7 +18,7 @@ struct ShardDivision {
         let capture = source.capture()
         let runs = try capture.storedRuns()
         for (position, run) in runs.enumerated() {
-            guard !keyColumns.isEmpty else {
+            guard partitioning.isHashed else {
                 // Whole runs, in their order.
                 try targets[position * partitioning.shardCount / runs.count]?.restore(run)
                 continue
@@ -37,11 +37,11 @@ struct ShardDivision {
             rowCountMax: nil, limit: Self.scanLimit)
         while let batch = try scan.next() {
             let pieces =
-                keyColumns.isEmpty
-                ? [ShardRows(shard: partitioning.shardCount - 1, rows: batch)]
-                : try partitioning.split(batch, keyColumns: keyColumns)
+                partitioning.isHashed
+                ? try partitioning.split(batch, keyColumns: keyColumns)
+                : [ShardRows(shard: partitioning.shardCount - 1, rows: batch)]
             for piece in pieces {
-                guard !keyColumns.isEmpty else {
+                guard partitioning.isHashed else {
                     targets[piece.shard]?.upsert(piece.rows, version: capture.version)
                     continue
                 }
@@ -50,7 +50,7 @@ struct ShardDivision {
             }
         }
         // Compaction gives each shard files of its own.
-        for target in targets.values { keyColumns.isEmpty ? target.seal() : target.compact() }
+        for target in targets.values { partitioning.isHashed ? target.compact() : target.seal() }
     }
 
     private func divide(_ run: StoredRun, among shards: [Int]) throws(StoreError) -> [Int:

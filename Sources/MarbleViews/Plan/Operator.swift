@@ -84,6 +84,12 @@ struct Operator: Codable, Sendable {
         }
     }
 
+    /// Its inputs, and the stages by which a join finds their rows.
+    var dependencies: [Node] {
+        guard case .join(let join) = kind else { return inputs }
+        return inputs + [join.counts, join.leftKeyMap, join.rightKeyMap].compactMap(\.self)
+    }
+
     var hasStage: Bool {
         if case .window(let window) = kind {
             window.isStoredInView != true

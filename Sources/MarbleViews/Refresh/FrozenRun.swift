@@ -49,7 +49,7 @@ package struct FrozenRun {
     /// - Parameter time: the buckets that were open at this time already equal the query, and must keep matching the stages.
     package func change(
         recomputing times: Range<Int64>, frozenAt time: Int64, expiry: BucketExpiry,
-        isPartitioned: Bool
+        scattersIdenticalRows: Bool
     )
         async throws -> String
     {
@@ -83,7 +83,7 @@ package struct FrozenRun {
             narrowed.rows(of: plan.root),
         ]
         let change = try await workspace.store(sql.net(terms.unionAll, columns: columns))
-        guard isPartitioned else { return change }
+        guard scattersIdenticalRows else { return change }
         let rows = OperatorSQL.select(columns, from: change)
         let copies = try await workspace.store(run.copies(among: old, removedBy: rows))
         return try await workspace.store(run.replacing(copies: copies, in: rows))

@@ -54,7 +54,8 @@ package struct PlanRun {
     ///   - times: those of the old and the new position, in microseconds since 1970.
     ///   - expiry: nil unless the view is a rollup whose source passes on expiry.
     package func refresh(
-        in workspace: any Workspace, times: [Int64], isPartitioned: Bool, expiry: UpstreamExpiry?,
+        in workspace: any Workspace, times: [Int64], scattersIdenticalRows: Bool,
+        expiry: UpstreamExpiry?,
         aging: AgingWatch? = nil
     ) async throws -> (ignoredCount: Int, skipsRows: Bool) {
         var sql = sql
@@ -73,12 +74,12 @@ package struct PlanRun {
             findings.skipsRows = try await AgingRun(sql: sql, workspace: workspace, watch: aging)
                 .findsRows(after: &run)
         }
-        if !isPartitioned, let rows = run.insertions {
+        if let rows = run.insertions {
             try await workspace.insert(rows, into: view.name)
             return findings
         }
         guard var change = try await run.storedChange() else { return findings }
-        if isPartitioned, change.removedCount > 0 {
+        if scattersIdenticalRows, change.removedCount > 0 {
             let copies = try await workspace.store(
                 copies(among: stored(in: view), removedBy: change.sql))
             change = try await workspace.store(replacing(copies: copies.name, in: change.sql))

@@ -142,15 +142,17 @@ struct StageRun {
     {
         guard sql.plan[node].hasStage else { return try await lookUpInView(groups) }
         guard groups.weights.count * (numbers?.count ?? 1) <= Self.keyCountMax,
-            var keys = try groups.selecting(["marble_key"], as: ["marble_key"])?.values()
+            case let names = ["marble_key"]
+                + workspace.primaryKey(of: sql.table(of: node)).filter(stage.keys.contains),
+            var keys = try groups.selecting(names, as: names)?.values()
         else { return nil }
         if let numbers {
             keys = try ArrowRecordBatch(
                 schema: ArrowSchema(keys.schema.fields + [ArrowField("marble_row", .int64)]),
-                columns: [
-                    .concatenate(numbers.map { _ in keys.columns[0] }),
+                columns: keys.columns.map { column in try .concatenate(numbers.map { _ in column })
+                } + [
                     ArrowArray(
-                        numbers.flatMap { repeatElement(Int64($0), count: groups.weights.count) }),
+                        numbers.flatMap { repeatElement(Int64($0), count: groups.weights.count) })
                 ])
         }
         guard

@@ -16,6 +16,9 @@ package protocol Workspace {
 
     func store(_ rows: WeightedBatch) async throws -> ScratchTable
 
+    /// Empty for a table without one.
+    func primaryKey(of table: String) -> [String]
+
     /// Some columns of a table.
     func fields(_ names: [String], of table: String) -> [ArrowField]
 

@@ -26,6 +26,7 @@ enum ReservedMetadata {
     private static let ownKeys: Set<String> = [
         ColumnIdentity.metadataKey, ColumnGeneration.metadataKey, CounterAdvance.metadataKey,
         "marble.named_types", "marble.number_scale", "marble.type", "marble.index",
+        RowHashRecord.metadataKey,
     ]
 
     /// The known keys as `letters(of:)` spells them, also with the product's full name as their prefix.

@@ -55,13 +55,21 @@ package final class CommandBuilder: Sendable {
         ofNew name: String, schemaMessage: ByteBuffer, primaryKey: [String]?
     ) throws(DatabaseError) -> TableDefinition {
         try JournalSegmentName.checkUnlike(name)
-        let definition = try TableDefinition(
+        var definition = try TableDefinition(
             proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             hasAllKeys: features.contains(.pins))
+        let request = try RowHashRecord.requested(by: definition)
+        if let request {
+            try features.require(.rowHashes, for: "a view that is partitioned by columns")
+            definition = try TableDefinition(
+                name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(request.schema)),
+                primaryKey: [])
+        }
         try ReservedMetadata.check(definition.schema, of: name, in: catalog.current)
         try GeneratedColumns.check(definition, in: catalog.objects, features)
-        let partitioning = try PartitionKey.partitioning(
+        var partitioning = try PartitionKey.partitioning(
             of: definition, shardCount: shardCount.load(ordering: .relaxed))
+        partitioning?.rowHash = request?.hash
         if partitioning != nil {
             try features.require(command: .createPartitionedTable, for: "a partitioned table")
         }
@@ -479,7 +487,9 @@ package final class CommandBuilder: Sendable {
             keyMask: try PartitionKey.keyMask(
                 partitionBy, primaryKey: table.primaryKey, table: name),
             shardCount: shardCount.load(ordering: .relaxed))
-        guard table.partitioning?.keyMask ?? partitioning.keyMask == partitioning.keyMask else {
+        guard table.partitioning?.keyMask ?? partitioning.keyMask == partitioning.keyMask,
+            table.partitioning?.rowHash?.isDerived != false
+        else {
             throw PartitionKey.alreadyPartitioned(table)
         }
         _ = try TableDefinition(

@@ -398,8 +398,8 @@ package struct WriteChecker: Sendable {
                     ? staged.parts : nil
             }
             for batch in (staged ?? []) + [try table.batch(command)] {
-                // Without a key, the shard depends on the entry's index. Any shard may have to test conditions on the rows.
-                guard table.isKeyed else {
+                // Without a hash, the shard depends on the entry's index. Any shard may have to test conditions on the rows.
+                guard partitioning.isHashed else {
                     pieces += shards.shards.prefix(1).map { ShardRows(shard: $0, rows: batch) }
                     continue
                 }

@@ -62,7 +62,7 @@ package struct DraftChanges: Sendable {
         if database.drafting.defersJournal(of: name) {
             reference.previousByteCount = rows.removedByteCount
         }
-        guard !table.isKeyed else { return reference }
+        guard !table.isKeyed, !rows.deletesByValue else { return reference }
         (reference.removed, reference.deletedKeys.byteCount) = (
             rows.removedRanks, rows.removedByteCount
         )
@@ -89,7 +89,8 @@ package struct DraftChanges: Sendable {
 
     package func deletedKeys(batchByteCountMax: Int) throws -> Source {
         var scan: StoreScan = try rows.deleted.scan(batchByteCountMax: batchByteCountMax)
-        return Source(schema: stagingSchema(table.keySchema), primaryKey: table.primaryKey) {
+        let schema = rows.deletesByValue ? table.schema : table.keySchema
+        return Source(schema: stagingSchema(schema), primaryKey: table.primaryKey) {
             while let keys = try scan.next() {
                 if let left = try rows.stillDeleted(keys) { return left }
             }
@@ -104,6 +105,7 @@ package struct DraftChanges: Sendable {
         metadata[PartitionKey.metadataKey] = table.partitioning.map {
             PartitionKey.text(of: $0, primaryKey: table.primaryKey)
         }
-        return ArrowSchema(schema.fields, metadata: metadata)
+        let plain = ArrowSchema(schema.fields, metadata: metadata)
+        return table.partitioning?.rowHash.map { RowHashRecord.requesting($0, in: plain) } ?? plain
     }
 }

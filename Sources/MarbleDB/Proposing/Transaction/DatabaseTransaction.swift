@@ -93,6 +93,8 @@ package struct DatabaseTransaction: Sendable {
     package private(set) var byteCount = 0
     /// The limit of that size while a member can't commit in parts.
     package var byteCountMax: Int = Self.byteCountMax
+    /// How many rows its deletes by value have compared in vain.
+    private(set) var missedRowCount: Int = 0
     private var positions: [PositionChange] = []
     /// Whether a position protects its tables from concurrent writes, so that its keys needn't be validated.
     var isOnlyWriter: Bool = false
@@ -201,14 +203,20 @@ package struct DatabaseTransaction: Sendable {
         }
         var rowCount = batch.rowCount
         var remoteRows: ArrowRecordBatch?
+        var comparedCount: Int = 0
         try withTableErrors(table.name) {
             if write.isDelete, !table.isKeyed {
-                let own: [Int] = changes.chunks.map(\.place)
-                var rows = RowMultiset(batch)
-                try capture.remove(&rows, at: own)
-                var stored: ArrowRecordBatch = try rows.remainder()
-                try capture.remove(&rows, at: 0..<(own.first ?? capture.chunkCount))
-                let unmatched = try rows.remainder()
+                var stored: ArrowRecordBatch = batch
+                if !changes.chunks.isEmpty {
+                    var rows = RowMultiset(batch)
+                    try capture.remove(&rows, at: changes.chunks.map(\.place))
+                    stored = try rows.remainder()
+                }
+                let (unmatched, count) = try capture.remove(
+                    stored,
+                    fromChunksOf: changes.isEmptied ? .empty : snapshot.captured(table.name).capture
+                )
+                comparedCount = count - (stored.rowCount - unmatched.rowCount)
                 // The journal records every row that a commit names, so views would subtract even those that don't exist.
                 if unmatched.rowCount > 0, !isOnlyWriter, table.partitioning == nil {
                     var absent = RowMultiset(unmatched)
@@ -252,6 +260,7 @@ package struct DatabaseTransaction: Sendable {
         }
         reads.formUnion(written)
         byteCount = changedByteCount
+        missedRowCount += comparedCount
         self.changes[table.name] = changes
         state.tables.replace(prepared.table, with: capture)
         while let limit = database.drafting.thresholdByteCount,
@@ -399,7 +408,7 @@ package struct DatabaseTransaction: Sendable {
                 snapshot: earlier.isEmptied ? .empty : snapshot.captured(name).capture,
                 changed: capture,
                 deletedKeys: earlier.deletedKeys, schema: table.options.hidden(in: table.schema),
-                keyColumns: table.keyPositions)
+                keyColumns: table.keyPositions, deletesByValue: table.hasRowHash)
         }
         reads.add(definitionOf: try state.outline(of: name))
         let isInsert: Bool =
@@ -449,7 +458,7 @@ package struct DatabaseTransaction: Sendable {
     /// - Returns: whether there were any. The table's rows then have other numbers.
     @discardableResult
     package mutating func fetchShards(of name: String) async throws -> Bool {
-        guard var draft = changes[name]?.draft, !draft.table.isKeyed,
+        guard var draft = changes[name]?.draft, !draft.table.isKeyed, !draft.rows.deletesByValue,
             remote?.hasShards(of: name) == true
         else { return false }
         try await database.drafting.fetchShards(of: &draft, from: snapshot)

@@ -169,7 +169,9 @@ package struct ReadSet: Sendable {
     mutating func add(changesOf drafts: [DraftChanges]) {
         for draft in drafts {
             if draft.table.isKeyed { tables[draft.name]?.stagedKeys = [] }
-            if !draft.table.isKeyed, draft.rows.hasLostRows { tables[draft.name]?.usesRanks = true }
+            // Rows that are deleted by value must not have expired either.
+            let hasLostRows = draft.rows.hasLostRows || draft.rows.deleted.rowCount > 0
+            if !draft.table.isKeyed, hasLostRows { tables[draft.name]?.usesRanks = true }
         }
     }
 

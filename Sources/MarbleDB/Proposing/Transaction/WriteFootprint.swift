@@ -101,7 +101,9 @@ struct WriteFootprint: Sendable {
             for staged in command.transaction?.staged ?? [] {
                 guard let table = catalog.byID[staged.tableID] else { continue }
                 effects.append(.unknownRows(tableID: table.id))
-                if !staged.removed.isEmpty { effects.append(.removal(tableID: table.id)) }
+                if !table.isKeyed, staged.deletedCount > 0 {
+                    effects.append(.removal(tableID: table.id))
+                }
             }
         case .expiry:
             if let id, let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }

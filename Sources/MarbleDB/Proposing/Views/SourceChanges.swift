@@ -31,6 +31,9 @@ package struct SourceChanges: Sendable {
     package var listsTruncations: Bool = false
     private let columnCount: Int
     private let isKeyed: Bool
+    /// For each column, the position of a replaced row's value among those of a merge. A journal may lack the previous key, which
+    /// equals the new one.
+    private let previousColumns: [Int]
     private let followsExpiry: Bool
 
     /// See `LooseChanges.rows`.
@@ -55,6 +58,10 @@ package struct SourceChanges: Sendable {
         (columnCount, isKeyed, followsExpiry) = (
             source.columns.count, table.isKeyed, view.freeze == nil
         )
+        previousColumns = source.columns.enumerated().map { position, name in
+            JournalColumns.fixedFields.count + position
+                + (table.primaryKey.contains(name) ? 0 : source.columns.count)
+        }
         if clock != nil,
             let column = fields.firstIndex(where: { $0.name == view.freeze?.timeColumn })
         {
@@ -115,15 +122,15 @@ package struct SourceChanges: Sendable {
             case .gap: isComplete = false
             }
         }
-        let first: Int = JournalColumns.fixedFields.count
-        try append(inserted, of: stored, committed, from: first, weight: 1)
-        try append(removed, of: stored, committed, from: first, weight: -1)
+        let written = (0..<columnCount).map { JournalColumns.fixedFields.count + $0 }
+        try append(inserted, of: stored, committed, columns: written, weight: 1)
+        try append(removed, of: stored, committed, columns: written, weight: -1)
         guard isKeyed else { return }
         let existed: ArrowArray = stored.columns[JournalColumns.hasPrevious]
         let replaced: [Int] = (0..<stored.rowCount).filter { existed.bool(at: $0) }
         if let row = replaced.last { noteRemoval(at: row, in: committed) }
         try append(
-            replaced.map { $0..<$0 + 1 }, of: stored, committed, from: first + columnCount,
+            replaced.map { $0..<$0 + 1 }, of: stored, committed, columns: previousColumns,
             weight: -1)
     }
 
@@ -208,11 +215,10 @@ package struct SourceChanges: Sendable {
 
     private mutating func append(
         _ selected: [Range<Int>], of stored: ArrowRecordBatch, _ committed: ArrowRecordBatch,
-        from column: Int, weight: Int8
+        columns: [Int], weight: Int8
     ) throws {
         guard !selected.isEmpty else { return }
-        var values: ArrowRecordBatch = stored.select(
-            Array(column..<column + columnCount) + [JournalColumns.time])
+        var values: ArrowRecordBatch = stored.select(columns + [JournalColumns.time])
         if selected != [0..<values.rowCount] {
             values = try values.take(rows: Array(selected.joined()))
         }

@@ -120,11 +120,11 @@ package final class ViewRefresh: Sendable {
     /// The sources and the view's own tables, with the writes so far.
     package var state: DatabaseState { transaction.withLock { $0.state } }
 
-    /// The changes, and the rows that scans have examined so far.
+    /// The changes, and the rows that scans and deletes have examined so far.
     package var examinedRowCount: Int {
-        scannedRows.withLock { $0 }.reduce(changes?.values.reduce(0) { $0 + $1.rowCount } ?? 0) {
-            $0 + $1()
-        }
+        let changed = changes?.values.reduce(0) { $0 + $1.rowCount } ?? 0
+        let missed = transaction.withLock { $0.missedRowCount }
+        return scannedRows.withLock { $0 }.reduce(changed + missed) { $0 + $1() }
     }
 
     /// The changes of frozen buckets. The evaluator sets it.
@@ -173,7 +173,7 @@ package final class ViewRefresh: Sendable {
         if table == view.table { recorded.withLock { $0 = nil } }
     }
 
-    /// Removes and adds rows. For a partitioned table, the removed ones must include all that are identical to them.
+    /// Removes and adds rows. For a table that `scattersIdenticalRows`, the removed ones must include all that are identical to them.
     package func apply(_ rows: WeightedRows, to table: String) async throws {
         let key: [Int] = try state.captured(table).table.keyPositions
         // A delete needs only the key.

@@ -1,7 +1,7 @@
 package import MarbleArrow
 import MarbleJSON
 package import MarbleRaft
-import MarbleStore
+package import MarbleStore
 package import NIOCore
 
 /// Tables as they were between two entries of the log.
@@ -49,15 +49,27 @@ package struct DatabaseState: Sendable {
         package var primaryKey: [String]
         /// The columns of the partition key; nil for an ordinary table.
         package var partitionBy: [String]?
+        /// Nil for an ordinary table.
+        package var partitioning: Partitioning?
         package var rowCount: Int
         package var options: TableOptions
+
+        /// The columns that determine a row's shard, even if they were not declared; nil for an ordinary table.
+        package var hashedColumns: [String]? {
+            partitioning?.hashedPositions(keyColumns: primaryKey.compactMap(schema.index(of:)))
+                .map { schema.fields[$0].name }
+        }
+
+        /// Whether identical rows may be in several shards, so that a delete by value must name all of them.
+        package var scattersIdenticalRows: Bool { partitioning?.isHashed == false }
 
         init(_ captured: Captured, askedName: String) {
             self.askedName = askedName
             (name, id) = (captured.table.name, captured.table.writeID)
             (schema, primaryKey) = (captured.table.typedSchema, captured.table.primaryKey)
             schemaMessage = captured.table.schemaMessage
-            partitionBy = captured.table.partitioning?.hashed(captured.table.primaryKey)
+            partitioning = captured.capture.shards?.partitioning ?? captured.table.partitioning
+            partitionBy = captured.table.partitionColumns
             rowCount = captured.capture.rowCount
             options = captured.table.options
         }

@@ -39,15 +39,19 @@ final class CommandApplier: Sendable {
         do throws(DatabaseError) {
             let time: CommitTime? = try CommitTime.split(entry.payload).time
             rows.journal.entryTime = time ?? CommitTime(microseconds: 0)
+            rows.journal.entryFlags = time == nil ? 0 : CommitTime.flags(of: entry.payload)
+            defer { rows.journal.entryFlags = 0 }
             let (verdict, payload) = try Verdict.split(entry.payload)
             switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
             case .write(var command):
                 command.verdict = verdict
                 command.detachIfSmall(from: payload)
-                rows.journal.mayOpenTail = time != nil && CommitTime.mayOpenTail(entry.payload)
-                defer { rows.journal.mayOpenTail = false }
                 return state.sequencer.apply(command, entry)
-            case let command: return try applyDespiteDamage(command, entry, verdict: verdict)
+            case let command:
+                // Only single writes open a tail.
+                rows.journal.entryFlags &= ~CommandFormat.opensTailFlag
+                if command.transaction == nil { rows.journal.forgetSelections() }
+                return try applyDespiteDamage(command, entry, verdict: verdict)
             }
         } catch {
             return AppliedOutcome(index: entry.index, term: entry.term, error: error)

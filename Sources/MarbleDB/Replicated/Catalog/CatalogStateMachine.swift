@@ -17,12 +17,15 @@ struct CatalogStateMachine: Sendable {
                 inMetadataOf: command.schemaMessage, table: command.name,
                 hasConstraints: command.hasConstraints, hasVersions: command.hasVersions)
             : TableOptions()
+        var partitioning: Partitioning? = command.partitioning
+        if let layout = storage.distribution.layout {
+            partitioning?.shardCount = layout.shardCount
+            partitioning?.splitCount = layout.splitCount
+        }
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
             primaryKey: command.primaryKey,
-            partitioning: command.partitioning.map {
-                storage.distribution.layout?.partitioning(keyMask: $0.keyMask) ?? $0
-            }, options: options)
+            partitioning: partitioning, options: options)
         try catalog.current.checkNoView(named: command.name)
         let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
         if let existing {

@@ -5,7 +5,7 @@ import MarbleStore
 /// The table option `marble.partition_by`: columns of the primary key, or `*` for a table without one.
 enum PartitionKey {
     static let metadataKey = "marble.partition_by"
-    private static let anyShard = "*"
+    static let anyShard = "*"
 
     /// The partitioning that a new table's schema asks for; nil for an ordinary table.
     static func partitioning(
@@ -41,7 +41,8 @@ enum PartitionKey {
 
     /// The refusal to partition a table again.
     static func alreadyPartitioned(_ table: Table) -> DatabaseError {
-        let key = table.partitioning.map { text(of: $0, primaryKey: table.primaryKey) } ?? ""
+        let key =
+            table.partitionColumns.map { $0.isEmpty ? anyShard : $0.joined(separator: ",") } ?? ""
         return DatabaseError(
             .failedPrecondition,
             "table \"\(table.name)\" is already partitioned by (\(key)), and that can't be changed; copy it into a new table"

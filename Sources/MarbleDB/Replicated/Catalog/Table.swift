@@ -40,6 +40,8 @@ final class Table: Sendable {
     let mark = ChangedTables.Mark()
     /// For a staging table of a commit: the rows of its target that it replaces.
     let displaced: DisplacedRows = DisplacedRows()
+    /// For a staging table with the rows that a commit deletes by value: the rows of its target that they remove.
+    let removals: AtomicLazyReference<StagedRemovals> = AtomicLazyReference()
     let validation: UniqueValidation = UniqueValidation()
     let hashDemand: KeyHashDemand = KeyHashDemand()
     private let outlines = Mutex<[UInt64: Table]>([:])
@@ -53,6 +55,17 @@ final class Table: Sendable {
     func fail(with failure: TableFailure) -> TableFailure { storedFailure.storeIfNil(failure) }
 
     var partitioning: Partitioning? { partitioned?.partitioning }
+
+    /// The declared partition columns: none for `*`, and nil for an ordinary table.
+    var partitionColumns: [String]? {
+        guard partitioning?.rowHash?.isDerived != true else { return [] }
+        return partitioning?.hashedPositions(keyColumns: keyPositions).map {
+            schema.fields[$0].name
+        }
+    }
+
+    /// Whether it has no key, but its values assign its rows to shards. Only views have such tables.
+    var hasRowHash: Bool { !isKeyed && partitioning?.rowHash != nil }
 
     /// Whether nodes may have different shards of it. Only for whoever applies entries.
     var isDistributed: Bool { partitioned?.copies.ledger != nil }
@@ -140,7 +153,7 @@ final class Table: Sendable {
         let capture = store.capture()
         return TableDescription(
             id: id, name: name, schema: schema, schemaMessage: schemaMessage,
-            primaryKey: primaryKey, partitionBy: partitioning?.hashed(primaryKey),
+            primaryKey: primaryKey, partitionBy: partitionColumns,
             rowCount: capture.rowCount, byteCount: capture.byteCount,
             changedIndex: max(capture.version, writeID), options: options)
     }

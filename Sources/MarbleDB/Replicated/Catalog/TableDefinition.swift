@@ -43,7 +43,10 @@ struct TableDefinition {
         if let partitioning {
             guard (1...ShardPool.countMax).contains(partitioning.shardCount),
                 Int(partitioning.keyMask) >> positions.count == 0,
-                (partitioning.keyMask == 0) == positions.isEmpty
+                (partitioning.keyMask == 0) == positions.isEmpty,
+                partitioning.rowHash.map({ [schema] in
+                    positions.isEmpty && RowHashRecord.fits($0, schema)
+                }) != false
             else {
                 throw DatabaseError(.dataLoss, "the partitioning of table \"\(name)\" is invalid")
             }

@@ -303,6 +303,12 @@ enum CommandDecoder {
             partitioning = try self.partitioning(
                 keyMask: prefix.tableID, shardCount: prefix.sequence)
         }
+        if !prefix.body.isEmpty {
+            guard partitioning != nil,
+                let hash = RowHashRecord.decode(try slice(payload, prefix.body))
+            else { throw unknownField(in: prefix) }
+            partitioning?.rowHash = hash
+        }
         return CreateTableCommand(
             name: name, primaryKey: primaryKey,
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,

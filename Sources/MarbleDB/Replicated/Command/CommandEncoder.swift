@@ -82,7 +82,8 @@ enum CommandEncoder {
             operation, id: UInt64(definition.partitioning?.keyMask ?? 0),
             number: UInt64(definition.partitioning?.shardCount ?? 0),
             layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0, text: text(of: definition),
-            header: definition.schemaMessage)
+            header: definition.schemaMessage,
+            body: definition.partitioning?.rowHash.map(RowHashRecord.encode))
     }
 
     private static func text(of definition: TableDefinition) -> ByteBuffer {
@@ -203,12 +204,16 @@ enum CommandEncoder {
         encode(.checked, header: verdict, body: command)
     }
 
-    static func timed(_ command: ByteBuffer, at time: CommitTime, mayOpenTail: Bool = false)
+    static func timed(
+        _ command: ByteBuffer, at time: CommitTime, mayOpenTail: Bool = false,
+        mayOmitColumns: Bool = false
+    )
         -> ByteBuffer
     {
         encode(
             .timed, number: UInt64(bitPattern: time.microseconds),
-            layout: mayOpenTail ? CommandFormat.opensTailFlag : 0, body: command)
+            layout: (mayOpenTail ? CommandFormat.opensTailFlag : 0)
+                | (mayOmitColumns ? CommandFormat.omitsColumnsFlag : 0), body: command)
     }
 
     static func expireChanges(_ command: ExpireChangesCommand) -> ByteBuffer {

@@ -11,7 +11,7 @@ struct CommandFields: OptionSet {
     static let header = CommandFields(rawValue: 1 << 14)
     static let body = CommandFields(rawValue: 1 << 15)
     static let all = CommandFields(rawValue: .max)
-    static let creation: CommandFields = [.ifNotExists, .tableID, .sequence, .text, .header]
+    static let creation: CommandFields = [.ifNotExists, .tableID, .sequence, .text, .header, .body]
 
     static let ifNotExists: CommandFields = .flags(CommandFormat.ifNotExistsFlag)
     static let replaces: CommandFields = .flags(CommandFormat.replacesFlag)
@@ -20,6 +20,7 @@ struct CommandFields: OptionSet {
     static let removes: CommandFields = .flags(CommandFormat.removesFlag)
     static let followed: CommandFields = .flags(CommandFormat.followedFlag)
     static let opensTail: CommandFields = .flags(CommandFormat.opensTailFlag)
+    static let omitsColumns: CommandFields = .flags(CommandFormat.omitsColumnsFlag)
     static let limitsPerSchema: CommandFields = .flags(CommandFormat.limitsPerSchemaFlag)
 
     /// Bits of the layout byte.

@@ -41,6 +41,9 @@ enum CommandFormat {
     /// In `timed`: the write may open a `JournalTail`.
     static let opensTailFlag: UInt8 = 1
 
+    /// In `timed`: hidden journals record only their `JournalSelection`.
+    static let omitsColumnsFlag: UInt8 = 2
+
     /// In a transaction's layout byte: it has truncations. All members must have `RaftFeatures.tableReplacement`.
     static let truncatesFlag: UInt8 = 1
     /// In a transaction's layout byte: it has a `RowRemoval`. All members must have `RaftFeatures.sqlObjects`.

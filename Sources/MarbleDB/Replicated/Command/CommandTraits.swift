@@ -1,4 +1,5 @@
 import MarbleReplication
+import MarbleStore
 package import NIOCore
 
 /// The kind of a command, by its number in the log.
@@ -137,10 +138,16 @@ struct CommandTraits {
 
     /// Whether a command, inside any envelopes, is newer than release 0.3.
     static func needsStrictReader(_ payload: ByteBuffer) -> Bool {
-        if CommitTime.mayOpenTail(payload) { return true }
+        if CommitTime.flags(of: payload) != 0 { return true }
         let operation: CommandOperation? = CommandFormat.operation(of: Verdict.command(in: payload))
         if operation?.isWrite == false, operation?.traits.fields.contains(.followed) == true,
             (try? CommandDecoder.decode(payload))?.isFollowed == true
+        {
+            return true
+        }
+        if operation?.traits.footprint == .creation,
+            case .createTable(let command)? = try? CommandDecoder.decode(payload),
+            command.partitioning?.rowHash != nil
         {
             return true
         }
@@ -350,7 +357,7 @@ extension CommandOperation {
             CommandTraits(
                 name: "timed", feature: .streamTables, entry: .placement, footprint: .nothing,
                 verdict: .never, time: .never, space: .consumes,
-                fields: [.opensTail, .sequence, .body])
+                fields: [.opensTail, .omitsColumns, .sequence, .body])
         }
     }
 }

@@ -17,11 +17,11 @@ package struct StagedRowsReference: Sendable {
     /// The write ID of the table that changes.
     var tableID: UInt64
     package var rows: Part = Part()
-    /// For a table without a key, only the estimated size of the deleted rows.
+    /// For a table with a `RowHash`, these are whole rows. For another without a key, only the estimated size of the deleted rows.
     package var deletedKeys: Part = Part()
     /// Whether change streams show the rows as inserts instead of upserts.
     var isInsert: Bool
-    /// The rows that are deleted from a table without a key, by shard. A split leaves such rows in their shards.
+    /// The rows that are deleted from a table without a key, by shard. Only a table without a `RowHash` has them, because a split leaves its rows in their shards.
     var removed: [Int: RowRanks] = [:]
     /// The estimated size of the rows that are replaced or deleted. With it, the table's journal is written in the background
     /// (`RaftFeatures.deferredJournals`).

@@ -94,6 +94,12 @@ extension RaftFeatures {
     /// Positions of rollups with a census of the source.
     package static let rollupCensus: RaftFeatures = RaftFeatures(rawValue: 1 << 39)
 
+    /// Tables with a `RowHash`, and commits in parts that delete their rows by value.
+    package static let rowHashes: RaftFeatures = RaftFeatures(rawValue: 1 << 40)
+
+    /// Journals that omit the columns which no reader needs.
+    package static let narrowJournals: RaftFeatures = RaftFeatures(rawValue: 1 << 41)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -101,7 +107,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
-        .rollupCensus, .pausedViews, .requestedSeals,
+        .rollupCensus, .pausedViews, .requestedSeals, .rowHashes, .narrowJournals,
     ]
 }
 

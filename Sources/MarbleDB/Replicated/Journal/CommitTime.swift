@@ -42,11 +42,10 @@ package struct CommitTime: Sendable, Comparable {
         )
     }
 
-    /// Whether a payload has a time, and the leader's permission to open a `JournalTail`.
-    static func mayOpenTail(_ payload: ByteBuffer) -> Bool {
-        guard CommandFormat.operation(of: payload) == .timed else { return false }
-        let flags: UInt8? = payload.getInteger(at: payload.readerIndex + CommandFormat.layoutOffset)
-        return (flags ?? 0) & CommandFormat.opensTailFlag != 0
+    /// What the leader permits the journals; 0 for a payload without a time.
+    static func flags(of payload: ByteBuffer) -> UInt8 {
+        guard CommandFormat.operation(of: payload) == .timed else { return 0 }
+        return payload.getInteger(at: payload.readerIndex + CommandFormat.layoutOffset) ?? 0
     }
 
     /// Adds the time to those commands that a journal needs it for. The clock is read only if there is one.
@@ -81,8 +80,14 @@ package struct CommitTime: Sendable, Comparable {
         }
         guard payloads.contains(where: needsTime) else { return payloads }
         let time: CommitTime = now()
-        return payloads.map {
-            needsTime($0) ? CommandEncoder.timed($0, at: time, mayOpenTail: allowsTail($0)) : $0
+        let narrows = !catalog.views.isEmpty && database.membersHave(.narrowJournals)
+        return payloads.map { payload in
+            guard needsTime(payload) else { return payload }
+            let operation =
+                narrows ? CommandFormat.operation(of: Verdict.command(in: payload)) : nil
+            return CommandEncoder.timed(
+                payload, at: time, mayOpenTail: allowsTail(payload),
+                mayOmitColumns: operation?.traits.footprint == .rows)
         }
     }
 }

@@ -160,10 +160,13 @@ struct JournalEncoder: Sendable {
             heading: Self.heading(.gap, at: index, time: time, rowCount: 1))
     }
 
-    /// - Parameter part: its written rows may lack columns, which become null.
-    func rows(of part: ReplacedRows, _ operation: TableChange.Operation, heading: [ArrowArray])
-        throws(ArrowError) -> ArrowRecordBatch
-    {
+    /// - Parameters:
+    ///   - part: its written rows may lack columns, which become null.
+    ///   - selection: if there is one, the previous rows have only its columns.
+    func rows(
+        of part: ReplacedRows, _ operation: TableChange.Operation, heading: [ArrowArray],
+        selection: JournalSelection? = nil
+    ) throws(ArrowError) -> ArrowRecordBatch {
         let count: Int = part.existed.count
         var columns: [ArrowArray] = heading.map { $0.slice(offset: 0, length: count) }
         if isKeyed, part.existed.contains(true) {
@@ -176,7 +179,17 @@ struct JournalEncoder: Sendable {
                 part.written.column(field.name) ?? nulls.slice(offset: 0, length: count)
             }
         }
-        if isKeyed { columns += part.previous.columns }
+        var previous = part.previous.columns
+        if let selection {
+            previous = blank.columns.map { $0.slice(offset: 0, length: count) }
+            for position in previous.indices where !selection.written.contains(position) {
+                columns[heading.count + position] = previous[position]
+            }
+            for (position, array) in zip(selection.previous, part.previous.columns) {
+                previous[position] = array
+            }
+        }
+        if isKeyed { columns += previous }
         return try ArrowRecordBatch(schema: segment.schema, columns: columns)
     }
 }

@@ -179,6 +179,7 @@ struct JournalStateMachine: Sendable {
     {
         var partitioning: Partitioning? = owner.partitioning
         partitioning?.keyMask = 0
+        partitioning?.rowHash = nil
         let columns = JournalColumns(owner.schema, primaryKey: owner.primaryKey)
         let schema: [UInt8] = ArrowIPC.encodeSchema(columns.schema)
         let definition = try TableDefinition(

@@ -18,6 +18,8 @@ final class JournalWriter: Sendable {
         /// The size of the write in all shards.
         fileprivate let size: (rowCount: Int, byteCount: Int)
         fileprivate var isSizeKnown: Bool = true
+        /// Nil if all columns are recorded.
+        fileprivate var selection: JournalSelection?
     }
 
     /// All previous rows of one write are in memory at once.
@@ -35,7 +37,10 @@ final class JournalWriter: Sendable {
     /// By the table ID of the segment.
     private let encoders = Mutex<[UInt64: JournalEncoder]>([:])
     private let entryMicroseconds = Atomic<Int64>(0)
-    private let entryTailFlag: Atomic<Bool> = Atomic(false)
+    private let flags: Atomic<UInt8> = Atomic(0)
+    /// By the table ID of the segment. A restored snapshot has other objects for the same IDs.
+    private let selections: Mutex<[UInt64: (segment: Table, selection: JournalSelection?)]> = Mutex(
+        [:])
 
     init(_ catalog: SharedCatalog, storage: TableStorage) {
         self.catalog = catalog
@@ -48,15 +53,30 @@ final class JournalWriter: Sendable {
         set { entryMicroseconds.store(newValue.microseconds, ordering: .relaxed) }
     }
 
-    /// Whether the entry that is being applied may open a journal's tail.
-    var mayOpenTail: Bool {
-        get { entryTailFlag.load(ordering: .relaxed) }
-        set { entryTailFlag.store(newValue, ordering: .relaxed) }
+    /// The flags of the entry that is being applied (`CommitTime.flags(of:)`).
+    var entryFlags: UInt8 {
+        get { flags.load(ordering: .relaxed) }
+        set { flags.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Called for each command that can change the readers of a journal.
+    func forgetSelections() { selections.withLock { $0 = [:] } }
+
+    private func selection(of table: Table, _ encoder: JournalEncoder) -> JournalSelection? {
+        guard entryFlags & CommandFormat.omitsColumnsFlag != 0 else { return nil }
+        let segment = encoder.segment
+        if let known = selections.withLock({ $0[segment.id] }), known.segment === segment {
+            return known.selection
+        }
+        let selection = JournalSelection(of: table, in: catalog.current, blank: encoder.blank)
+        selections.withLock { $0[segment.id] = (segment, selection) }
+        return selection
     }
 
     /// Releases the encoders of segments that are closed or have left the catalog. An encoder takes milliseconds to build, so the
     /// others remain.
     func forgetSegments() {
+        forgetSelections()
         let open = catalog.withLock { catalog in
             let segments = catalog.journals.values.compactMap {
                 catalog.byID[$0.openSegment.tableID]
@@ -108,7 +128,9 @@ final class JournalWriter: Sendable {
     private func belongsInTail(_ pending: Pending) -> Bool {
         guard pending.table.supportsJournalTail else { return false }
         let isAppend = pending.operation == .upsert || pending.operation == .insert
-        let mayOpen = isAppend && mayOpenTail && storage.isBulk(pending.size)
+        let mayOpen =
+            isAppend && entryFlags & CommandFormat.opensTailFlag != 0
+            && storage.isBulk(pending.size)
         return catalog.withLock { catalog in
             guard let tail = catalog.journals[pending.table.name]?.tail else { return false }
             precondition(isAppend || !tail.isOpen, "only an append may find the tail open")
@@ -229,10 +251,12 @@ final class JournalWriter: Sendable {
         var pending = Pending(
             table: table, encoder: encoder, operation: operation,
             missingShards: write.missingShards, size: (write.rowCount, write.byteCount))
+        pending.selection = selection(of: table, encoder)
+        let blank = pending.selection?.blank ?? encoder.blank
         for (shard, pieces) in write.pieces.groups(by: \.shard) {
             let batches: [ArrowRecordBatch] = pieces.map(\.rows)
             guard !keyColumns.isEmpty else {
-                pending.parts += batches.flatMap { ReplacedRows.none(of: $0, blank: encoder.blank) }
+                pending.parts += batches.flatMap { ReplacedRows.none(of: $0, blank: blank) }
                     .map { (shard, $0) }
                 continue
             }
@@ -244,7 +268,7 @@ final class JournalWriter: Sendable {
             orFail {
                 for var part in try store.replacedRows(
                     by: batches, keyColumns: keyColumns, isDelete: operation == .delete,
-                    blank: encoder.blank)
+                    blank: blank, columns: pending.selection?.previous)
                 {
                     // A delete may carry whole rows, but their other values are not the table's.
                     if operation == .delete { part.written = part.written.select(keyColumns) }
@@ -334,7 +358,7 @@ final class JournalWriter: Sendable {
                             of: part, pending.operation,
                             heading: pending.gaps.contains(shard)
                                 ? JournalEncoder.heading(.gap, at: index, time: time, rowCount: 1)
-                                : heading))
+                                : heading, selection: pending.selection))
                 }
                 // Replicas divide the rows differently, so only the whole change may count towards a seal.
                 for position in pieces.indices {
@@ -430,7 +454,9 @@ final class JournalWriter: Sendable {
         else { return (own, own + nulls) }
         guard pending.table.isDistributed else {
             let previous: Int = pending.parts.reduce(0) {
-                $0 + $1.rows.previousByteCount(blank: pending.encoder.blank)
+                $0
+                    + $1.rows.previousByteCount(
+                        blank: pending.selection?.blank ?? pending.encoder.blank)
             }
             return (own + previous, own + max(previous, nulls))
         }

@@ -23,7 +23,8 @@ package struct ShardLayout: Sendable, Equatable {
     }
 
     func partitioning(keyMask: UInt16) -> Partitioning {
-        Partitioning(keyMask: keyMask, shardCount: shardCount, splitCount: splitCount)
+        Partitioning(
+            keyMask: keyMask, shardCount: shardCount, splitCount: splitCount)
     }
 }
 

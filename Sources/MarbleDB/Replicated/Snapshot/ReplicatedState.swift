@@ -122,6 +122,7 @@ struct ReplicatedState: Sendable {
             for id in table.evolution?.writeIDs ?? [] { hash.combine(id) }
             if let partitioning = table.partitioning {
                 hash.combine(UInt64(partitioning.keyMask))
+                for column in partitioning.rowHash?.columns ?? [] { hash.combine(UInt64(column)) }
                 hash.combine(UInt64(partitioning.shardCount))
             }
             let capture = table.store.capture()

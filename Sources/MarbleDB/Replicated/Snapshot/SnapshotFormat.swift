@@ -44,6 +44,8 @@ enum SnapshotFormat {
         case sessionTargets = 30
         /// Follows the holds, with one of the `ExpiryHorizons`.
         case horizon = 31
+        /// Follows the partitioning of a table that has a `RowHash`.
+        case rowHash = 32
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -73,6 +75,8 @@ enum SnapshotFormat {
     static let targetsIncrement: UInt32 = 768
     /// Added to any of these if a hold has a declared kind, or was overtaken by expiry, or if a table has a horizon.
     static let holdKindsIncrement: UInt32 = 1536
+    /// Added to any of these if a table has a `RowHash`.
+    static let rowHashIncrement: UInt32 = 3072
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -123,7 +123,7 @@ struct SnapshotReader {
             + SnapshotFormat.scaleIncrement + SnapshotFormat.importsIncrement
             + SnapshotFormat.tailsIncrement + SnapshotFormat.holdsIncrement
             + SnapshotFormat.targetsIncrement
-            + SnapshotFormat.holdKindsIncrement
+            + SnapshotFormat.holdKindsIncrement + SnapshotFormat.rowHashIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -321,6 +321,12 @@ struct SnapshotReader {
                 for _ in 0..<count { shardRowCounts.append(UInt64(try record.count())) }
             }
             try record.finish()
+            if var record = try take(.rowHash, from: source) {
+                guard let hash = RowHashRecord.decode(try record.slice(record.byteCount)) else {
+                    throw damaged("the row hash of a table is invalid")
+                }
+                partitioning?.rowHash = hash
+            }
         }
         var record = try expect(.table, in: source, or: "a table is missing")
         let id = try record.integer(UInt64.self)

@@ -96,6 +96,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
             holds.count == 0 ? 0 : SnapshotFormat.holdsIncrement,
             storesSessionTargets ? SnapshotFormat.targetsIncrement : 0,
             hasHoldKinds || !horizons.byTable.isEmpty ? SnapshotFormat.holdKindsIncrement : 0,
+            tables.contains { $0.table.partitioning?.rowHash != nil }
+                ? SnapshotFormat.rowHashIncrement : 0,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion
@@ -224,6 +226,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
                     UInt64(ledger.changes.byteCount), endianness: .little)
             }
             try Self.write(.partitioning, record, to: sink)
+            if let hash = partitioning.rowHash {
+                try Self.write(.rowHash, RowHashRecord.encode(hash), to: sink)
+            }
         }
         var record = ByteBuffer()
         record.writeMultipleIntegers(

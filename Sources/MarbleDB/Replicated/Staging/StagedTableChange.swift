@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleReplication
 import MarbleStore
+import Synchronization
 
 /// A `StagedRowsReference` with this node's tables.
 struct StagedTableChange: Sendable {
@@ -42,7 +43,13 @@ struct StagedTableChange: Sendable {
         (self.reference, self.table, self.storage) = (reference, table, storage)
         rows = try staging(reference.rows.tableID, table.schema, key: table.keyPositions)
         deletedKeys = try staging(
-            reference.deletedKeys.tableID, table.keySchema, key: Array(table.keyPositions.indices))
+            reference.deletedKeys.tableID, table.hasRowHash ? table.schema : table.keySchema,
+            key: Array(table.keyPositions.indices))
+    }
+
+    private var removals: StagedRemovals? {
+        guard table.hasRowHash, let deletedKeys else { return nil }
+        return deletedKeys.removals.storeIfNil(StagedRemovals(schema: table.schema))
     }
 
     var stagingTables: [Table] { [rows, deletedKeys].compactMap { $0 } }
@@ -63,7 +70,7 @@ struct StagedTableChange: Sendable {
             let adoption: Adoption = Adoption(
                 shard: shard, rows: own[1], deletedKeys: own[2], removed: reference.removed[shard],
                 displaced: table.isKeyed ? stagingTables.first?.displaced : nil,
-                directory: storage.files?.directory)
+                removals: removals, directory: storage.files?.directory)
             return (own[0], adoption)
         }
     }

@@ -110,7 +110,7 @@ struct StagingStateMachine: Sendable {
             Rows(
                 operation: .delete, schema: table.isKeyed ? table.keySchema : table.schema,
                 shards: shards.map {
-                    ($1.shard, table.isKeyed ? $1.deletedKeys : $1.removed?.rows(of: $0) ?? .empty)
+                    ($1.shard, $1.removed?.rows(of: $0) ?? $1.deletedKeys)
                 },
                 rowCount: reference.deletedCount, byteCount: reference.deletedKeys.byteCount),
             Rows(

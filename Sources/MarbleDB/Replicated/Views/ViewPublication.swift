@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleRaft
+import MarbleStore
 
 /// Gives a built materialized view the table with its name.
 struct ViewPublication {
@@ -17,7 +18,8 @@ struct ViewPublication {
             old.typedSchema.fields.elementsEqual(
                 staged.typedSchema.fields, by: { $0.name == $1.name && TypeWidening.isSame($0, $1) }
             ),
-            (old.partitioning == nil) == (staged.partitioning == nil)
+            (old.partitioning == nil) == (staged.partitioning == nil),
+            old.partitioning?.rowHash == staged.partitioning?.rowHash
         {
             return try keep(old, insteadOf: staged)
         }

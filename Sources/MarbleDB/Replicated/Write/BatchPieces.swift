@@ -57,7 +57,7 @@ enum BatchPieces {
         _ rows: ArrowRecordBatch, _ layout: BatchLayout, of table: Table,
         by partitioning: Partitioning, seed: UInt64, byteCountMax: Int
     ) throws(DatabaseError) -> [ShardRows] {
-        guard table.isKeyed else {
+        guard partitioning.isHashed else {
             let shard = Int(seed % UInt64(partitioning.shardCount))
             return rows.rowCount > 0 ? [ShardRows(shard: shard, rows: rows)] : []
         }

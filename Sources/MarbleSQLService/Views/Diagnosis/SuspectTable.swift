@@ -13,7 +13,7 @@ struct SuspectTable: Sendable {
     private let identifying: [ArrowField]
 
     /// Unused columns are added up to this number, because they may help to recognize a row.
-    private static let keylessColumnCount: Int = 8
+    private static let keylessColumnCount: Int = JournalSelection.keylessColumnCount
     private static let identityLengthMax: Int = 400
     private static let valueLengthMin: Int = 40
 

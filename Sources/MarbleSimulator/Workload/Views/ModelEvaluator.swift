@@ -102,7 +102,7 @@ struct ModelEvaluator: ViewEvaluator {
         (inserted, removed) = (inserted.subtracting(removed), removed.subtracting(inserted))
         // The refresh itself notices this only on a node with all shards.
         guard removed.subtracting(old).isEmpty else { throw MissingRow() }
-        if try refresh.state.outline(of: view.table).partitionBy != nil {
+        if try refresh.state.outline(of: view.table).scattersIdenticalRows {
             let duplicates: [ModelRow] = old.subtracting(removed).filter(Set(removed).contains)
             (inserted, removed) = (inserted + duplicates, removed + duplicates)
         }

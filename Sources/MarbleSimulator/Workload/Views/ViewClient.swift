@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
+internal import MarbleStore
 
 /// Creates, refreshes, pauses, reads and drops materialized views of the workload's tables, and of each other.
 struct ViewClient {
@@ -117,9 +118,16 @@ struct ViewClient {
             let definition: ModelDefinition = ModelDefinition(
                 columns: ModelQuery.columns, isKeyed: !key.isEmpty, isPartitioned: isPartitioned,
                 indexNames: ["index\(context.makeID())"])
-            let created: Void? = await context.read("creating \(name)", on: node) { engine in
+            var schema: ArrowSchema = definition.schema
+            if isPartitioned, key.isEmpty, !draws.oneIn(4) {
+                // The first hash is that of the sources, and the second has nulls.
+                let hashes = [RowHash(columns: [0], keepsBlocks: true), RowHash(columns: [1, 0])]
+                schema = RowHashRecord.requesting(hashes[draws.oneIn(3) ? 1 : 0], in: schema)
+            }
+            let created: Void? = await context.read("creating \(name)", on: node) {
+                [schema] engine in
                 _ = try await engine.catalog.apply(
-                    .create(table: name, schema: definition.schema, primaryKey: key))
+                    .create(table: name, schema: schema, primaryKey: key))
             }
             guard created != nil else { return }
         }
