@@ -22,6 +22,8 @@ public struct DatabaseConfiguration: Sendable {
     public var changesByteCountMax = 64 << 20
     /// The maximum size of the rows that one statement or transaction writes, in bytes.
     public var transactionByteCountMax: Int = 64 << 30
+    /// In a distributed database, the holders of shards refresh a view once its partitioned sources have so many bytes of changes.
+    public var shardRefreshByteCountMin: Int = 256 << 10
     /// A smaller table is checked against a new `UNIQUE` constraint while writes wait.
     package var preparedUniqueRowCountMin: Int = UniquePreparation.promptRowCountMax + 1
     /// With more named positions, commands apply the limits per schema. It is well below the shared limit, which other

@@ -31,17 +31,19 @@ package final class Engine: Sendable {
         shardSetup = ShardSetup(pipeline)
         catalog = CatalogService(pipeline, shardSetup: shardSetup)
         shardWrites = ShardWriteService(pipeline)
-        streams = WriteStreams(
-            pipeline: pipeline, catalog: catalog, shards: ShardRouter(shardWrites))
+        let router = ShardRouter(shardWrites)
+        let refresher = ShardRefresher(parker: CommitParker(node: node, router: router))
+        streams = WriteStreams(pipeline: pipeline, catalog: catalog, shards: router)
         transactions = TransactionCommitter(
             router: commits, stager: RowStager(node, catalog: catalog, streams: streams))
         statements = StatementRetrier(router: commits)
 
         reads = ReadView(node)
         scans = ScanService(reads)
-        shardReads = ShardReadService(reads, tables: scans)
+        shardReads = ShardReadService(reads, tables: scans, refresher: refresher)
         history = HistoryService(node)
-        views = ViewService(node, transactions: transactions)
+        views = ViewService(
+            node, transactions: transactions, shards: ShardRefreshes(holder: refresher))
 
         jobs = PeriodicJobs(node)
         scrubber = Scrubber(node)

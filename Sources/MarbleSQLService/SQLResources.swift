@@ -21,6 +21,8 @@ package final class SQLResources: Sendable {
     let reboundViews: ReboundViews = ReboundViews()
     /// By the ID of a materialized view and one of its sources: the column lists by which it looks up rows.
     let viewLookups: BoundedCache<[String], [[String]]> = BoundedCache(costMax: 10_000)
+    /// By the ID of a view's program, and by its tables.
+    let viewChoices: BoundedCache<[String], ViewPlacer.Choices> = BoundedCache(costMax: 10_000)
     /// By `programID`: the programs of the views with renamed sources, as JSON.
     let renamedPrograms: BoundedCache<String, String> = BoundedCache(costMax: 16 << 20)
     let functions: NIOLockedValueBox<FunctionCatalog?> = NIOLockedValueBox(nil)

@@ -46,6 +46,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.memoryByteCountMax) var memoryByteCountMax: Int?
     @Option(.changesByteCountMax) var changesByteCountMax: Int?
     @Option(.transactionByteCountMax) var transactionByteCountMax: Int?
+    @Option(.shardRefreshByteCountMin) var shardRefreshByteCountMin: Int?
     @Option(.replayByteCountMax) var replayByteCountMax: Int?
     @Option(.archiveLogByteCountMax) var archiveLogByteCountMax: Int?
     @Option(.stalledReadTimeout) var stalledReadTimeoutMilliseconds: Int?
@@ -101,6 +102,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.memoryByteCountMax = memoryByteCountMax
         settings.changesByteCountMax = changesByteCountMax
         settings.transactionByteCountMax = transactionByteCountMax
+        settings.shardRefreshByteCountMin = shardRefreshByteCountMin
         settings.replayByteCountMax = replayByteCountMax
         settings.archiveLogByteCountMax = archiveLogByteCountMax
         settings.stalledReadTimeoutMilliseconds = stalledReadTimeoutMilliseconds

@@ -17,15 +17,35 @@ struct CommitWriter: Sendable {
     private static let reservationDuration = Duration.seconds(60)
     /// These share a round trip, and are about as large as the window of a stream.
     private static let partsInFlightMax: Int = 8
+    /// Sending the same commit again would not help.
+    private static let releasedPieces: EngineError = EngineError(
+        .aborted,
+        "the shards may have discarded the rows of the refresh, which had no effect; try again")
 
     /// - Throws: a conflict, if a write since the commit's snapshot overlaps its reads. The commit then has no effect.
     func write() async throws -> WriteReceipt {
+        do { return try await propose() } catch let error as RaftError
+            where error.code == .superseded && !commit.parked.isEmpty
+        {
+            throw Self.releasedPieces
+        }
+    }
+
+    /// Appends the links to the parked rows.
+    private func link(_ proposal: inout Proposal, in term: RaftTerm) throws(EngineError) {
+        guard commit.parked.allSatisfy({ $0.rootTerm == term }) else { throw Self.releasedPieces }
+        let links = RaftLinks(rootTerm: term, links: commit.parked.flatMap(\.links))
+        (proposal.payloads, proposal.haveLinks) = ([links.appended(to: proposal.payloads[0])], true)
+    }
+
+    private func propose() async throws -> WriteReceipt {
         try await pipeline.preparing { proposer, index in
             var proposal = Proposal([], preparedAt: index)
             (proposal.reads, proposal.reservation) = (commit.reads, reservation)
             switch try await commands(proposer, preparedAt: index) {
             case .one(let command):
                 proposal.payloads = [command]
+                if !commit.parked.isEmpty { try link(&proposal, in: proposer.term) }
                 if commit.staged.contains(where: \.hasStagingTables) {
                     return try await write(staged: proposal, proposer)
                 }

@@ -17,9 +17,14 @@ struct CutBuilder: Sendable {
     /// Whether a consistent cut also has the sizes of files.
     var includesStoredSizes: Bool = false
 
+    /// Nodes that should be part of a consistent cut, with its ordinary tables, even if others have their shards.
+    var helpers: Set<RaftNodeID> = []
+
     private static let attemptCountMax = 4
     /// Describing so many tables costs less than a further round trip.
     private static let describedCountMax: Int = 16
+    /// Another holder takes over the shards of a helper that answers later.
+    private static let helperTimeout: Duration = .seconds(1)
 
     private var database: Database { reads.database }
     private var peers: ShardPeers {
@@ -129,11 +134,21 @@ struct CutBuilder: Sendable {
     {
         let (sought, lease) = (try shards(missingFrom: state), CutLease(peers))
         let opening = CutOpening(
-            cut: lease.id, kind: kind, index: index, tables: names, described: described)
+            cut: lease.id, kind: kind, index: index, tables: names,
+            includesOrdinaryTables: helpers.isEmpty ? nil : true, described: described)
+        let asked = helpers.subtracting(avoided).sorted()
+        for node in asked { lease.add(node) }
+        let helping = await peers.contents(
+            .openCut, opening, on: asked, timeout: Self.helperTimeout)
+        let rest = helping.values.reduce(sought.shards) {
+            $0.subtracting($1.held(inMapOf: sought.shardCount))
+        }
         // Only a watch can still reach this node's definition of a table.
         let own: [String: ShardHolding] = kind == .watch ? [:] : state.holdings
         let mismatch = NIOLockedValueBox(false)
-        let (answers, refusal) = await peers.search(for: sought.shards, avoiding: avoided) {
+        var (answers, refusal) = await peers.search(
+            for: rest, avoiding: avoided.union(helping.keys)
+        ) {
             [peers] node in
             lease.add(node)
             let contents = try CutContents(answer: await peers.call(.openCut, opening, at: node))
@@ -143,6 +158,7 @@ struct CutBuilder: Sendable {
             }
             return (contents, contents.held(inMapOf: sought.shardCount))
         }
+        answers.merge(helping) { _, helper in helper }
         var uncovered = sought
         for contents in answers.values {
             uncovered.shards.subtract(contents.held(inMapOf: sought.shardCount))

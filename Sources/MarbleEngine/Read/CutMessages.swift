@@ -20,6 +20,8 @@ struct CutOpening: Codable, Sendable {
     var index: RaftIndex
     /// As for `TableReader.state(of:)`.
     var tables: [String]?
+    /// Whether a watch also captures the ordinary tables, which a holder needs in order to refresh views.
+    var includesOrdinaryTables: Bool?
     /// The tables whose sizes are needed; nil for all. Nodes up to 0.3 ignore it, and describe all.
     var described: [String]?
 }
@@ -45,8 +47,10 @@ enum PeerTicket {
     case lookUp(table: String, keys: StreamMessage, cut: UInt64)
     /// The result of a statement for the `ShardQueryPort`, on the rows of a request.
     case query(ScanRequest, statement: ByteBuffer, cut: UInt64)
+    /// A `ShardRefreshRequest`.
+    case refresh(ByteBuffer, cut: UInt64)
 
-    private enum Kind: UInt64 { case forwarded, scan, lookUp, delegated, query }
+    private enum Kind: UInt64 { case forwarded, scan, lookUp, delegated, query, refresh }
 
     var bytes: ByteBuffer {
         let items: [ShardMessages.Item] =
@@ -64,6 +68,8 @@ enum PeerTicket {
                 ]
             case .query(let request, let statement, let cut):
                 [(Kind.query.rawValue, ByteBuffer(string: request.json)), (cut, statement)]
+            case .refresh(let request, let cut):
+                [(Kind.refresh.rawValue, request), (cut, ByteBuffer())]
             }
         return ShardMessages.encode(items)
     }
@@ -83,6 +89,7 @@ enum PeerTicket {
             self = .query(
                 try ScanRequest(json: items[0].bytes), statement: items[1].bytes,
                 cut: items[1].number)
+        case (.refresh, 2): self = .refresh(items[0].bytes, cut: items[1].number)
         default: throw EngineError.malformedCutMessage
         }
     }

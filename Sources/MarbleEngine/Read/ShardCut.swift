@@ -44,6 +44,30 @@ struct ShardCut: Sendable {
         return cut.unavailableShards(of: table).isDisjoint(with: shards) ? cut : nil
     }
 
+    /// By node, the shards that it should work on; nil if no node has some shard of all tables.
+    ///
+    /// - Parameter preferred: by shard. Otherwise, a shard goes to the holder with the fewest so far.
+    func assignment(preferring preferred: [RaftNodeID?], own id: RaftNodeID) -> [RaftNodeID:
+        ShardSet]?
+    {
+        guard local.coverages.keys.allSatisfy({ $0.shardCount == preferred.count }) else {
+            return nil
+        }
+        let held = ([(node: id, contents: own)] + holders).map {
+            (node: $0.node, shards: $0.contents.held(inMapOf: preferred.count))
+        }
+        var assignment: [RaftNodeID: ShardSet] = [:]
+        for (shard, wanted) in preferred.enumerated() {
+            let nodes = held.filter { $0.shards[shard] }.map(\.node)
+            let idlest = nodes.min {
+                assignment[$0]?.shards.count ?? 0 < assignment[$1]?.shards.count ?? 0
+            }
+            guard let node = nodes.first(where: { $0 == wanted }) ?? idlest else { return nil }
+            assignment[node, default: []][shard] = true
+        }
+        return assignment
+    }
+
     /// The index through which every node of the cut has applied the log.
     var index: RaftIndex { holders.reduce(state.index) { min($0, $1.contents.index) } }
 

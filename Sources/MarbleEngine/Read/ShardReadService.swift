@@ -6,12 +6,13 @@ internal import NIOCore
 final class ShardReadService: Sendable {
     private let reads: ReadView
     private let tables: ScanService
+    private let refresher: ShardRefresher
     private let cuts: LeasedCuts
 
     private static let batchByteCountMax = 4 << 20
 
-    init(_ reads: ReadView, tables: ScanService) {
-        (self.reads, self.tables) = (reads, tables)
+    init(_ reads: ReadView, tables: ScanService, refresher: ShardRefresher) {
+        (self.reads, self.tables, self.refresher) = (reads, tables, refresher)
         // A gateway searches for holders, and then waits for them to apply the cut's index.
         cuts = LeasedCuts(watchDuration: reads.peers.timeout * 2, runtime: reads.node.runtime)
     }
@@ -44,6 +45,8 @@ final class ShardReadService: Sendable {
         case .query(let request, let statement, let cut):
             try await HolderQuery(request: request, statement: statement, reads: reads)
                 .answer(in: state(of: cut), to: sink)
+        case .refresh(let request, let cut):
+            try await refresher.answer(request.cutMessage(), in: state(of: cut), to: sink)
         case .lookUp(let table, let keys, let cut):
             let state = try state(of: cut)
             let outline = try state.outline(of: table)
@@ -66,7 +69,8 @@ final class ShardReadService: Sendable {
         case .watch:
             // A node that lags answers late, so that the gateway chooses another.
             try await reads.barrier.reach(committed: opening.index, in: reads.database)
-            let watch = try await reads.watch(opening.tables, includesOrdinaryTables: false)
+            let watch = try await reads.watch(
+                opening.tables, includesOrdinaryTables: opening.includesOrdinaryTables == true)
             try Task.checkCancellation()
             try cuts.open(opening.cut, as: .watch(watch))
             return watch.first

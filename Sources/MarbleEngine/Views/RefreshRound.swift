@@ -55,6 +55,7 @@ struct RefreshRound {
     private let transactions: TransactionCommitter
     private let clock: ViewClock
     private let slots: RefreshSlots
+    private let shards: ShardRefreshes
     private let reporter: RefreshReporter
     private let budget: SharedCommitBudget
     private let release: @Sendable ([Exit]) -> Void
@@ -68,6 +69,8 @@ struct RefreshRound {
     private var running: [Int] = []
     private var evaluated: [Int] = []
     private var exits: [Exit] = []
+    /// Nil unless the holders of shards refresh some of the views.
+    private var holders: ShardRound?
     /// The slot of the latest evaluation. A commit that follows keeps it, because the rows are still in memory.
     private var finishedSlot: Int?
     /// The value of `now()`; nil unless a member follows the clock.
@@ -94,16 +97,17 @@ struct RefreshRound {
     init(
         _ plan: RoundPlan, on node: NodeContext, evaluator: any ViewEvaluator,
         transactions: TransactionCommitter, clock: ViewClock, slots: RefreshSlots,
-        release: @escaping @Sendable ([Exit]) -> Void
+        shards: ShardRefreshes, release: @escaping @Sendable ([Exit]) -> Void
     ) {
         (self.plan, self.node, self.evaluator) = (plan, node, evaluator)
         (self.transactions, self.clock, self.release) = (transactions, clock, release)
-        self.slots = slots
+        (self.slots, self.shards) = (slots, shards)
         reporter = RefreshReporter(node: node, router: transactions.router)
         budget = SharedCommitBudget(viewCount: plan.members.count, waiting: slots.waitingResults)
     }
 
     mutating func run() async {
+        defer { holders?.end() }
         do {
             if let outcome = try await begin() {
                 return release(plan.members.map { ($0.view.id, outcome, nil) })
@@ -181,9 +185,9 @@ struct RefreshRound {
             return .done
         }
         if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
-        let snapshot = try await ReadView(node).state(
-            of: Set(members.flatMap(\.refresher.tables)).sorted(), allowsCaseVariants: true
-        ).byOwnNames
+        waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
+            \.1)
+        let snapshot = try await takeSnapshot()
         var passes: [JournalPass.Key: JournalPass] = [:]
         for number in members.indices {
             let refresher = members[number].refresher
@@ -213,10 +217,20 @@ struct RefreshRound {
                 && members[number].sources.allSatisfy { members[$0].isIdle }
             try refresher.prepare(from: snapshot, passes: &passes)
         }
-        waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
-            \.1)
         reported.withLockedValue { $0 = members.map { $0.isIdle ? nil : $0.refresher } }
         return nil
+    }
+
+    private mutating func takeSnapshot() async throws -> DatabaseState {
+        let tables = Set(members.flatMap(\.refresher.tables)).sorted()
+        let ordered = waiting.map { (members[$0].refresher, members[$0].hasReaders) }
+        if !plan.isProbe,
+            let shared = try await shards.begin(ordered, reading: tables, by: evaluator)
+        {
+            holders = shared.round
+            return shared.snapshot
+        }
+        return try await ReadView(node).state(of: tables, allowsCaseVariants: true).byOwnNames
     }
 
     private func startTicker() -> Task<Void, Never> {
@@ -304,16 +318,23 @@ struct RefreshRound {
         let time = members[number].plan.followsClock ? time : nil
         let (slot, admission) = slots.request(for: refresher, members[number].plan)
         let task = node.runtime.spawn {
-            [node, evaluator, plan, reporter, budget, outputs, signal = events.continuation] in
+            [
+                node, evaluator, plan, reporter, budget, outputs, shards, holders,
+                signal = events.continuation
+            ] in
             do {
                 if let admission {
                     for await _ in admission {}
                     try Task.checkCancellation()
                 }
                 try await evaluator.blocking {
+                    let shared = try await holders?.takeResult(of: refresher.view)
+                    if shared == nil, holders?.includes(refresher.view) == true {
+                        shards.noteFallback(of: refresher.view)
+                    }
                     let result = try await refresher.evaluate(
                         by: evaluator, after: outputs, hasReaders: hasReaders, budget: budget,
-                        at: time, in: plan, router: reporter.router)
+                        at: time, in: plan, router: reporter.router, shared: shared)
                     signal.yield(.evaluated(number, result))
                 }
             } catch  where plan.isProbe {
@@ -469,7 +490,7 @@ struct RefreshRound {
         guard !parts.isEmpty else { return }
         precondition(parts.count == numbers.count, "only evaluated views commit")
         do {
-            let commit = Commit(sharedBy: parts)
+            let commit = await shards.holder.parker.parkingWrites(of: Commit(sharedBy: parts))
             let send = { [transactions] in
                 _ = try await transactions.commit(commit, reservation: nil)
             }

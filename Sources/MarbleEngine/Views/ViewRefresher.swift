@@ -126,15 +126,23 @@ final class ViewRefresher: Sendable {
         inputs.withLockedValue { if $0.state?.remote == nil { _ = $0.state?.releaseFlushedRows() } }
     }
 
+    /// Whether its rows must be computed again, whatever the journals have.
+    func needsBuild(for version: String) -> Bool {
+        !view.isIncremental || progress.position.staleMicroseconds != nil
+            || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
+    }
+
     func releaseInputs() { inputs.withLockedValue { $0 = Inputs() } }
 
     /// It may block.
     ///
-    /// - Parameter outputs: by name, those of the sources that the round has refreshed.
+    /// - Parameters:
+    ///   - outputs: by name, those of the sources that the round has refreshed.
+    ///   - shared: what the holders of shards have computed of this refresh.
     func evaluate(
         by evaluator: any ViewEvaluator, after outputs: [String: ViewOutput], hasReaders: Bool,
         budget: SharedCommitBudget, at time: CommitTime?, in round: RoundPlan,
-        router: CommitRouter
+        router: CommitRouter, shared: ShardRound.Result?
     ) async throws -> Evaluation {
         defer {
             releaseInputs()
@@ -151,9 +159,8 @@ final class ViewRefresher: Sendable {
             }
         }
         let version = try await evaluator.version()
-        var builds =
-            !view.isIncremental || progress.position.staleMicroseconds != nil
-            || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
+        var builds = needsBuild(for: version)
+        var shared = shared
         let aging = AgingTracker(
             view, after: progress.position, on: node, by: evaluator, verifiedAt: verifiedAt,
             replacedWatermark: replacedWatermark)
@@ -164,7 +171,7 @@ final class ViewRefresher: Sendable {
             (next.staleMicroseconds, next.confirmedMicroseconds) = (nil, nil)
             let (refresh, origin, first) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, by: evaluator, aging: aging,
-                next: &next)
+                shared: builds ? nil : shared, next: &next)
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
             let start = node.runtime.now
@@ -173,13 +180,18 @@ final class ViewRefresher: Sendable {
                 builds = true
                 snapshot.forgetAppendedRows()
             }
-            do { try await evaluator.evaluate(refresh) } catch is ViewRefresh.Divergence
+            if refresh.changes == nil { shared = nil }
+            do {
+                if shared?.isCombined != false { try await evaluator.evaluate(refresh) }
+            } catch is ViewRefresh.Divergence
                 where !builds
             {
                 switchToBuild(
                     "a materialized view lacks a row that its refresh removes, and is rebuilt")
                 continue
             } catch {
+                // Only the whole evaluation can explain an error.
+                if shared.take() != nil, !Task.isCancelled { continue }
                 // A probe discards its error.
                 if round.isProbe { throw error }
                 // A small refresh's shortage may be another view's fault. A rollup's build would lack the rows of a cleanup.
@@ -208,10 +220,12 @@ final class ViewRefresher: Sendable {
                 if !isSuperseded { try await aging.report(to: holds, through: router) }
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
-            next.examinedRowCount = UInt64(refresh.examinedRowCount)
+            next.examinedRowCount = UInt64(
+                refresh.examinedRowCount + (shared?.examinedRowCount ?? 0))
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
             rollup?.recordLateRows(of: refresh, in: &next)
-            let part = try await refresh.finish(within: budget)
+            var part = try await refresh.finish(within: budget)
+            part.commit.parked = shared?.parked ?? []
             let removals = next.removals
             let cleanups =
                 outputs.values.flatMap(\.cleanups) + [removals.cleanup].compactMap(\.self)
@@ -243,7 +257,8 @@ final class ViewRefresher: Sendable {
     /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
     private func begin(
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
-        by evaluator: any ViewEvaluator, aging: AgingTracker?, next: inout ViewProgress.Position
+        by evaluator: any ViewEvaluator, aging: AgingTracker?, shared: ShardRound.Result?,
+        next: inout ViewProgress.Position
     ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) {
         var history = rollup?.history
         let upstream = watermarks.reduce(unconsumedOrigin) {
@@ -254,7 +269,7 @@ final class ViewRefresher: Sendable {
         var clock: FreezeClock? = catalog.freezeClock(
             of: view, at: progress.position,
             overtaken: expired.flatMap { $0 > min(backlog, upstream) ? $0 : nil })
-        if clock != nil { snapshot.forgetAppendedRows() }
+        if clock != nil || shared != nil { snapshot.forgetAppendedRows() }
         var changes: [String: WeightedRows]? = builds ? nil : [:]
         var firstTimes: [CommitTime] = []
         var removalTimes: [String: CommitTime?] = [:]
@@ -262,6 +277,12 @@ final class ViewRefresher: Sendable {
         // The rows of a stale view can lack writes that its journals don't show.
         let isStale = progress.position.staleMicroseconds != nil
         for source in view.sources where changes != nil || history != nil {
+            if let shared,
+                try !shared.isCombined
+                    || snapshot.state.outline(of: source.table).partitioning != nil
+            {
+                continue
+            }
             if changes != nil, snapshot.appended[source.table] != nil {
                 removalTimes.updateValue(nil, forKey: source.table)
                 continue
@@ -322,7 +343,8 @@ final class ViewRefresher: Sendable {
             doubts: rollup?.doubts(
                 about: changes == nil ? skipped?.looseRows : looseRows, after: outputs),
             watch: aging.map { ($0.aging, $0.since) },
-            transaction: DatabaseTransaction(node.database, snapshot: snapshot.state))
+            transaction: DatabaseTransaction(node.database, snapshot: snapshot.state),
+            step: changes != nil && shared?.isCombined == true ? .combine(shared?.partials) : nil)
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1

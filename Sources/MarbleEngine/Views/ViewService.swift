@@ -45,6 +45,7 @@ package final class ViewService: Sendable {
     private let transactions: TransactionCommitter
     private let clock: ViewClock
     private let slots: RefreshSlots
+    private let shards: ShardRefreshes
     private let state: Mutex<State>
     /// Signals that a view may have become due before the next periodic look.
     private let alarm: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
@@ -58,8 +59,13 @@ package final class ViewService: Sendable {
 
     private var catalog: SharedCatalog { node.database.catalog }
 
-    init(_ node: NodeContext, transactions: TransactionCommitter) {
-        (self.node, self.transactions) = (node, transactions)
+    /// How many parts of refreshes this node has computed for its shards, and how often it has had to do without the holders.
+    package var shardCounts: (parts: Int, fallbacks: Int) {
+        (shards.holder.finishedCount, shards.fallbackCount)
+    }
+
+    init(_ node: NodeContext, transactions: TransactionCommitter, shards: ShardRefreshes) {
+        (self.node, self.transactions, self.shards) = (node, transactions, shards)
         clock = ViewClock(node)
         slots = RefreshSlots(node)
         state = Mutex(
@@ -70,6 +76,7 @@ package final class ViewService: Sendable {
         _ evaluator: any ViewEvaluator, analysis: ExposureAnalysis? = nil, in jobs: PeriodicJobs
     ) {
         guard !node.raft.isWitness else { return }
+        shards.holder.start(evaluator)
         state.withLock {
             $0.evaluator = evaluator
             $0.analysis = analysis
@@ -419,7 +426,7 @@ package final class ViewService: Sendable {
             state.tasks[plan.id] = node.runtime.spawn { [plan] in
                 var round = RefreshRound(
                     plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
-                    clock: self.clock, slots: self.slots
+                    clock: self.clock, slots: self.slots, shards: self.shards
                 ) { exits in
                     self.state.withLock { self.release(exits, from: plan.id, &$0) }
                 }

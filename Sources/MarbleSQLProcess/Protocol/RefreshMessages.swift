@@ -27,6 +27,10 @@ package struct RefreshRequest: Codable, Sendable {
     /// The times of the old and the new position, in microseconds since 1970.
     package var times: [Int64] = []
     package var scattersIdenticalRows: Bool = false
+    /// Nil for the whole plan.
+    package var share: PlanShare?
+    /// What the share combines. If they are sent, they follow the changes.
+    package var partials: Changes?
     package var expiry: UpstreamExpiry?
     package var aging: AgingWatch?
     /// Whether it needs the threads and the memory of large statements.

@@ -12,7 +12,9 @@ struct RefreshService: Sendable {
     func serve(_ call: RefreshCall) async throws {
         let request = try await call.receive().appMetadata.message(RefreshRequest.self)
         var sent: [ArrowRecordBatch] = []
-        for case .sent? in request.changes { sent.append(try await call.receive().rows()) }
+        for case .sent? in request.changes + [request.partials] {
+            sent.append(try await call.receive().rows())
+        }
         let state = try await call.receive().appMetadata.message(RefreshState.self)
         let view = try await connection(for: request, in: state.state)
         let workspace = RefreshWorkspace(view, call, state: state, service: self)
@@ -25,7 +27,7 @@ struct RefreshService: Sendable {
             let (count, skipsRows) = try await run.refresh(
                 in: workspace, times: request.times,
                 scattersIdenticalRows: request.scattersIdenticalRows,
-                expiry: request.expiry, aging: request.aging)
+                expiry: request.expiry, aging: request.aging, share: request.share)
             let lateTimes =
                 count == 0
                 ? nil

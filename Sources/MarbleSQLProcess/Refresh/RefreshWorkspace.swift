@@ -37,7 +37,9 @@ final class RefreshWorkspace: Workspace {
     func addChanges(of request: RefreshRequest, sent: inout [ArrowRecordBatch])
         async throws
     {
-        for case (let source, let changes?) in zip(request.sources, request.changes) {
+        for case (let source, let changes?) in zip(
+            request.sources + [PlanShare.partials], request.changes + [request.partials])
+        {
             switch changes {
             case .sent: sourceChanges[source] = try await store(WeightedBatch(sent.removeFirst()))
             case .stored(let name): sourceChanges[source] = try scratchTable(onNode: name)

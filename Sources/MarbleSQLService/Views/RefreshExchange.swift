@@ -78,20 +78,32 @@ final class RefreshExchange {
                 changes = .journal(
                     name, condition: rows.condition,
                     selectList: list.joined() + "1 AS \(WeightedRows.weightColumn.sqlName)")
-            } else if let rows = refresh.changes?[source.table], rows.rowCount > 0 {
-                if let batch = try rows.batch(byteCountMax: Self.sentByteCountMax) {
-                    sent.append(try FlightData(message: number, rows: batch))
-                    changes = .sent
-                } else {
-                    let name = "marble:scratch source \(number)"
-                    (scratch[name], states[name], changes) = (
-                        rows, try rows.state(named: name), .stored(name)
-                    )
-                }
+            } else {
+                changes = try pass(refresh.changes?[source.table], number: number, in: &sent)
             }
             request.changes.append(changes)
         }
+        if let step = refresh.step {
+            request.share = try ViewPlacer(sql: sql).share(step, of: view, in: refresh.state)
+        }
+        if case .combine(let rows)? = refresh.step {
+            request.partials = try pass(rows, number: view.sources.count, in: &sent)
+        }
         return [try FlightData(message: request)] + sent
+    }
+
+    /// Adds few rows to the messages, and lets the process scan others. Nil if there are none.
+    private func pass(_ rows: WeightedRows?, number: Int, in sent: inout [FlightData]) throws
+        -> RefreshRequest.Changes?
+    {
+        guard let rows, rows.rowCount > 0 else { return nil }
+        if let batch = try rows.batch(byteCountMax: Self.sentByteCountMax) {
+            sent.append(try FlightData(message: number, rows: batch))
+            return .sent
+        }
+        let name = "marble:scratch source \(number)"
+        (scratch[name], states[name]) = (rows, try rows.state(named: name))
+        return .stored(name)
     }
 
     /// Opens the tables as they are now, and carries out steps. Returns true once the process needs them opened again.
@@ -116,6 +128,7 @@ final class RefreshExchange {
             try await writer.write(FlightData(message: RefreshState(state, summaries: summaries)))
             while let data = try await steps.next() {
                 switch try data.appMetadata.message(RefreshStep.self) {
+                case .write(PlanShare.partials): try refresh.addPartial(data.rows())
                 case .write(let table):
                     var rows: WeightedRows?
                     try append(data.rows(), to: &rows)

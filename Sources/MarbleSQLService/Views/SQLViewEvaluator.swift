@@ -98,6 +98,10 @@ package final class SQLViewEvaluator: ViewEvaluator {
         return times.first.map { CommitTime(microseconds: $0 + 1) }
     }
 
+    package func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
+        -> RefreshPlacement
+    { ViewPlacer(sql: sql).placement(of: view, in: state, hasReaders: hasReaders) }
+
     package func aging(of view: MaterializedView) -> ViewAging? {
         AgingAnalysis.aging(of: view, in: sql.host.database.catalog)
     }

@@ -352,10 +352,11 @@ struct ViewCompiler {
     func explanation(of change: SQLObjectChange) async throws -> String {
         let view: MaterializedView
         let key: [String]?
+        var new: Compiled?
         var keys = ViewKeys(catalog)
         if case .createMaterializedView(let statement, let ifExists) = change {
             let compiled = try await compile(statement, isReplacing: ifExists == .replace)
-            view = compiled.view
+            (view, new) = (compiled.view, compiled)
             key = keys.key(of: view, program: compiled.program, schema: compiled.schema)
         } else {
             view = try sql.materializedView(change.view ?? "")
@@ -371,6 +372,7 @@ struct ViewCompiler {
             Strategy: \(program.strategy)
             Refresh: \(view.isVolatile ? "" : "after changes, at most ")every \(view.intervalMilliseconds) ms
             Key: \(keyText ?? "none")
+            \(try ViewPlacer(sql: sql).explanation(of: view, new: new))
             \(program.plan.map { PlanDescription($0).text } ?? "Result: runs the whole query, and replaces all rows")
             \(causes.map { "Grows with its tables: \($0)\n" }.joined())
             """

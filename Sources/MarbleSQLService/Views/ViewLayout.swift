@@ -34,7 +34,11 @@ struct ViewLayout {
         _ request: Request, schema: ArrowSchema, plan: ViewPlan?, key: [String]?,
         on host: any SQLHost
     ) throws {
-        let distribution = plan.map { PlanDistribution($0, in: host.database.catalog) }
+        let distribution = plan.map {
+            PlanDistribution(
+                $0,
+                tables: $0.sources.keys.compactMap { try? host.database.catalog.outline(of: $0) })
+        }
         let shared = distribution?.viewHash.map {
             RowHash(columns: $0.positions, keepsBlocks: $0.keepsBlocks)
         }
@@ -95,9 +99,8 @@ struct ViewLayout {
 }
 
 extension PlanDistribution {
-    /// For the current partitioning of the plan's sources.
-    init(_ plan: ViewPlan, in catalog: SharedCatalog) {
-        let tables = plan.sources.keys.compactMap { try? catalog.outline(of: $0) }
+    /// - Parameter tables: the plan's sources.
+    init(_ plan: ViewPlan, tables: [DatabaseState.TableOutline]) {
         self.init(
             plan,
             sources: Dictionary(tables.compactMap { table in table.hash.map { (table.name, $0) } })

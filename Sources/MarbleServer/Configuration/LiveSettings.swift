@@ -86,6 +86,7 @@ final class LiveSettings: Sendable {
             database.storage.setReplayLimit(byteCount: configuration.replayByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             database.drafting.setLimit(byteCount: configuration.transactionByteCountMax)
+            database.drafting.shardRefreshByteCountMin = configuration.shardRefreshByteCountMin
             sqlProcesses.change(configuration.sql)
             statements.setTimeout(configuration.sql.timeout)
             try? router.raft().change(

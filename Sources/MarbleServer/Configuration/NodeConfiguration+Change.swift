@@ -56,6 +56,7 @@ extension NodeConfiguration {
         case .memoryByteCountMax: memoryByteCountMax = try setting.number(text)
         case .changesByteCountMax: changesByteCountMax = try setting.number(text)
         case .transactionByteCountMax: transactionByteCountMax = try setting.number(text)
+        case .shardRefreshByteCountMin: shardRefreshByteCountMin = try setting.number(text)
         case .replayByteCountMax: replayByteCountMax = try setting.number(text)
         case .archiveLogByteCountMax: archiveLogByteCountMax = try setting.number(text)
         case .stalledReadTimeout: stalledReadTimeout = .milliseconds(try setting.number(text))
@@ -156,6 +157,7 @@ extension NodeConfiguration {
         case .memoryByteCountMax: number(memoryByteCount)
         case .changesByteCountMax: number(changesByteCountMax)
         case .transactionByteCountMax: number(transactionByteCountMax)
+        case .shardRefreshByteCountMin: number(shardRefreshByteCountMin)
         case .replayByteCountMax: number(replayByteCountMax)
         case .logLevel: text(logLevel.rawValue)
         case .logLevels:

@@ -107,6 +107,8 @@ private struct NodeConfigurationLoader {
             try await number(.changesByteCountMax) ?? configuration.changesByteCountMax
         configuration.transactionByteCountMax =
             try await number(.transactionByteCountMax) ?? configuration.transactionByteCountMax
+        configuration.shardRefreshByteCountMin =
+            try await number(.shardRefreshByteCountMin) ?? configuration.shardRefreshByteCountMin
         configuration.replayByteCountMax =
             try await number(.replayByteCountMax) ?? configuration.replayByteCountMax
         configuration.archiveLogByteCountMax =

@@ -45,6 +45,8 @@ public struct NodeConfiguration: Sendable {
     public var changesByteCountMax = 64 << 20
     /// The maximum size of the rows that one statement or transaction writes, in bytes.
     public var transactionByteCountMax: Int = 64 << 30
+    /// The size of a view's pending changes from which the holders of shards refresh it.
+    public var shardRefreshByteCountMin: Int = 256 << 10
     /// The maximum size of the log entries that a restart applies again, in bytes.
     public var replayByteCountMax: Int = Self.replayByteCountMaxDefault
     /// The approximate size of the log that is retained for a lagging archiver, in bytes.

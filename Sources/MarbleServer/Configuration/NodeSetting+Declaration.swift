@@ -154,6 +154,14 @@ extension NodeSetting {
                     "The maximum size of the rows that one SQL statement or transaction writes through this node.",
                 details: "At least \(1 << 20). See [large changes](../usage/large-changes.md)",
                 canChange: true)
+        case .shardRefreshByteCountMin:
+            Declaration(
+                kind: .number(0...Int.max), placeholder: "BYTES",
+                standard: "\(DatabaseConfiguration().shardRefreshByteCountMin)",
+                text:
+                    "The size of the pending changes from which the holders of shards refresh a materialized view. One node computes smaller refreshes.",
+                details: "See [views in a cluster](../usage/view-scaling.md)",
+                canChange: true)
         case .replayByteCountMax:
             Declaration(
                 kind: .number(1 << 20...Int.max), placeholder: "BYTES",

@@ -26,6 +26,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case memoryByteCountMax = "memory_budget_bytes"
     case changesByteCountMax = "changes_memory_bytes"
     case transactionByteCountMax = "max_transaction_bytes"
+    case shardRefreshByteCountMin = "shard_refresh_min_bytes"
     case replayByteCountMax = "max_replay_bytes"
     case archiveLogByteCountMax = "archive_log_bytes"
     case stalledReadTimeout = "stalled_read_timeout_ms"

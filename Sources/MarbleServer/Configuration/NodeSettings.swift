@@ -25,6 +25,8 @@ public struct NodeSettings: Sendable {
     public var changesByteCountMax: Int?
     /// The maximum size of the rows that one statement or transaction writes, in bytes.
     public var transactionByteCountMax: Int?
+    /// The size of a view's pending changes from which the holders of shards refresh it, in bytes.
+    public var shardRefreshByteCountMin: Int?
     public var replayByteCountMax: Int?
     public var archiveLogByteCountMax: Int?
     public var stalledReadTimeoutMilliseconds: Int?
@@ -89,6 +91,7 @@ public struct NodeSettings: Sendable {
         set(.memoryByteCountMax, memoryByteCountMax.map { .int($0) })
         set(.changesByteCountMax, changesByteCountMax.map { .int($0) })
         set(.transactionByteCountMax, transactionByteCountMax.map { .int($0) })
+        set(.shardRefreshByteCountMin, shardRefreshByteCountMin.map { .int($0) })
         set(.replayByteCountMax, replayByteCountMax.map { .int($0) })
         set(.archiveLogByteCountMax, archiveLogByteCountMax.map { .int($0) })
         set(.stalledReadTimeout, stalledReadTimeoutMilliseconds.map { .int($0) })

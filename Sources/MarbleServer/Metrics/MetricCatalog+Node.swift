@@ -280,6 +280,14 @@ extension MetricCatalog {
             "view_builds", by: "view",
             meaning: "Refreshes that computed a materialized view from all rows of its sources."),
         counter(
+            "view_shard_refreshes",
+            meaning: "Parts of refreshes that this node has computed for its own shards."),
+        counter(
+            "view_shard_fallbacks",
+            meaning:
+                "Refreshes that this node has computed alone because a holder of shards failed or declined."
+        ),
+        counter(
             "view_ignored_changes", by: "view",
             meaning: "Changes that a materialized view ignored because their bucket was frozen."),
         gauge(

@@ -46,7 +46,9 @@ struct NodeObservations: Sendable {
             Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
         let shards = try? await shardReport()
-        let ofViews: [MetricObservation] = ViewObservations.of(viewStatuses(for: access))
+        let ofViews: [MetricObservation] =
+            ViewObservations.of(viewStatuses(for: access))
+            + ViewObservations.of(shardCounts: views.shardCounts)
         let ofConnectors: [MetricObservation] =
             ConnectorObservations.of(sourceReports(for: access))
             + ConnectorObservations.of(sinkReports(for: access))

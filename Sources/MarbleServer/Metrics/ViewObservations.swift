@@ -27,6 +27,13 @@ package enum ViewObservations {
             + views.sorted { $0.urgency > $1.urgency }.prefix(observedCountMax).flatMap(series)
     }
 
+    static func of(shardCounts counts: (parts: Int, fallbacks: Int)) -> [MetricObservation] {
+        [
+            MetricObservation("view_shard_refreshes", Double(counts.parts)),
+            MetricObservation("view_shard_fallbacks", Double(counts.fallbacks)),
+        ]
+    }
+
     private static func series(of status: ViewStatus) -> [MetricObservation] {
         let position: ViewProgress.Position = status.progress.position
         let labels: [(String, String)] = [("view", status.view.name)]

@@ -60,6 +60,7 @@ public final class MarbleNode: Service {
         limits.memoryByteCountMax = configuration.memoryByteCountMax
         limits.changesByteCountMax = configuration.changesByteCountMax
         limits.transactionByteCountMax = configuration.transactionByteCountMax
+        limits.shardRefreshByteCountMin = configuration.shardRefreshByteCountMin
         limits.effectiveEntriesPath = FilePaths.join(
             configuration.dataDirectory, "effective-entries")
         limits.entryByteCountMax =

@@ -22,6 +22,8 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
     var history: WorkloadHistory { context?.history ?? WorkloadHistory() }
 
     func configure(_ configuration: inout DatabaseConfiguration) {
+        // The workload writes few rows, and the holders of shards should refresh most views.
+        configuration.shardRefreshByteCountMin = 100
         if plan.features.contains(.smallEntries) {
             // A refresh also needs room for the headers of four writes.
             configuration.entryByteCountMax =

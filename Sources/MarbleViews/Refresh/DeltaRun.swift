@@ -30,6 +30,7 @@ struct DeltaRun {
     private let sql: OperatorSQL
     private let workspace: any Workspace
     private let expiry: UpstreamExpiry?
+    private let share: PlanShare?
     /// By operator; nil for one that is unchanged.
     private var changes: [Change?] = []
     /// The changes of frozen buckets.
@@ -38,15 +39,50 @@ struct DeltaRun {
     private var plan: ViewPlan { sql.plan }
     private var union: ScratchUnion { ScratchUnion(sql: sql, workspace: workspace) }
 
-    init(_ sql: OperatorSQL, in workspace: any Workspace, expiry: UpstreamExpiry?) {
-        (self.sql, self.workspace, self.expiry) = (sql, workspace, expiry)
+    init(
+        _ sql: OperatorSQL, in workspace: any Workspace, expiry: UpstreamExpiry?,
+        share: PlanShare? = nil
+    ) {
+        (self.sql, self.workspace, self.expiry, self.share) = (sql, workspace, expiry, share)
     }
 
     mutating func run() async throws {
         for node in plan.operators.indices {
-            let change: Change? = try await change(of: node)
+            let change: Change? =
+                if share?.skipped.contains(node) == true {
+                    nil
+                } else if share?.boundary == node {
+                    try await share?.combines == true ? combine(at: node) : reduce(at: node)
+                } else {
+                    try await change(of: node)
+                }
             changes.append(change)
         }
+    }
+
+    /// Passes the partial result of some shards to the workspace.
+    private mutating func reduce(at node: Node) async throws -> Change? {
+        guard case .aggregate(let input, _, let states) = plan[node].kind else {
+            if let own = try await change(of: node) {
+                try await workspace.insert(own.sql, into: PlanShare.partials)
+            }
+            return nil
+        }
+        guard let rows = changes[input] else { return nil }
+        let query = StageSQL(plan: plan, node: node).partial(
+            rows.sql, states: states, hasRemovals: rows.hasRemovals)
+        try await workspace.insert(query, into: PlanShare.partials)
+        return nil
+    }
+
+    private func combine(at node: Node) async throws -> Change? {
+        guard let rows = workspace.changes(of: PlanShare.partials) else { return nil }
+        guard case .aggregate(_, _, let states) = plan[node].kind else {
+            return Change(.init(table: rows), as: plan[node].columns)
+        }
+        let stage = StageRun(sql: sql, node: node, workspace: workspace)
+        let partial = try await workspace.store(stage.stage.combining(rows.name, states: states))
+        return try await write(stage.merging(partial, of: nil, states: states), to: node)
     }
 
     /// After `run`: the query of the view's change, if that only adds rows and isn't stored yet.

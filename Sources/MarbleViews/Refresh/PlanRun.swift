@@ -56,7 +56,7 @@ package struct PlanRun {
     package func refresh(
         in workspace: any Workspace, times: [Int64], scattersIdenticalRows: Bool,
         expiry: UpstreamExpiry?,
-        aging: AgingWatch? = nil
+        aging: AgingWatch? = nil, share: PlanShare? = nil
     ) async throws -> (ignoredCount: Int, skipsRows: Bool) {
         var sql = sql
         if plan.readsClock {
@@ -67,7 +67,7 @@ package struct PlanRun {
             rows.weights = [-1, 1]
             sql.clock = try await workspace.store(rows).name
         }
-        var run: DeltaRun = DeltaRun(sql, in: workspace, expiry: expiry)
+        var run: DeltaRun = DeltaRun(sql, in: workspace, expiry: expiry, share: share)
         try await run.run()
         var findings = (ignoredCount: run.ignoredCount, skipsRows: false)
         if let aging {

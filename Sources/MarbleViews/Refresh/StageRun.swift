@@ -22,6 +22,15 @@ struct StageRun {
         let partial = try await workspace.store(
             stage.partial(change, states: states, hasRemovals: hasRemovals)
         ) { stage.lean?.partial(change, states: states, hasRemovals: hasRemovals) }
+        return try await merging(partial, of: change, states: states)
+    }
+
+    /// The same for the result of `StageSQL.partial`.
+    ///
+    /// - Parameter change: the query of the rows that it was computed from; nil if only other nodes have them.
+    func merging(_ partial: ScratchTable, of change: String?, states: [AggregateState]) async throws
+        -> ScratchTable
+    {
         guard partial.rowCount > 0 else { return partial }
         let old = try await stored(for: partial)
         guard old.rowCount > 0 || partial.removedCount > 0 else { return partial }
@@ -30,6 +39,7 @@ struct StageRun {
         if var known = try await mergedInMemory(change, states: states, old: old, partial: partial)
         {
             for state in states {
+                guard let change else { break }
                 try await ReserveProbe(run: self, change: change).refill(state, in: &known)
             }
             merged = try await workspace.store(known.rows())
@@ -60,7 +70,7 @@ struct StageRun {
 
     /// Nil if only a query can merge the states. A change that removes much of a refilled reserve is aggregated again, at its size.
     private func mergedInMemory(
-        _ change: String, states: [AggregateState], old: ScratchTable, partial: ScratchTable
+        _ change: String?, states: [AggregateState], old: ScratchTable, partial: ScratchTable
     ) async throws -> MergedStates? {
         func merging(_ partial: ScratchTable) throws -> MergedStates? {
             guard let old = old.rows, let partial = partial.rows else { return nil }
@@ -68,7 +78,7 @@ struct StageRun {
         }
         guard let first = try merging(partial) else { return nil }
         let large = ReserveBudget.granting(first.cutReserves, groupCount: partial.rowCount)
-        guard !large.isEmpty else { return first }
+        guard let change, !large.isEmpty else { return first }
         let query = stage.partial(change, states: states, hasRemovals: true, large: large)
         return try await merging(workspace.store(query)) ?? first
     }

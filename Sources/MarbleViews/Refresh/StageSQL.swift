@@ -139,6 +139,29 @@ package struct StageSQL {
             + (keys + (isWeighted ? ["marble_sign"] : [])).clause("GROUP BY")
     }
 
+    /// Turns the results of `partial` for several sets of rows into its result for all of them.
+    func combining(_ partials: String, states: [AggregateState]) -> String {
+        let items = states.map { state in
+            let (value, function) = (state.column, state.merge?.rawValue ?? "")
+            func folding(_ call: String) -> String {
+                "list_reduce(list(\(value)), lambda marble_a, marble_b: \(call))"
+            }
+            let combined =
+                switch state.merge {
+                case .exactSum, .bitSet, .floatSum, nil: "sum(\(value))"
+                case .min, .max: "\(function)(\(value))"
+                case .argMin, .argMax: "(\(function)([\(value)], \(state.extreme ?? "")))[1]"
+                case .unroundedSum: folding("\(StateFunction.mergeSums)(marble_a, marble_b, NULL)")
+                // The row count only limits the entries, which the merge with the stored state does later.
+                case .reserve:
+                    folding("\(StateFunction.mergeReserves)(marble_a, marble_b, NULL, \(1 << 30))")
+                }
+            return "CAST(\(combined) AS \(plan.type(of: value))) AS \(value)"
+        }
+        return OperatorSQL.select(["marble_key"] + keys + items, from: partials)
+            + (["marble_key"] + keys + ["marble_w"]).clause("GROUP BY")
+    }
+
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.
     func merging(_ partial: String, with old: String, states: [AggregateState], hasRemovals: Bool)
         -> String

@@ -587,11 +587,12 @@ package final class CommandBuilder: Sendable {
     /// - Parameter isCommit: whether the leader validates the reads that the writes were made of.
     private func transactionCommand(
         _ writes: [TableWrite], condition: WriteCondition?,
-        emptying emptied: [String], spareIndexes: [RaftIndex], header: CommitHeader, isCommit: Bool
+        emptying emptied: [String], spareIndexes: [RaftIndex], header: CommitHeader, isCommit: Bool,
+        parked: [ParkedWrite] = []
     ) throws(DatabaseError) -> ByteBuffer {
         try features.require(command: .transaction)
         var truncations: [TransactionCommand.Truncation] = []
-        var needsHeader: Bool = !header.isEmpty
+        var needsHeader: Bool = !header.isEmpty || !parked.isEmpty
         for (name, newID) in zip(emptied, [nil] + spareIndexes.map { Optional($0) }) {
             try features.require(.tableReplacement, for: "emptying a table in a transaction")
             let table: Table = try catalog.find(name)
@@ -622,6 +623,13 @@ package final class CommandBuilder: Sendable {
             rowCount += write.rows.rowCount
             byteCount += payload.readableBytes
         }
+        for write in parked {
+            try features.require(.shardRefreshes, for: "a refresh on the holders of shards")
+            guard let table = catalog.current.byID[write.tableID] else { throw .outdatedDefinition }
+            payloads.append(write.record(for: table))
+            rowCount += write.rowCount
+            byteCount += payloads[payloads.count - 1].readableBytes + 24 * write.links.count
+        }
         let byteCountMax = configuration.entryByteCountMax ?? .max
         guard byteCount <= byteCountMax else {
             throw DatabaseError(
@@ -635,7 +643,7 @@ package final class CommandBuilder: Sendable {
             payloads, rowCount: rowCount, condition: condition, truncations: truncations,
             removesRows: removesRows, header: needsHeader ? header : nil,
             positionLimits: header.positions.isEmpty
-                ? .shared : positionLimits(for: header.positions))
+                ? .shared : positionLimits(for: header.positions), parks: !parked.isEmpty)
     }
 
     /// Nil for a write without rows.
@@ -674,7 +682,7 @@ package final class CommandBuilder: Sendable {
                 commit.reads.tables[commit.writes[position].table]?.id
         }
         if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first,
-            commit.header.isEmpty,
+            commit.header.isEmpty, commit.parked.isEmpty,
             // Outside of a transaction, an update to an older version would be dropped.
             try !catalog.find(write.table).options.declaresVersions || write.operation == .delete,
             try !isRemoval(write)
@@ -698,7 +706,7 @@ package final class CommandBuilder: Sendable {
                 spareIndexes: spareIndexes,
                 header: features.contains(.deferredJournals)
                     ? commit.header : commit.header.undeferred,
-                isCommit: true))
+                isCommit: true, parked: commit.parked))
     }
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {

@@ -24,6 +24,7 @@ package final class DraftStorage: Sendable {
     private let storage: TableStorage
     private let entryByteCountMax: Int
     private let byteCountMax: Atomic<Int>
+    private let shardRefreshMin: Atomic<Int>
     private let reservedByteCount: Atomic<Int> = Atomic(0)
 
     /// Smaller scratch tables always stay in memory, so that a small refresh never waits for the disk.
@@ -37,6 +38,7 @@ package final class DraftStorage: Sendable {
         entryByteCountMax = min(
             (configuration.entryByteCountMax ?? .max) / 3, DatabaseTransaction.byteCountMax)
         byteCountMax = Atomic(configuration.transactionByteCountMax)
+        shardRefreshMin = Atomic(configuration.shardRefreshByteCountMin)
     }
 
     /// Larger changes are committed in parts; nil while a member can't do that.
@@ -71,6 +73,12 @@ package final class DraftStorage: Sendable {
     }
 
     private var directory: TableDirectory? { storage.files?.directory }
+
+    /// See `DatabaseConfiguration.shardRefreshByteCountMin`.
+    package var shardRefreshByteCountMin: Int {
+        get { shardRefreshMin.load(ordering: .relaxed) }
+        set { shardRefreshMin.store(newValue, ordering: .relaxed) }
+    }
 
     package func setLimit(byteCount: Int) { byteCountMax.store(byteCount, ordering: .relaxed) }
 

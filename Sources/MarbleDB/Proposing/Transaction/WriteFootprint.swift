@@ -120,6 +120,7 @@ struct WriteFootprint: Sendable {
         guard let table = catalog.byID[write.tableID] else { return }
         if table.isRemoval(write.operation) { effects.append(.removal(tableID: table.id)) }
         switch write.part?.role {
+        case nil where write.isParked: effects.append(.unknownRows(tableID: table.id))
         case nil: effects.append(.rows(Rows(write, of: table)))
         case .last: effects.append(.unknownRows(tableID: table.id))
         case .goesOn: break

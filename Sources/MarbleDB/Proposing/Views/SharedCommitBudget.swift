@@ -64,6 +64,7 @@ extension Commit {
             emptiedTables += other.emptiedTables
             writes += other.writes
             drafts += other.drafts
+            parked += other.parked
             positions += other.positions
         }
         snapshot = snapshot?.adding(commits.dropFirst().compactMap(\.snapshot))

@@ -1,5 +1,6 @@
 package import MarbleArrow
 package import MarbleRaft
+package import MarbleReplication
 import MarbleStore
 
 /// Turns a range of a source's journal into weighted rows: the columns that a view uses, then the time.
@@ -40,9 +41,12 @@ package struct SourceChanges: Sendable {
     package var looseRows: WeightedRows? { loose?.rows }
 
     /// The changes after an entry, and up to a snapshot of the source.
+    ///
+    /// - Parameter shards: those whose changes are needed if the source is partitioned; nil for all.
     package init(
         of source: MaterializedView.Source, for view: MaterializedView, after start: RaftIndex,
-        through snapshot: DatabaseState, in database: Database, clock: FreezeClock?
+        through snapshot: DatabaseState, in database: Database, clock: FreezeClock?,
+        shards: ShardSet? = nil
     ) throws(DatabaseError) {
         self.clock = clock
         let table: Table = try snapshot.captured(source.table).table
@@ -81,6 +85,7 @@ package struct SourceChanges: Sendable {
                 case let positions = source.columns(after: index).compactMap(
                     stored.table.index(of:)),
                 positions.count == columnCount, stored.keyPositions.isEmpty != isKeyed,
+                shards == nil || (segment.partitioned == nil) == (table.partitioned == nil),
                 zip(positions, fields).allSatisfy({ stored.table.fields[$0].type.matches($1.type) })
             else {
                 isComplete = false
@@ -93,6 +98,7 @@ package struct SourceChanges: Sendable {
                     JournalRange(segmentID: segment.id, end: end, columns: columns), after: index,
                     schema: segment.schema.select(columns),
                     shardCount: segment.partitioning?.shardCount ?? 1))
+            if let shards, table.partitioned != nil { merges[merges.count - 1].keep(only: shards) }
             index = end
         }
     }

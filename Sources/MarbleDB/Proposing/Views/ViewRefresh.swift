@@ -45,6 +45,12 @@ package protocol ViewEvaluator: Sendable {
     func aging(of view: MaterializedView) -> ViewAging?
     /// Plans an outdated view again, and either amends its definition or defines its replacement.
     func replan(_ view: MaterializedView) async throws
+    /// Where a view's plan, and the partitioning of its tables in a state, allow it to be refreshed.
+    ///
+    /// - Parameter hasReaders: whether one node needs all changes of the view, for other views.
+    func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
+        -> RefreshPlacement
+
     /// Runs a task that may block.
     func blocking(_ body: () async throws -> Void) async throws
 }
@@ -60,6 +66,10 @@ extension ViewEvaluator {
     }
 
     package func aging(of view: MaterializedView) -> ViewAging? { nil }
+
+    package func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
+        -> RefreshPlacement
+    { .oneNode(reason: "its evaluator can't divide it") }
 }
 
 /// The inputs and the writes of one refresh. One task at a time writes.
@@ -67,6 +77,18 @@ package final class ViewRefresh: Sendable {
     /// The view lacks a row that the refresh removes, so it must be built again.
     package struct Divergence: Error {}
 
+    /// Which part of a refresh with the placement `combined` is evaluated.
+    package enum Step: Sendable {
+        /// Reduces the changes of some shards. The evaluator passes the result to `addPartial`, and writes no table.
+        case reduce
+        /// Continues with the results of all shards, if they have rows. `changes` lacks the partitioned sources.
+        case combine(WeightedRows?)
+    }
+
+    /// Nil if it evaluates the whole plan.
+    package let step: Step?
+    /// Whether its state and its changes have only the rows of some shards.
+    package let isOfShards: Bool
     package let view: MaterializedView
     /// By the names of the sources; nil if the view is computed from all rows.
     package var changes: [String: WeightedRows]? { sourceChanges.withLock { $0 } }
@@ -96,6 +118,7 @@ package final class ViewRefresh: Sendable {
     private let transaction: Mutex<DatabaseTransaction>
     /// The changes of the view's table; nil unless another view needs them, and once the table is emptied.
     private let recorded: Mutex<WeightedRows?> = Mutex(nil)
+    private let partialRows: Mutex<WeightedRows?> = Mutex(nil)
     private let partByteCount: Int
 
     package init(
@@ -104,8 +127,9 @@ package final class ViewRefresh: Sendable {
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
         times: (old: CommitTime, new: CommitTime), rollup: RollupWork?, backlog: RollupBacklog?,
         doubts: RollupDoubts?, watch: (aging: ViewAging, since: CommitTime)?,
-        transaction: DatabaseTransaction
+        transaction: DatabaseTransaction, step: Step? = nil, isOfShards: Bool = false
     ) {
+        (self.step, self.isOfShards) = (step, isOfShards)
         (self.times, self.rollup, self.doubts) = (times, rollup, doubts)
         (self.view, self.history) = (view, history)
         (self.backlog, self.watch) = (backlog, watch)
@@ -116,6 +140,32 @@ package final class ViewRefresh: Sendable {
         self.transaction = Mutex(transaction)
         partByteCount = 2 * transaction.database.drafting.partByteCount
     }
+
+    /// The part of a refresh that the holder of some shards computes.
+    package convenience init(
+        _ view: MaterializedView, changes: [String: WeightedRows], ofShards state: DatabaseState,
+        in database: Database, step: Step?
+    ) {
+        precondition(view.freeze == nil && !view.isVolatile, "such a view depends on no time")
+        let time = CommitTime(microseconds: 0)
+        self.init(
+            view, changes: changes, appended: [:], history: nil, expiryHorizon: nil,
+            times: (time, time), rollup: nil, backlog: nil, doubts: nil, watch: nil,
+            transaction: DatabaseTransaction(database, snapshot: state), step: step,
+            isOfShards: true)
+    }
+
+    /// Takes further results of the step `reduce`. Their last column is a weight. It may block.
+    package func addPartial(_ rows: ArrowRecordBatch) throws {
+        let database = transaction.withLock { $0.database }
+        try partialRows.withLock { partial in
+            if partial == nil { partial = try WeightedRows(schema: rows.schema, in: database) }
+            try partial?.append(rows)
+        }
+    }
+
+    /// The results of the step `reduce`; nil if there are none.
+    package var partials: WeightedRows? { partialRows.withLock { $0 } }
 
     /// The sources and the view's own tables, with the writes so far.
     package var state: DatabaseState { transaction.withLock { $0.state } }

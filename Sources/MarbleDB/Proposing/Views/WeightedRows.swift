@@ -73,6 +73,15 @@ package struct WeightedRows: Sendable {
         if !parts.isEmpty { try await body(.joining(parts)) }
     }
 
+    /// Calls `body` with all rows and their weights, in batches of about a size.
+    package func forEachBatch(byteCountMax: Int, _ body: (ArrowRecordBatch) async throws -> Void)
+        async throws
+    {
+        guard rowCount > 0 else { return }
+        var scan = try rows.scan(batchByteCountMax: byteCountMax, columns: nil)
+        while let batch = try scan.next() { try await body(batch.with(schema: schema)) }
+    }
+
     /// Calls `body` with some columns of all rows. It may block.
     func forEach(columns: [Int], _ body: (ArrowRecordBatch) throws -> Void) throws {
         guard rowCount > 0 else { return }

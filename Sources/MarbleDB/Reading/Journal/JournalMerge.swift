@@ -1,5 +1,6 @@
 package import MarbleArrow
 package import MarbleRaft
+import MarbleReplication
 import MarbleStore
 
 /// A place in one shard of a journal. It is the same on all nodes that have the shard.
@@ -72,6 +73,11 @@ package struct JournalMerge: Sendable {
     private var cursors: [Cursor]
 
     private static let byteCountMax: Int = 2 << 20
+
+    /// Omits the other shards. It precedes the first `add`.
+    mutating func keep(only shards: ShardSet) {
+        for shard in cursors.indices where !shards[shard] { cursors[shard].isAll = true }
+    }
 
     init(_ range: JournalRange, after start: RaftIndex, schema: ArrowSchema, shardCount: Int) {
         self.range = range

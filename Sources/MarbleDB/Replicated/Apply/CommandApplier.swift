@@ -172,7 +172,7 @@ final class CommandApplier: Sendable {
         case .addColumns(let command): try columns.add(command, at: index)
         case .changeObject(let change, let limits, let isFollowed):
             try objects.apply(change, positionLimits: limits, isFollowed: isFollowed, at: index)
-        case .setLayout(let layout): try shards.setLayout(layout)
+        case .setLayout(let layout): try shards.setLayout(layout, at: entry.index)
         case .setMemtableScale(let scale): try shards.setMemtableScale(scale)
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: index)

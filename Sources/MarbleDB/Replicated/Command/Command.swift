@@ -126,6 +126,8 @@ struct WriteCommand {
     var countedByteCount: Int?
     /// Set when it is applied as part of a transaction, whose writes are checked for duplicates together.
     var isKnownUnique: Bool = false
+    /// Whether it is the `ParkedWrite` of a commit.
+    var isParked: Bool = false
     /// Whether its rows are written whatever their versions are, as those of a transaction.
     var isExact: Bool = false
 
@@ -159,7 +161,7 @@ struct WriteCommand {
 
     /// Whether its outcome depends on the rows that its table has.
     func needsVerdict(in table: Table) -> Bool {
-        guard table.isKeyed, part?.role != .goesOn else { return false }
+        guard table.isKeyed, part?.role != .goesOn, !isParked else { return false }
         return !table.indexes.unique.isEmpty
             || operation != .upsert
                 && (operation != .merge || MergeResolver.needsVerdict(self, in: table))

@@ -25,6 +25,8 @@ enum CommandDecoder {
 
         var isFollowed: Bool { layout & CommandFormat.followedFlag != 0 && !operation.isWrite }
 
+        var parks: Bool { operation == .commit && layout & CommandFormat.parksFlag != 0 }
+
         var hasPieces: Bool { operation.isWrite && layout & CommandFormat.piecesFlag != 0 }
 
         /// Whether it is a whole batch without a session or a condition.
@@ -48,7 +50,9 @@ enum CommandDecoder {
     {
         let bytes = ArrowBuffer(payload)
         let prefix = try prefix(of: bytes)
-        guard attachments.isEmpty || prefix.hasPieces else { throw unknownField(in: prefix) }
+        guard attachments.isEmpty || prefix.hasPieces || prefix.parks else {
+            throw unknownField(in: prefix)
+        }
         switch prefix.operation {
         case .upsert, .insert, .delete, .merge:
             var write = try write(prefix, bytes)
@@ -85,7 +89,8 @@ enum CommandDecoder {
         case .truncateTable:
             guard prefix.sequence == 0 else { throw unknownField(in: prefix) }
             return .truncateTable(prefix.tableID)
-        case .transaction, .commit: return .transaction(try transaction(prefix, payload))
+        case .transaction, .commit:
+            return .transaction(try transaction(prefix, payload, attachments))
         case .prepareCommit:
             let header: CommitHeader = try CommitHeader(decoding: slice(payload, prefix.header))
             guard header.positions.isEmpty else { throw unknownField(in: prefix) }
@@ -412,12 +417,18 @@ enum CommandDecoder {
     }
 
     private static func transaction(
-        _ prefix: Prefix, _ payload: ByteBuffer
+        _ prefix: Prefix, _ payload: ByteBuffer, _ attachments: [ByteBuffer]
     ) throws(DatabaseError) -> TransactionCommand {
         var writes: [WriteCommand] = []
         var truncations: [TransactionCommand.Truncation] = []
         let mayTruncate = prefix.layout & CommandFormat.truncatesFlag != 0
-        for write in try commands(in: slice(payload, prefix.body)) {
+        let mayPark = prefix.parks
+        var rest = try slice(payload, prefix.body)
+        guard mayPark || prefix.sequence == 0,
+            let own = rest.readSlice(
+                length: mayPark ? Int(clamping: prefix.sequence) : rest.readableBytes)
+        else { throw unknownField(in: prefix) }
+        for write in try commands(in: own) {
             let bytes = ArrowBuffer(write)
             let prefix = try self.prefix(of: bytes)
             if mayTruncate, prefix.operation == .truncateTable {
@@ -427,6 +438,10 @@ enum CommandDecoder {
                     ))
                 continue
             }
+            if mayPark, prefix.hasPieces {
+                writes.append(try parkedWrite(prefix, bytes))
+                continue
+            }
             guard prefix.isPlainWrite, prefix.operation != .merge
             else {
                 throw undecodable("its transaction contains a command that is not a plain write")
@@ -434,11 +449,43 @@ enum CommandDecoder {
             writes.append(try self.write(prefix, bytes))
             writes[writes.count - 1].isExact = true
         }
+        if mayPark { try assign(attachments, orInlined: rest, to: &writes) }
         return TransactionCommand(
             truncations: truncations, writes: writes, condition: prefix.condition,
             header: prefix.operation == .commit
                 ? try CommitHeader(decoding: slice(payload, prefix.header)) : nil,
             positionLimits: PositionLimits(flags: prefix.layout))
+    }
+
+    private static func parkedWrite(_ prefix: Prefix, _ bytes: ArrowBuffer) throws(DatabaseError)
+        -> WriteCommand
+    {
+        var write = try write(prefix, bytes)
+        guard [.upsert, .delete].contains(prefix.operation), prefix.part == nil,
+            prefix.condition == nil, prefix.text.isEmpty, prefix.body.isEmpty,
+            BatchPieces.Summary(write.header) != nil, (1..<1 << 31).contains(prefix.sequence)
+        else { throw unknownField(in: prefix) }
+        (write.pieces, write.isParked, write.isExact) = ([], true, true)
+        return write
+    }
+
+    /// Gives each parked write as many pieces as its `sequence` states. They stay empty if the pieces aren't at hand.
+    ///
+    /// - Parameter rest: follows the commit's own commands. It has the pieces in an archive, and the trailer in a proposal.
+    private static func assign(
+        _ attachments: [ByteBuffer], orInlined rest: ByteBuffer, to writes: inout [WriteCommand]
+    ) throws(DatabaseError) {
+        let count = writes.reduce(0) { $0 + ($1.isParked ? Int($1.sequence) : 0) }
+        let isTrailer = RaftLinks.split(rest).map { $0.command.readableBytes == 0 } == true
+        var pieces = (try isTrailer ? [] : commands(in: rest))[...] + attachments
+        guard !pieces.isEmpty else { return }
+        guard pieces.count == count else {
+            throw undecodable("its writes have \(count) pieces instead of \(pieces.count)")
+        }
+        for position in writes.indices where writes[position].isParked {
+            writes[position].pieces = Array(pieces.prefix(Int(writes[position].sequence)))
+            pieces.removeFirst(Int(writes[position].sequence))
+        }
     }
 
     /// The operation of a transaction's first write, without decoding the rest; nil if it has none.

@@ -162,18 +162,22 @@ enum CommandEncoder {
     static func transaction(
         _ writes: [ByteBuffer], rowCount: Int, condition: WriteCondition?,
         truncations: [TransactionCommand.Truncation] = [], removesRows: Bool = false,
-        header: CommitHeader? = nil, positionLimits: PositionLimits = .shared
+        header: CommitHeader? = nil, positionLimits: PositionLimits = .shared, parks: Bool = false
     ) -> ByteBuffer {
         let header: ByteBuffer? = header?.encoded
         let writes =
             truncations.map { encode(.truncateTable, id: $0.tableID, number: $0.newID ?? 0) }
             + writes
         let byteCount = writes.reduce(0) { $0 + $1.readableBytes + 2 * CommandFormat.alignment }
+        let ownByteCount = writes.reduce(0) {
+            $0 + 8 + $1.readableBytes + CommandFormat.padding(after: $1.readableBytes)
+        }
         var buffer = prefix(
             operation: header == nil ? .transaction : .commit,
             layout: (truncations.isEmpty ? 0 : CommandFormat.truncatesFlag)
-                | (removesRows ? CommandFormat.removesFlag : 0) | positionLimits.flag,
-            tableID: 0, sequence: 0,
+                | (removesRows ? CommandFormat.removesFlag : 0) | positionLimits.flag
+                | (parks ? CommandFormat.parksFlag : 0),
+            tableID: 0, sequence: parks ? UInt64(ownByteCount) : 0,
             condition: condition ?? WriteCondition(index: 0, tableIDs: []), rowCount: rowCount,
             headerByteCount: header?.readableBytes ?? 0, textByteCount: 0, bodyByteCount: byteCount)
         if let header { writePadded(header, to: &buffer) }

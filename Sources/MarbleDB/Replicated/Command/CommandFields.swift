@@ -20,6 +20,7 @@ struct CommandFields: OptionSet {
     static let removes: CommandFields = .flags(CommandFormat.removesFlag)
     static let followed: CommandFields = .flags(CommandFormat.followedFlag)
     static let opensTail: CommandFields = .flags(CommandFormat.opensTailFlag)
+    static let parks: CommandFields = [.flags(CommandFormat.parksFlag), .sequence]
     static let omitsColumns: CommandFields = .flags(CommandFormat.omitsColumnsFlag)
     static let limitsPerSchema: CommandFields = .flags(CommandFormat.limitsPerSchemaFlag)
 

@@ -61,6 +61,8 @@ enum CommandFormat {
     static let retriesRefusedFlag: UInt8 = 1 << 7
     /// In a write's layout byte: its rows are in pieces, which went through shards. All members must have `RaftFeatures.shards`.
     static let piecesFlag: UInt8 = 1 << 6
+    /// In a commit's layout byte: it has parked writes. Its `sequence` is then the size of its own commands.
+    static let parksFlag: UInt8 = 1 << 4
 
     /// Nil if the payload is too short, or the operation is unknown.
     static func operation(of payload: ByteBuffer) -> CommandOperation? {

@@ -208,7 +208,8 @@ extension CommandOperation {
                 name: "transaction", feature: .largeCommits, entry: .strict, footprint: .rows,
                 verdict: .rows, time: .ifAnyJournal, space: .consumes,
                 fields: [
-                    .truncates, .removes, .limitsPerSchema, .rowCount, .condition, .header, .body,
+                    .truncates, .removes, .limitsPerSchema, .parks, .rowCount, .condition, .header,
+                    .body,
                 ])
         case .prepareCommit:
             CommandTraits(

@@ -100,6 +100,9 @@ extension RaftFeatures {
     /// Journals that omit the columns which no reader needs.
     package static let narrowJournals: RaftFeatures = RaftFeatures(rawValue: 1 << 41)
 
+    /// Commits with links to parked rows, and refreshes of views on the holders of shards.
+    package static let shardRefreshes: RaftFeatures = RaftFeatures(rawValue: 1 << 42)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -107,7 +110,7 @@ extension RaftFeatures {
         .sharedCommits, .largeCommits, .materializedViews, .generatedValues, .memtableScale,
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
-        .rollupCensus, .pausedViews, .requestedSeals, .rowHashes, .narrowJournals,
+        .rollupCensus, .pausedViews, .requestedSeals, .rowHashes, .narrowJournals, .shardRefreshes,
     ]
 }
 

@@ -75,7 +75,7 @@ package struct DamageGuard: Sendable {
 
     private func checkReads(of command: Command, lost: Set<String>) throws(DatabaseError) {
         let catalog: Catalog = database.catalog.current
-        for write in command.writes {
+        for write in command.writes where !write.isParked {
             guard let table = catalog.byID[write.tableID], table.writeID == write.tableID,
                 table.isKeyed, table.usesAny(of: lost)
             else { continue }

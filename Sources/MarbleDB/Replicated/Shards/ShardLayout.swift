@@ -33,6 +33,8 @@ final class Distribution: Sendable {
     struct State {
         /// Replicated. Nil while every node has every shard.
         var layout: ShardLayout?
+        /// The entry that has set the layout, or a later one.
+        var layoutIndex: UInt64 = 0
         /// 0 outside of a node.
         var nodeID: RaftNodeID = 0
         /// The shards that no table has, or is about to get.

@@ -12,7 +12,8 @@ struct ShardStateMachine: Sendable {
     private var distribution: Distribution { storage.distribution }
 
     /// Distributes the database, or doubles its shards. The current layout changes nothing.
-    func setLayout(_ layout: ShardLayout) throws(DatabaseError) {
+    func setLayout(_ layout: ShardLayout, at index: UInt64) throws(DatabaseError) {
+        if layout != distribution.layout { distribution.update { $0.layoutIndex = index } }
         let tables = catalog.current.sortedByID.filter { $0.partitioned != nil }
         guard let current = distribution.layout else { return try distribute(tables, layout) }
         guard layout != current else { return }

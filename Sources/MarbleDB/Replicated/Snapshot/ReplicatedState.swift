@@ -63,7 +63,7 @@ struct ReplicatedState: Sendable {
         let inherited = inheritCopies(for: reader.catalog)
         catalog.withLock { $0.replace(with: reader.catalog, at: index) }
         storage.distribution.update { state in
-            (state.layout, state.abandoned) = (reader.layout, [])
+            (state.layout, state.layoutIndex, state.abandoned) = (reader.layout, index, [])
             state.unsecured = inherited.isEmpty ? [] : .all(reader.layout?.shardCount ?? 0)
         }
         storage.distribution.noteCopies(in: reader.catalog)

@@ -28,6 +28,8 @@ package struct Commit: Sendable {
     /// Neither has a commit that changes a catalog object.
     package var objectChange: ObjectChange?
     package var positions: [PositionChange] = []
+    /// They follow `writes`, and concern other tables.
+    package var parked: [ParkedWrite] = []
     /// The changes that are too large for `writes`, once they are in staging tables.
     package internal(set) var staged: [StagedRowsReference] = []
     /// The same before that. Neither they nor the snapshot leave the node.
@@ -65,7 +67,7 @@ package struct Commit: Sendable {
     /// Whether it changes nothing.
     package var isEmpty: Bool {
         writes.isEmpty && emptiedTables.isEmpty && publication == nil && objectChange == nil
-            && header.isEmpty && drafts.isEmpty
+            && header.isEmpty && drafts.isEmpty && parked.isEmpty
     }
 }
 
@@ -74,11 +76,15 @@ extension Commit {
     private static let version: UInt64 = 1
     /// With the fields of `RaftFeatures.largeCommits`.
     private static let stagedVersion: UInt64 = 2
+    /// Also with parked writes.
+    private static let parkedVersion: UInt64 = 3
 
     package func encoded() throws(DatabaseError) -> ByteBuffer {
         var writer = Writer()
-        let isStaged: Bool = !header.isEmpty || reads.tables.values.contains(where: \.isStaged)
-        writer.number(isStaged ? Self.stagedVersion : Self.version)
+        let isStaged: Bool =
+            !header.isEmpty || !parked.isEmpty || reads.tables.values.contains(where: \.isStaged)
+        writer.number(
+            !parked.isEmpty ? Self.parkedVersion : isStaged ? Self.stagedVersion : Self.version)
         writer.number(reads.index)
         writer.count(reads.tables.count)
         for (name, table) in reads.sortedTables {
@@ -100,6 +106,10 @@ extension Commit {
             if let ids = table.stagedKeys { writer.numbers(ids) }
         }
         if isStaged { writer.bytes(header.encoded) }
+        if !parked.isEmpty {
+            writer.count(parked.count)
+            for write in parked { writer.numbers(write.numbers) }
+        }
         writer.count(emptiedTables.count)
         for name in emptiedTables { writer.text(name) }
         writer.count(writes.count)
@@ -123,7 +133,7 @@ extension Commit {
     package init(decoding bytes: ByteBuffer) throws(DatabaseError) {
         var reader = Reader(buffer: bytes)
         let version: UInt64 = try reader.number()
-        let isStaged: Bool = version == Self.stagedVersion
+        let isStaged: Bool = version == Self.stagedVersion || version == Self.parkedVersion
         guard version == Self.version || isStaged else {
             throw DatabaseError(.unimplemented, "the commit has an unknown format version")
         }
@@ -151,6 +161,12 @@ extension Commit {
         if isStaged {
             let header: CommitHeader = try CommitHeader(decoding: reader.bytes())
             (staged, positions) = (header.staged, header.positions)
+        }
+        for _ in 0..<(version == Self.parkedVersion ? try reader.number() : 0) {
+            guard let write = ParkedWrite(numbers: try reader.numbers()) else {
+                throw Reader.malformed
+            }
+            parked.append(write)
         }
         for _ in 0..<(try reader.number()) { emptiedTables.append(try reader.text()) }
         for _ in 0..<(try reader.number()) {

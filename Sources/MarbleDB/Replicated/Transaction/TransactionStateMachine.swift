@@ -101,6 +101,19 @@ struct TransactionStateMachine: Sendable {
         if let rejection, table.failure == nil { throw rejection }
     }
 
+    private func parkedRows(of write: WriteCommand, for table: Table) throws(DatabaseError)
+        -> ShardedWrite
+    {
+        guard write.pieces?.isEmpty == false, table.partitioning?.isHashed == true,
+            table.indexes.unique.isEmpty, definitions.catalog.views.owner(of: table.name) != nil
+        else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(table.name)\" can't take the parked rows of a commit")
+        }
+        return try rows.pieces(of: write, for: table)
+    }
+
     private func commit(
         _ command: TransactionCommand, _ entry: RaftEntry, _ verdict: Verdict?,
         assumed: inout TableFailure?
@@ -111,6 +124,7 @@ struct TransactionStateMachine: Sendable {
         }
         if let condition = command.condition { try rows.check(condition) }
         var checked: [(command: WriteCommand, table: Table, batch: RowWrite)] = []
+        var parked: [(command: WriteCommand, table: Table, rows: ShardedWrite)] = []
         var countedRows: Int?
         for var write in command.writes {
             (write.verdict, write.isKnownUnique) = (verdict, true)
@@ -120,6 +134,10 @@ struct TransactionStateMachine: Sendable {
                 countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
             }
             try rows.journal.admit(write, to: table)
+            guard !write.isParked else {
+                parked.append((write, table, try parkedRows(of: write, for: table)))
+                continue
+            }
             let batch = try RowWrite(write, to: table)
             if write.operation == .insert, command.empties(table) || table.failure != nil {
                 var empty: TableCapture = .empty
@@ -152,7 +170,9 @@ struct TransactionStateMachine: Sendable {
                 guard table.failure != nil, error.cause is StoreError else { throw error }
             }
         }
-        for (write, table, _) in checked where table.failure != nil && !command.empties(table) {
+        for (write, table) in checked.map({ ($0.command, $0.table) })
+            + parked.map({ ($0.command, $0.table) })
+        where table.failure != nil && !command.empties(table) {
             guard let failure = definitions.storage.unknownOutcomes.cause(for: write, in: table)
             else { continue }
             assumed = assume(command, entry, despite: failure)
@@ -170,6 +190,9 @@ struct TransactionStateMachine: Sendable {
             for position in ordered.indices where ordered[position].table === table {
                 ordered[position].table = empty
             }
+            for position in parked.indices where parked[position].table === table {
+                parked[position].table = empty
+            }
             for position in staged.indices where staged[position].table === table {
                 staged[position].table = empty
             }
@@ -186,6 +209,14 @@ struct TransactionStateMachine: Sendable {
             }
             let isCounted: Bool = write.operation == .delete && table.isKeyed && table.isDistributed
             if !isCounted { rowCount += changed }
+        }
+        for (write, table, pieces) in parked {
+            do throws(DatabaseError) {
+                rowCount += try rows.write(pieces, of: write, to: table, version: entry.index)
+            } catch {
+                definitions.storage.failIfDamaged(error)
+                guard table.failure != nil else { throw error }
+            }
         }
         for change in staged {
             try staging.apply(change, at: entry.index)

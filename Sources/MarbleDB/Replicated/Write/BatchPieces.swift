@@ -53,6 +53,19 @@ enum BatchPieces {
         return LinkedWriteQueue.Write(command: record, pieces: pieces)
     }
 
+    /// Divides rows that the database itself has computed, and returns their pieces with the size of those.
+    static func pieces(
+        of rows: ArrowRecordBatch, _ operation: CommandOperation, layout: BatchLayout,
+        to table: Table, partitioning: Partitioning, entryByteCountMax: Int, totalByteCountMax: Int
+    ) throws(DatabaseError) -> (pieces: [(shard: Int, payload: ByteBuffer)], byteCount: Int) {
+        try encode(
+            split(
+                rows, layout, of: table, by: partitioning, seed: 0, byteCountMax: totalByteCountMax),
+            whole: nil, operation: operation, layout: layout, tableID: table.writeID,
+            table: table.name, entryByteCountMax: entryByteCountMax,
+            totalByteCountMax: totalByteCountMax)
+    }
+
     private static func split(
         _ rows: ArrowRecordBatch, _ layout: BatchLayout, of table: Table,
         by partitioning: Partitioning, seed: UInt64, byteCountMax: Int

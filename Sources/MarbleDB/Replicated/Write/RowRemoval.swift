@@ -37,7 +37,9 @@ enum RowRemoval {
 
     /// Refuses a delete whose rows were read before the table was partitioned.
     static func check(_ command: WriteCommand, from table: Table) throws(DatabaseError) {
-        guard table.partitioned != nil, command.sequence != exhaustive else { return }
+        guard table.partitioned != nil, !table.hasRowHash, command.sequence != exhaustive else {
+            return
+        }
         throw .conflict(
             "\"\(table.name)\" was partitioned after the rows to delete were read. Retry the transaction"
         )

@@ -54,7 +54,8 @@ final class RowStateMachine: Sendable {
                 rowCount = try write(
                     table.batch(command), of: command, to: table, term, version: version)
             } else {
-                rowCount = try write(piecesOf: command, to: table, version: version)
+                rowCount = try write(
+                    pieces(of: command, for: table), of: command, to: table, version: version)
             }
         } catch {
             storage.failIfDamaged(error)
@@ -102,13 +103,14 @@ final class RowStateMachine: Sendable {
         throws(DatabaseError) -> Int
     {
         // The rows of a delete without a key were there when its commit was validated.
-        guard command.operation == .delete, table.isKeyed else { return batchRowCount }
+        guard command.operation == .delete, table.isKeyed, !command.isParked else {
+            return batchRowCount
+        }
         return try rowCount(by: command.verdict, for: table) ?? local
     }
 
-    private func write(
-        piecesOf command: WriteCommand, to table: Table, version: RaftIndex
-    ) throws(DatabaseError) -> Int {
+    /// Validates the pieces of a command. It changes nothing.
+    func pieces(of command: WriteCommand, for table: Table) throws(DatabaseError) -> ShardedWrite {
         guard let store = table.partitioned else {
             throw DatabaseError(
                 .dataLoss, "a batch has pieces, but table \"\(table.name)\" is not partitioned")
@@ -123,16 +125,16 @@ final class RowStateMachine: Sendable {
                 "the shards of table \"\(table.name)\" were split before the batch was applied; write again"
             )
         }
-        return try write(
-            BatchPieces.decode(command, for: table), of: command, to: table, store, version: version
-        )
+        return try BatchPieces.decode(command, for: table)
     }
 
-    private func write(
-        _ received: ShardedWrite, of command: WriteCommand, to table: Table,
-        _ store: PartitionedTable,
-        version: RaftIndex
+    /// Applies a write that is divided among the shards of a partitioned table.
+    func write(
+        _ received: ShardedWrite, of command: WriteCommand, to table: Table, version: RaftIndex
     ) throws(DatabaseError) -> Int {
+        guard let store = table.partitioned else {
+            preconditionFailure("only a partitioned table has shards")
+        }
         var received: ShardedWrite = received
         // A stand-in needs only the size of the write, and lacks the rows for a merge.
         if table.failure != nil, table.isDistributed { received.pieces = [] }
@@ -306,7 +308,7 @@ final class RowStateMachine: Sendable {
             let divided: ShardedWrite = try withTableErrors(table.name) {
                 try merge.divide(partial, by: store.partitioning)
             }
-            return try write(divided, of: command, to: table, store, version: version)
+            return try write(divided, of: command, to: table, version: version)
         }
         guard let store = table.ordinary else { return 0 }
         let merged: RowMerge.Merged = try resolving(in: table) { () throws(StoreError) in

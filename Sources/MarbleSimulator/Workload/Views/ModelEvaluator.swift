@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleEnvironment
+internal import MarbleStore
 
 /// Computes the rows of views on one node, in the place of DuckDB. The model checks every result, also one that never commits.
 struct ModelEvaluator: ViewEvaluator {
@@ -26,7 +27,62 @@ struct ModelEvaluator: ViewEvaluator {
         try await process.runningEngine().commits.change(next.amendment)
     }
 
+    /// Both queries keep `k`, by which the workload partitions its tables.
+    func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
+        -> RefreshPlacement
+    {
+        let sources = view.sources.compactMap { try? state.outline(of: $0.table) }
+        let isColocated = (sources + view.ownTables.compactMap { try? state.outline(of: $0) })
+            .allSatisfy { table in
+                guard let columns = table.hashedColumns, columns.count == 1,
+                    let position = table.schema.index(of: columns[0])
+                else { return false }
+                return ModelColumn(columns[0]).role == "k"
+                    && table.schema.fields[position].type == .int64
+                    && table.partitioning?.keepsBlocks(keyColumnCount: table.primaryKey.count)
+                        == true
+            }
+        if isColocated, !hasReaders { return .shards }
+        return sources.contains { $0.partitioning != nil }
+            ? .combined : .oneNode(reason: "it has no shards")
+    }
+
+    /// Computes the part of a refresh for some shards. Only the committed result can be compared with the model.
+    private func evaluate(part refresh: ViewRefresh) async throws {
+        if process.world.random.chance(1, in: 200) { throw Self.failure }
+        if refresh.step == nil {
+            do { _ = try await update(refresh) } catch
+                where error is ViewRefresh.Divergence || error is MissingRow
+            {
+                context()?.cluster.fail(
+                    "a shard of view \(refresh.view.id) diverges at index \(refresh.state.index)")
+                throw error
+            }
+        }
+        for (name, changes) in (refresh.changes ?? [:]).sorted(by: { $0.key < $1.key })
+        where refresh.step != nil && (try? refresh.state.outline(of: name))?.partitioning != nil {
+            for isRemoved in [false, true] {
+                try await changes.forEach(isRemoved: isRemoved) { batch in
+                    let rows = ArrowRecordBatch(
+                        Self.narrowed(batch.modelRows), columns: ModelQuery.columns)
+                    let weights = try ArrowArray(
+                        [Int8](repeating: isRemoved ? -1 : 1, count: rows.rowCount))
+                    try refresh.addPartial(
+                        ArrowRecordBatch(
+                            schema: ArrowSchema(rows.schema.fields + [ArrowField("weight", .int8)]),
+                            columns: rows.columns + [weights]))
+                }
+            }
+        }
+        context()?.history.count(
+            refresh.step == nil ? "refreshes of shards" : "partial results of shards")
+        // Holders die, and shards move or split, while the round waits for this part.
+        try await process.runtime.sleep(
+            for: .milliseconds(process.world.random.pick([0, 0, 5, 30, 150, 600])))
+    }
+
     func evaluate(_ refresh: ViewRefresh) async throws {
+        guard !refresh.isOfShards else { return try await evaluate(part: refresh) }
         let (view, snapshot): (MaterializedView, DatabaseState) = (refresh.view, refresh.state)
         if process.world.random.chance(1, in: 30) { throw Self.failure }
         do {
@@ -70,7 +126,9 @@ struct ModelEvaluator: ViewEvaluator {
     private func update(_ refresh: ViewRefresh) async throws -> [ModelRow] {
         let view: MaterializedView = refresh.view
         var (inserted, removed): ([ModelRow], [ModelRow]) = ([], [])
-        for changes in view.sources.compactMap({ refresh.changes?[$0.table] }) {
+        var inputs: [WeightedRows] = view.sources.compactMap { refresh.changes?[$0.table] }
+        if case .combine(let partials?)? = refresh.step { inputs.append(partials) }
+        for changes in inputs {
             try await changes.forEach(isRemoved: false) { inserted += $0.modelRows }
             try await changes.forEach(isRemoved: true) { removed += $0.modelRows }
         }

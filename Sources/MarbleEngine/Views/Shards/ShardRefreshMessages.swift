@@ -1,0 +1,79 @@
+internal import MarbleArrow
+internal import MarbleArrowNIO
+internal import MarbleDB
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+
+/// What the node that runs a round asks of one holder (`docs/formats/shard-calls.md`).
+struct ShardRefreshRequest: Codable, Sendable {
+    struct View: Codable, Sendable {
+        var id: String
+        /// For each source, the entry after which the view lacks its changes.
+        var starts: [RaftIndex]
+        /// Whether the placement is `combined`.
+        var isCombined: Bool
+    }
+
+    var views: [View]
+    var shards: [Int]
+    var shardCount: Int
+    /// See `ParkedWrite.rootTerm`.
+    var rootTerm: RaftTerm
+    /// Another version may compute other keys or values.
+    var evaluatorVersion: String
+}
+
+/// One message of a holder's response. Views are identified by their positions in the request.
+enum ShardRefreshEvent: Sendable {
+    /// The holder is still at work.
+    case heartbeat
+    /// Results of the step `reduce`.
+    case rows(view: Int, ArrowRecordBatch)
+    case finished(view: Int, parked: [ParkedWrite], examinedRowCount: Int)
+    /// The view must be refreshed on one node, which also reports any error.
+    case declined(view: Int, reason: String)
+
+    private struct Heading: Codable {
+        var view: Int
+        var parked: [[UInt64]]?
+        var examinedRowCount: UInt32?
+        var declined: String?
+    }
+
+    func message() throws -> StreamMessage {
+        var message = StreamMessage()
+        let heading: Heading
+        switch self {
+        case .heartbeat: return StreamMessage(appMetadata: ByteBuffer(string: "{}"))
+        case .rows(let view, let rows):
+            (heading, message.body) = (Heading(view: view), try rows.stream())
+        case .finished(let view, let parked, let count):
+            heading = Heading(
+                view: view, parked: parked.map(\.numbers), examinedRowCount: UInt32(clamping: count)
+            )
+        case .declined(let view, let reason): heading = Heading(view: view, declined: reason)
+        }
+        message.appMetadata = try ByteBuffer(cutMessage: heading)
+        return message
+    }
+
+    init(_ message: StreamMessage) throws {
+        guard message.appMetadata != ByteBuffer(string: "{}") else {
+            self = .heartbeat
+            return
+        }
+        let heading: Heading = try message.appMetadata.cutMessage()
+        if let reason = heading.declined {
+            self = .declined(view: heading.view, reason: reason)
+        } else if let numbers = heading.parked {
+            let parked = numbers.compactMap(ParkedWrite.init(numbers:))
+            guard parked.count == numbers.count else { throw EngineError.malformedCutMessage }
+            self = .finished(
+                view: heading.view, parked: parked,
+                examinedRowCount: Int(heading.examinedRowCount ?? 0))
+        } else {
+            self = .rows(view: heading.view, try ArrowRecordBatch(stream: message.body))
+        }
+    }
+}

@@ -1,0 +1,181 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import Synchronization
+
+/// The holder's side of a round: it computes the refreshes of views for some of this node's shards.
+///
+/// Nothing that it does has an effect until the round commits, so it can fail or decline at any time. It takes no slot, because the
+/// rounds of two nodes would otherwise wait for each other.
+final class ShardRefresher: Sendable {
+    typealias Emitter = @Sendable (ShardRefreshEvent) -> Void
+
+    /// What the views of one request share.
+    private final class Work: Sendable {
+        let request: ShardRefreshRequest
+        let state: DatabaseState
+        let passes: [JournalPass.Key: JournalPass]
+        let emit: Emitter
+        /// The size of the results so far.
+        let byteCount: Atomic<Int> = Atomic(0)
+
+        init(
+            _ request: ShardRefreshRequest, state: DatabaseState,
+            passes: [JournalPass.Key: JournalPass], emit: @escaping Emitter
+        ) {
+            (self.request, self.state, self.passes, self.emit) = (request, state, passes, emit)
+        }
+    }
+
+    static let heartbeatInterval: Duration = .seconds(1)
+    /// As many as a round runs at a time, in the same order.
+    private static let runningCountMax: Int = 4
+
+    let parker: CommitParker
+    private let evaluator: Mutex<(any ViewEvaluator)?> = Mutex(nil)
+    private let finished: Atomic<Int> = Atomic(0)
+
+    private var node: NodeContext { parker.node }
+
+    init(parker: CommitParker) { self.parker = parker }
+
+    func start(_ evaluator: any ViewEvaluator) { self.evaluator.withLock { $0 = evaluator } }
+
+    /// How many parts of refreshes this node has computed.
+    var finishedCount: Int { finished.load(ordering: .relaxed) }
+
+    /// Serves the request of another node.
+    func answer(_ request: ShardRefreshRequest, in cut: DatabaseState, to sink: any MessageSink)
+        async throws
+    {
+        // The limit on results bounds what waits here.
+        let (events, continuation) = AsyncStream.makeStream(of: ShardRefreshEvent.self)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            group.addTask {
+                await self.run(request, in: cut) { continuation.yield($0) }
+                continuation.finish()
+            }
+            group.addTask {
+                while true {
+                    try await self.node.runtime.sleep(for: Self.heartbeatInterval)
+                    continuation.yield(.heartbeat)
+                }
+            }
+            for await event in events { try await sink.write(event.message()) }
+        }
+    }
+
+    /// Ends each view of a request with `finished` or `declined`.
+    func run(_ request: ShardRefreshRequest, in cut: DatabaseState, emit: @escaping Emitter) async {
+        let views = request.views.map { cut.objects.materializedViews[id: $0.id] }
+        var passes: [JournalPass.Key: JournalPass] = [:]
+        for case (let view?, let own) in zip(views, request.views) {
+            for (source, start) in zip(view.sources, own.starts) {
+                let key = JournalPass.Key(table: source.table, start: start, followsExpiry: true)
+                let pass = passes[key] ?? JournalPass()
+                pass.include(source.columns)
+                passes[key] = pass
+            }
+        }
+        let work = Work(request, state: cut, passes: passes, emit: emit)
+        await withTaskGroup(of: Void.self) { group in
+            for (number, view) in views.enumerated() {
+                if number >= Self.runningCountMax { await group.next() }
+                group.addTask {
+                    do { try await self.refresh(view, number: number, in: work) } catch {
+                        emit(
+                            .declined(
+                                view: number, reason: "\(EngineError(answering: error).reason)"))
+                    }
+                }
+            }
+        }
+    }
+
+    private func refresh(_ view: MaterializedView?, number: Int, in work: Work) async throws {
+        try Task.checkCancellation()
+        let (request, own) = (work.request, work.request.views[number])
+        guard let view, view.isIncremental, view.freeze == nil, !view.isVolatile,
+            view.sources.count == own.starts.count, !request.shards.isEmpty,
+            (1...Int(ShardPool.countMax)).contains(request.shardCount),
+            request.shards.allSatisfy((0..<request.shardCount).contains),
+            let evaluator = evaluator.withLock({ $0 }),
+            try await evaluator.version() == request.evaluatorVersion
+        else { throw EngineError(.failedPrecondition, "this node can't refresh the view") }
+        let shards = ShardSet(shards: request.shards)
+        let state = try work.state.only(view.sources.map(\.table) + view.ownTables)
+            .only(ShardSelection(shards, of: request.shardCount))
+        try await evaluator.blocking {
+            var changes: [String: WeightedRows] = [:]
+            for (source, start) in zip(view.sources, own.starts) {
+                changes[source.table] = try await self.changes(
+                    of: source, after: start, for: view, in: shards, work)
+            }
+            let refresh = ViewRefresh(
+                view, changes: changes, ofShards: state, in: node.database,
+                step: own.isCombined ? .reduce : nil)
+            if changes.values.contains(where: { $0.rowCount > 0 }) {
+                try await evaluator.evaluate(refresh)
+            }
+            let parked = try await deliver(refresh, number: number, in: work)
+            finished.add(1, ordering: .relaxed)
+            work.emit(
+                .finished(view: number, parked: parked, examinedRowCount: refresh.examinedRowCount))
+        }
+    }
+
+    private func changes(
+        of source: MaterializedView.Source, after start: RaftIndex, for view: MaterializedView,
+        in shards: ShardSet, _ work: Work
+    ) async throws -> WeightedRows {
+        let key = JournalPass.Key(table: source.table, start: start, followsExpiry: true)
+        guard let pass = work.passes[key] else { preconditionFailure("each source has a pass") }
+        var changes = try await pass.changes { columns in
+            var changes = try SourceChanges(
+                of: MaterializedView.Source(table: source.table, columns: columns), for: view,
+                after: start, through: work.state, in: node.database, clock: nil, shards: shards)
+            try await JournalPass.read(into: &changes, on: node)
+            if changes.isComplete { try changes.finish() }
+            return changes
+        }
+        guard changes.isComplete else {
+            throw EngineError(.outOfRange, "the journal lacks changes, so the view needs a build")
+        }
+        try changes.narrow(to: source.columns, in: node.database)
+        return changes.rows
+    }
+
+    /// Emits the partial results, or parks the writes.
+    private func deliver(_ refresh: ViewRefresh, number: Int, in work: Work) async throws
+        -> [ParkedWrite]
+    {
+        func admit(_ byteCount: Int) throws {
+            guard
+                work.byteCount.add(byteCount, ordering: .relaxed).newValue
+                    > CommitParker.byteCountMax
+            else { return }
+            throw EngineError(.resourceExhausted, "the results are too large for one commit")
+        }
+        guard refresh.step == nil else {
+            try await refresh.partials?.forEachBatch(
+                byteCountMax: min(node.messageByteCountMax / 4, 1 << 20)
+            ) {
+                try admit($0.byteCount)
+                work.emit(.rows(view: number, $0))
+            }
+            return []
+        }
+        let budget = SharedCommitBudget(viewCount: 1, waiting: WaitingResults())
+        var commit = try await refresh.finish(within: budget).commit
+        let pieces = try CommitPieces(
+            taking: &commit, in: node.database, byteCountMax: CommitParker.byteCountMax)
+        guard commit.isEmpty else {
+            throw EngineError(.internal, "the refresh of some shards has changed a whole table")
+        }
+        try admit(pieces.byteCount)
+        return try await parker.park(pieces, in: work.request.rootTerm)
+    }
+}

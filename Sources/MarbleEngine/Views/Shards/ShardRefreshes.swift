@@ -1,0 +1,110 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import Synchronization
+
+/// Decides which views of this node's rounds the holders of shards refresh, and takes the snapshots of those rounds.
+final class ShardRefreshes: Sendable {
+    /// A view of a round.
+    typealias Member = (refresher: ViewRefresher, hasReaders: Bool)
+
+    /// After the holders have failed to refresh a view, so many of its rounds don't ask them, which bounds the wasted work.
+    private static let skippedRoundCount: Int = 4
+
+    let holder: ShardRefresher
+    /// By the ID of a view: how many rounds remain to be skipped.
+    private let skips: Mutex<[String: Int]> = Mutex([:])
+    private let fallbacks: Atomic<Int> = Atomic(0)
+
+    private var node: NodeContext { holder.parker.node }
+
+    init(holder: ShardRefresher) { self.holder = holder }
+
+    /// How many refreshes this node has computed alone after asking the holders.
+    var fallbackCount: Int { fallbacks.load(ordering: .relaxed) }
+
+    func noteFallback(of view: MaterializedView) {
+        fallbacks.add(1, ordering: .relaxed)
+        let views = node.database.catalog.views
+        skips.withLock { skips in
+            skips = skips.filter { views[id: $0.key] != nil }
+            skips[view.id] = Self.skippedRoundCount
+        }
+    }
+
+    /// Takes a round's snapshot, and has the holders begin their work on it.
+    ///
+    /// - Parameter members: in the order in which the round evaluates them.
+    /// - Returns: nil if one node refreshes all views.
+    func begin(_ members: [Member], reading tables: [String], by evaluator: any ViewEvaluator)
+        async throws -> (snapshot: DatabaseState, round: ShardRound?)?
+    {
+        guard node.database.isDistributed,
+            case let large = members.filter({ isLarge($0.refresher) }),
+            !large.isEmpty, node.database.membersHave(.shardRefreshes),
+            let shards = node.raft.shards,
+            let term = shards.rootTerm, shards.count == node.database.shardLayout?.shardCount,
+            let version = try? await evaluator.version()
+        else { return nil }
+        func placed(in state: DatabaseState) -> [ShardRound.View] {
+            large.compactMap { refresher, hasReaders in
+                let (view, position) = (refresher.view, refresher.progress.position)
+                let starts = view.sources.map { position.index(in: $0.table) }
+                let placement = evaluator.placement(of: view, in: state, hasReaders: hasReaders)
+                guard placement == .shards || placement == .combined,
+                    !refresher.needsBuild(for: version),
+                    starts.allSatisfy(node.database.hasKeptShards)
+                else { return nil }
+                return ShardRound.View(
+                    id: view.id, starts: starts, isCombined: placement == .combined)
+            }
+        }
+        guard
+            !placed(
+                in: try node.database.reader.state(of: tables, allowsCaseVariants: true).byOwnNames
+            ).isEmpty
+        else { return nil }
+        // A shard's leader parks the pieces without a further hop, and the leaders are spread evenly.
+        let leaders = shards.targets.enumerated().map { shard, leader in
+            leader.flatMap {
+                $0 == node.id || node.directory.likelyHolders(of: shard).contains($0) ? $0 : nil
+            }
+        }
+        let reads = ReadView(node)
+        var builder = CutBuilder(reads: reads, names: tables, defersSizes: true)
+        builder.helpers = Set(leaders.compactMap(\.self)).subtracting([node.id])
+        let cut = try await builder.consistent()
+        var snapshot = cut.local
+        if snapshot.hasMissingShards { snapshot.remote = CutShards(cut, reads: reads) { $0 } }
+        let views = placed(in: snapshot)
+        guard !views.isEmpty, let assignment = cut.assignment(preferring: leaders, own: node.id)
+        else {
+            return (snapshot, nil)
+        }
+        let requests = assignment.mapValues {
+            ShardRefreshRequest(
+                views: views, shards: $0.shards, shardCount: leaders.count, rootTerm: term,
+                evaluatorVersion: version)
+        }
+        return (snapshot, ShardRound(requests, in: cut, holder: holder))
+    }
+
+    /// Whether a view has enough changes to gain from several nodes, and nothing but its plan can prevent that.
+    private func isLarge(_ refresher: ViewRefresher) -> Bool {
+        let (view, progress, catalog) = (refresher.view, refresher.progress, node.database.catalog)
+        let byteCount = catalog.partitionedBacklogByteCount(of: view, at: progress.position)
+        guard byteCount >= max(node.database.drafting.shardRefreshByteCountMin, 1),
+            view.isPublished, progress.position.index > 0, progress.report?.error == nil,
+            catalog.obstacle(toSharingRefreshOf: view) == nil,
+            !view.sources.contains(where: {
+                $0.isRenamed(after: progress.position.index(in: $0.table))
+            })
+        else { return false }
+        return skips.withLock { skips in
+            guard let count = skips[view.id] else { return true }
+            skips[view.id] = count > 1 ? count - 1 : nil
+            return false
+        }
+    }
+}
