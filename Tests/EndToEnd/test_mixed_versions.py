@@ -844,3 +844,40 @@ def test_the_list_of_work_reports_the_nodes_of_an_earlier_release(make_cluster, 
     node.program = None
     node.start()
     assert sql(node, "select node, state from marble.activity") == [(1, "active"), (2, "upgrade required"), (3, "upgrade required")]
+
+
+@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "1befa78"], ids=name)
+def test_the_holders_of_shards_refresh_views_once_all_nodes_are_upgraded(make_cluster, earlier):
+    cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000"], start=False)
+    for node in cluster.nodes[2:]:
+        node.program = earlier
+    new, old = cluster.start().nodes[0], cluster.nodes[4]
+    sql(old, "create table events (usr bigint, id bigint, amount bigint, note varchar, primary key (usr, id)) partitioned by (usr)")
+    wait_settled(cluster)
+    query = "select usr, count(*) as n, max(amount) as peak from events group by usr"
+    views = ["of_old", "of_new"]
+    for node, view in zip((old, new), views):
+        sql(node, f"create materialized view {view} partitioned by (*) with (refresh_interval = '1 day') as {query}")
+    with pytest.raises(pa.ArrowException, match="all nodes"):
+        sql(new, f"create materialized view refused partitioned by (usr) as {query}")
+
+    def change(node, step):
+        sql(node, f"insert or replace into events select range % 700, range, (range + {step}) % 13, 'note' from range({20_000 + step})")
+        for view in views:
+            sql(node, f"refresh materialized view {view}")
+            assert sql(node, f"from {view} order by usr") == sql(node, f"{query} order by usr")
+
+    def part_count():
+        return next(each["value"] for each in act(new, "metrics")["metrics"] if each["name"] == "view_shard_refreshes")
+
+    for step, node in enumerate((new, old, new)):
+        change(node, step)
+    assert part_count() == 0
+    for node in cluster.nodes[2:]:
+        restart_with(node, binary("marble"))
+    steps = iter(range(3, 100))
+    wait_until(lambda: change(new, next(steps)) or part_count() > 0, 60, "the holders refresh the released views")
+    assert {each["builds"] for each in read_system(new, "materialized_views").to_pylist()} == {1}
+    sql(new, f"create or replace materialized view of_old partitioned by (*) as {query}")
+    assert 'Partitioned by: "usr"' in str(sql(new, "explain refresh materialized view of_old"))
+    change(old, 100)

@@ -166,7 +166,7 @@ def test_chains_and_diamonds_equal_their_queries_over_the_base_tables(make_clust
 @pytest.mark.parametrize(("size", "kill_count"), [(3, 1), slow(3, 6), slow(5, 6)])
 def test_views_equal_their_queries_at_their_positions_while_nodes_are_killed(make_cluster, size, kill_count):
     random, seen = Random(SEED + size * kill_count), []
-    cluster = make_cluster(flags=placement.FLAGS)
+    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-refresh-min-bytes", "0"])
     if size > 3:
         placement.distribute(cluster, size)
     with session(cluster.leader()) as db:

@@ -31,8 +31,14 @@ struct WorkloadFocus {
             kinds: [.write(.put), .read(.subscribe), .read(.resumeFeeds), .alter(.renameColumn)]),
     ]
 
-    /// Every third seed has a focus, in turn.
+    /// Holders fail, and shards move and split, while they refresh views.
+    private static let shardRefreshes: WorkloadFocus = WorkloadFocus(
+        features: [.keys, .partitions, .materializedViews, .copartitionedViews],
+        kinds: [.write(.put), .write(.put), .write(.statement), .view(.refresh), .view(.read)])
+
+    /// Every third seed has one of `all`, in turn. Every sixth has the focus on refreshes.
     static func of(seed: UInt64) -> WorkloadFocus? {
-        seed.isMultiple(of: 3) ? all[Int(seed / 3 % UInt64(all.count))] : nil
+        if seed % 6 == 5 { return shardRefreshes }
+        return seed.isMultiple(of: 3) ? all[Int(seed / 3 % UInt64(all.count))] : nil
     }
 }

@@ -14,6 +14,8 @@ struct WorkloadPlan {
 
         case commitsInParts, positions, versions
         case materializedViews, generatedKeys, holds
+        /// Most views read one table, and are partitioned like it.
+        case copartitionedViews
 
         /// These have draws of their own, so that seeds keep their other features and their actions.
         var concernsCommits: Bool {
@@ -21,7 +23,7 @@ struct WorkloadPlan {
         }
 
         /// These make a run less varied.
-        var needsFocus: Bool { self == .competingWorkers || self == .narrowMerges }
+        var needsFocus: Bool { [.competingWorkers, .narrowMerges, .copartitionedViews].contains(self) }
     }
 
     enum WriteKind: CaseIterable {
@@ -83,7 +85,9 @@ struct WorkloadPlan {
             if feature == .holds { return holdRandom.chance(1, in: 4) }
             if feature == .generatedKeys { return keyRandom.chance(1, in: 4) }
             if feature.concernsCommits { return commitRandom.chance(1, in: focus == nil ? 2 : 4) }
-            if feature == .materializedViews { return commitRandom.chance(1, in: 3) }
+            if feature == .materializedViews {
+ return commitRandom.chance(1, in: 3) || focus?.features.contains(feature) == true
+}
             let weight: UInt64 = feature == .partitions ? 3 : feature == .addedColumns ? 1 : 2
             return focus?.features.contains(feature) == true
                 || !feature.needsFocus && random.chance(weight, in: focus == nil ? 4 : 8)

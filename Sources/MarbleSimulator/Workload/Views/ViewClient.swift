@@ -83,14 +83,15 @@ struct ViewClient {
         let (id, query): (String, ModelQuery) = (makeID(), draws.pick(ModelQuery.allCases))
         var view: MaterializedView = MaterializedView(
             id: id, name: draws.pick(WorkloadPlan.views), stagingTable: StagingTable.name(id))
+        let isPlain: Bool = draws.features.contains(.copartitionedViews) && !draws.oneIn(5)
         let sources: [KnownTable] =
-            draws.oneIn(4) ? WorkloadPlan.tables.compactMap { context.tables[$0] } : [table]
+ !isPlain && draws.oneIn(4) ? WorkloadPlan.tables.compactMap { context.tables[$0] } : [table]
         view.sources = sources.map {
             MaterializedView.Source(table: $0.name, columns: $0.definition.names(ModelQuery.roles))
         }
         // A small entry has no room for the origins in the position of an upstream view.
         let upstream = context.views.filter {
-            $0.isPublished && $0.name != view.name && !draws.features.contains(.smallEntries)
+            !isPlain && $0.isPublished && $0.name != view.name && !draws.features.contains(.smallEntries)
                 && !draws.oneIn(3)
         }
         if !upstream.isEmpty, draws.oneIn(2) { view.sources = [] }
@@ -102,8 +103,8 @@ struct ViewClient {
         (view.isIncremental, view.isReplacing) = (!draws.oneIn(6), !draws.oneIn(4))
         view.intervalMilliseconds = draws.pick([100, 400, 400, 400, 1000])
         view.slot = UInt16(draws.number(below: 8))
-        let isPartitioned: Bool = draws.uses(.partitions)
-        if view.isIncremental, !draws.features.contains(.smallEntries), draws.oneIn(3) {
+        let isPartitioned: Bool = isPlain || draws.uses(.partitions)
+        if view.isIncremental, !isPlain, !draws.features.contains(.smallEntries), draws.oneIn(3) {
             (view.isVolatile, view.query) = (true, "\(context.cluster.wallTime.microseconds)")
         }
         // Without this member, the rules of release 0.4.0 apply.

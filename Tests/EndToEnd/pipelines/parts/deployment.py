@@ -81,4 +81,6 @@ class Deployment:
 
     def _new_cluster(self, size):
         name = f"cluster{next(self._numbers)}"
-        return Cluster(self.directory / name, size, cluster_id=name, launcher=["env", f"LD_PRELOAD={self.clock.library}"])
+        # The pipelines write few rows, and the holders of shards should refresh their views nevertheless.
+        flags = ["--shard-refresh-min-bytes", "0"]
+        return Cluster(self.directory / name, size, flags=flags, cluster_id=name, launcher=["env", f"LD_PRELOAD={self.clock.library}"])
