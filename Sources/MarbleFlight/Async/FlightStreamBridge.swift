@@ -303,10 +303,13 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         writer?.resume(returning: nil)
     }
 
-    private func waitUntilWritable() async throws(FlightError) {
+    func waitUntilWritable() async throws(FlightError) {
         let error: FlightError? = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let now: FlightError?? = state.withLockedValue { state in
+                    // The peer may have answered the message, and ended the call, before this task has come to wait.
+                    let isSent = state.unwritten.isEmpty && !state.isFlushing
+                    if state.isClosed, state.closing == nil, isSent { return .some(nil) }
                     if state.isClosed { return .some(state.endForWriter()) }
                     if Task.isCancelled { return .some(.taskCancelled) }
                     if state.unwrittenByteCount < Self.unwrittenByteCountMax, !state.isFlushing {

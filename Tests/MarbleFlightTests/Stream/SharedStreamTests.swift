@@ -28,6 +28,20 @@ struct SharedStreamTests {
         }
     }
 
+    @Test func `a write succeeds if the call ends well before its writer waits`() async throws {
+        let server = ScriptedServer { _, _ in .message([0x1A, 1, 0x78]) }
+        let client = FlightClient(
+            configuration: .patient(host: "127.0.0.1", port: try await server.start()))
+        let call = client.doExchange()
+        try await eventually("the server has ended the call") { call.writer.stream.isClosed }
+        // The last step of a large write, whose task was suspended after it had handed over the message.
+        try await call.writer.bridge.waitUntilWritable()
+        #expect(
+            await flightError { try await call.write(FlightData()) }?.code == .failedPrecondition)
+        await client.close()
+        try await server.stop()
+    }
+
     @Test func `an answer is read that came before its request was sent`() async throws {
         // The application's metadata "x".
         let server = ScriptedServer { _, _ in .message([0x1A, 1, 0x78]) }
