@@ -17,6 +17,7 @@ from rig.processes import ROOT, Process, wait_until
 from rig.shards import wait_balanced
 
 from .quotas import Quotas, writable_parent
+from .view_case import cpu_seconds
 
 VOTERS = 3
 #: A node that is throttled and has a backlog must not be taken for dead.
@@ -53,19 +54,19 @@ class Usage:
 
 
 class Meter:
-    """Measures the usage since its creation."""
+    """Measures the usage since its creation. A node's CPU time includes its SQL process."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.processes = [process_of(node) for node in cluster.nodes]
         self.sockets = socket_bytes()
-        self.cpu_seconds = [process.cpu_seconds() for process in self.processes]
+        self.cpu_seconds = [cpu_seconds(process.pid) for process in self.processes]
         self.client_cpu_seconds = time.process_time()
         self.began = time.perf_counter()
 
     def read(self) -> Usage:
         seconds = time.perf_counter() - self.began
         client = time.process_time() - self.client_cpu_seconds
-        cpu = [each.cpu_seconds() - before for each, before in zip(self.processes, self.cpu_seconds, strict=True)]
+        cpu = [cpu_seconds(each.pid) - before for each, before in zip(self.processes, self.cpu_seconds, strict=True)]
         network = dict.fromkeys((process.pid for process in self.processes), 0)
         for (pid, addresses), count in socket_bytes().items():
             if pid in network:

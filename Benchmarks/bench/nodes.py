@@ -7,6 +7,7 @@ under a quota mean nothing.
 import argparse
 import contextlib
 import functools
+import itertools
 import random
 import shutil
 import signal
@@ -14,9 +15,9 @@ import statistics
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Any, TypeVar
 
 import pyarrow as pa
@@ -26,12 +27,13 @@ from rig.placement import ShardMap
 from rig.processes import wait_until
 from rig.shards import partitioned
 
-from . import node_growth, tables
+from . import node_growth, node_views, tables
 from .cells import Goal, factor, markdown, ratios, spread
 from .node_clients import BATCH_ROWS, Stream, entry_batches, look_up, lookup_ticket, row_batches
 from .node_cluster import VOTERS, LimitedCluster, Meter, Usage, limited_cluster
 from .quotas import CORES_MIN, QuotasUnavailable, writable_parent
 from .results import Part, Parts
+from .view_events import LOADS, Views, events
 
 #: The least ratio to the rate of three nodes, for a partitioned table.
 GOALS = {5: 1.5, 10: 2.7}
@@ -54,6 +56,8 @@ class Run:
     rows: int
     cores: float
     usage: Usage
+    #: The increase of metrics, summed over the nodes.
+    counters: dict[str, float] = field(default_factory=dict)
 
     @property
     def rate(self) -> float:
@@ -108,24 +112,34 @@ class Workloads:
     ) -> Run:
         schema = batches[0].schema
         self.create(schema.with_metadata({**(schema.metadata or {}), **(options or {})}))
-        # Opens the connections between the nodes.
-        for node, batch in zip(self.nodes, batches, strict=False):
-            write(node, self.table, batch)
-        unsent = iter(batches[len(self.nodes) :])
+        unsent = iter(batches)
+        first_rows = self.warm_up(self.table, unsent)
         streams = [Stream(node, self.table, unsent, in_flight, metadata) for node in self.nodes]
+        rows, usage = self.measure(streams, self.write_seconds(batches[0].num_rows), cores)
+        self.check_row_count(first_rows + rows)
+        self.drop()
+        return Run(rows, cores, usage)
+
+    def warm_up(self, table: str, batches: Iterator[pa.RecordBatch]) -> int:
+        """Opens the connections between the nodes with one batch through each, and returns the number of rows."""
+        return sum(write(node, table, next(batches))[0]["rows"] for node in self.nodes)
+
+    def measure(
+        self, streams: Sequence[Stream], seconds: float, cores: float, finish: Callable[[], None] = lambda: None
+    ) -> tuple[int, Usage]:
+        """The acknowledged rows, and the usage until all nodes have applied them and `finish` has returned."""
         with self.limited.limited(cores):
             meter = Meter(self.limited.cluster)
-            run_for(self.write_seconds(batches[0].num_rows), [stream.run for stream in streams])
+            run_for(seconds, [stream.run for stream in streams])
             if errors := [error for stream in streams for error in stream.errors]:
                 raise AssertionError(f"{len(errors)} streams failed: {errors[0]}")
             self.limited.wait_applied(max(stream.last_index() for stream in streams))
+            finish()
             usage = meter.read()
         rows = sum(rows for stream in streams for _, rows in stream.acknowledged())
         for stream in streams:
             stream.client.close()
-        self.check_row_count(rows + len(self.nodes) * batches[0].num_rows)
-        self.drop()
-        return Run(rows, cores, usage)
+        return rows, usage
 
     def check_row_count(self, expected: int) -> None:
         def is_complete() -> bool:
@@ -137,6 +151,21 @@ class Workloads:
         cores = self.options.cores
         batches = row_batches(round(BATCHES_PER_CORE_S * self.core_seconds(cores)))
         return self.write(batches, BATCHES_IN_FLIGHT, cores, metadata=metadata)
+
+    def write_under_views(self, views: Views, time_share: float = 1) -> Run:
+        """`time_share` shortens the writes for views that need about as long again for their backlog."""
+        cores, seconds = self.options.cores, time_share * self.write_seconds(BATCH_ROWS)
+        # Unlike a generator, a map can be shared by the streams' threads.
+        unsent = map(functools.partial(events, row_count=BATCH_ROWS), itertools.count())
+        with node_views.new_pipeline(self.limited, views) as pipeline:
+            first_rows = self.warm_up(node_views.TABLE, unsent)
+            pipeline.catch_up()
+            before = pipeline.counters()
+            streams = [Stream(node, node_views.TABLE, unsent, BATCHES_IN_FLIGHT) for node in self.nodes]
+            rows, usage = self.measure(streams, seconds, cores, pipeline.catch_up)
+            counters = {name: count - before[name] for name, count in pipeline.counters().items()}
+            pipeline.check(first_rows + rows)
+        return Run(rows, cores, usage, counters)
 
     def write_entries(self) -> Run:
         cores = self.options.small_cores
@@ -199,6 +228,10 @@ SCENARIOS = {
     "ordinary-batches": Scenario(f"Ordinary table, batches of {BATCH_ROWS:,} rows", Workloads.write_batches, False),
     "ordinary-entries": Scenario("Ordinary table, 1 KiB entries", Workloads.write_entries, False),
     "ordinary-lookups": Scenario("Ordinary table, key lookups", Workloads.look_up, False),
+    "rollup": Scenario("Batches under a rollup", lambda each: each.write_under_views(LOADS["rollup"])),
+    "per-user": Scenario(
+        "Batches under totals per user", lambda each: each.write_under_views(LOADS["per-user"], time_share=0.5)
+    ),
 }
 
 
@@ -220,7 +253,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--sizes", nargs="+", type=size, default=[VOTERS, *GOALS], help="node counts; growth ends at the highest"
     )
     group.add_argument("--seconds", type=float, default=10, help="how long streams write; lookups run half as long")
-    group.add_argument("--cores", type=cores, default=0.12, help="each node's CPU quota for batches and growth")
+    group.add_argument("--cores", type=cores, default=0.12, help="each node's CPU quota for batches, views and growth")
     group.add_argument(
         "--small-cores",
         type=cores,
@@ -236,7 +269,7 @@ def goals_of(scenario: str) -> dict[int, float]:
 
 def runs_by_size(part: Part) -> dict[int, list[Run]]:
     return {
-        int(size): [Run(each["rows"], each["cores"], Usage(**each["usage"])) for each in runs]
+        int(size): [Run(each["rows"], each["cores"], Usage(**each["usage"]), each.get("counters", {})) for each in runs]
         for size, runs in part["runs"].items()
     }
 
@@ -263,13 +296,17 @@ def table(parts: Parts) -> str:
             texts.append(node_growth.table(part))
             continue
         rows = []
+        counters: list[str] = []
         for size, runs in runs_by_size(part).items():
             gains = speedups(part).get(size) if size != VOTERS else None
             limit = goals_of(name).get(size)
             goal = Goal("≥", limit, "×").cell(gains) if gains and limit else ""
             rates = spread(each.rate for each in runs)
-            rows.append([f"{size} nodes", rates, factor(gains) if gains else "", goal, *usage_cells(runs)])
+            counters = list(runs[0].counters)
+            counts = (f"{sum(each.counters[counter] for each in runs):,.0f}" for counter in counters)
+            rows.append([f"{size} nodes", rates, factor(gains) if gains else "", goal, *usage_cells(runs), *counts])
         usage = ["Quota used", "CPU per row, µs", "Bytes per row", "Client's cores"]
+        usage += [f"`{counter}`, all rounds" for counter in counters]
         texts.append(markdown([SCENARIOS[name].title, "Rows/s", "Ratio", "Goal", *usage], rows))
     return "\n\n".join(texts)
 

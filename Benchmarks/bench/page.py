@@ -127,6 +127,10 @@ BLOCKS = {
     "views clickhouse": Block("views", ("clickhouse",)),
     "views cost": Block("views", ("cost",), Excerpt("Floor", ("Unit, ms",))),
     "views sliding": Block("views", ("sliding",)),
+    "views state": Block("views", ("state",)),
+    "views writes": Block("views", ("writes",), fixed_options=("--order-rows",)),
+    "views queries": Block("views", ("queries",)),
+    "views pipelines": Block("views", ("pipelines",), fixed_options=("--pipeline-sizes", "--pipeline-steps")),
     "views memory": Block("views", ("memory",)),
     "sources": Block("sources", ("snapshot", "catch-up", "latency", "kafka"), Excerpt("Upstream")),
     "sql": Block("sql", ("sql",), render=sql.statement_table),
@@ -151,6 +155,7 @@ BLOCKS = {
         by_cluster_size,
         fixed_options=("--sizes",),
     ),
+    "nodes views": Block("nodes", ("rollup", "per-user"), by_cluster_size, fixed_options=("--sizes",)),
     "nodes growth": Block("nodes", (nodes.GROWTH,), Excerpt("have applied|Largest difference")),
     "reference": Block(
         "reference",

@@ -1,9 +1,12 @@
 """CPU quotas for single processes, through control groups of version 1 or 2."""
 
 import os
+from functools import partial
 from pathlib import Path
 
 from rig.control_groups import Parent, parents
+from rig.process_tree import process_tree
+from rig.processes import wait_until
 
 #: A process that has used its quota is stopped for the rest of the period, so the period bounds its pauses.
 PERIOD_US = 25_000
@@ -25,6 +28,10 @@ def writable_parent() -> Parent:
     )
 
 
+def is_empty(group: Path) -> bool:
+    return not (group / "cgroup.procs").read_text()
+
+
 class Quotas:
     """One control group per process, all with the same quota. The processes must exit before the context does."""
 
@@ -38,15 +45,19 @@ class Quotas:
 
     def __exit__(self, *_: object) -> None:
         while self.groups:
-            self.groups.pop().rmdir()
+            group = self.groups.pop()
+            # A SQL process exits shortly after its node.
+            wait_until(partial(is_empty, group), 30, f"{group} has no processes")
+            group.rmdir()
 
     def add(self, pid: int) -> None:
-        """Moves a process, with all its threads, into a new group that has the current quota."""
+        """Moves a process, with its threads and descendants, into a new group that has the current quota."""
         group = self.parent.directory / f"marble-bench-{os.getpid()}-{pid}"
         group.mkdir()
         self.groups.append(group)
         self._write_quota(group)
-        (group / "cgroup.procs").write_text(str(pid))
+        for each in process_tree(pid):
+            (group / "cgroup.procs").write_text(str(each))
 
     def limit(self, cores: float | None) -> None:
         """Sets the quota of every process; None lifts it."""

@@ -44,6 +44,8 @@ def large_changes(gib: float, rows: int, options: str = "") -> Step:
 
 
 ROUND_LOADS = page.BLOCKS["rounds"].parts
+#: A round of these scenarios is a single refresh, whose cost varies widely.
+SINGLE_REFRESHES = ("cost", "scaling", "state")
 #: The longest steps come last.
 STEPS = (
     *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql", "keys", "index", "idle", "dimensions", "retention")),
@@ -54,9 +56,8 @@ STEPS = (
     *(Step("space", (name,), f"--parts {name}") for name in space_tables.TABLES),
     *(scenario(benchmark, name) for benchmark in ("sources", "wan") for name in page.BLOCKS[benchmark].parts),
     *(scenario("nodes", name) for name in (*nodes.SCENARIOS, nodes.GROWTH)),
-    # A round is a single refresh, whose cost varies widely.
-    *(scenario("views", name, rounds=15) for name in ("cost", "scaling")),
-    *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name not in ("cost", "scaling")),
+    *(scenario("views", name, rounds=15) for name in SINGLE_REFRESHES),
+    *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name not in SINGLE_REFRESHES),
     large_changes(1, 20_000_000, "--gib 1 --rows 20000000"),
     large_changes(5, 100_000_000),
     Step("soak", ("soak",), limit_s=3 * HOUR_S),

@@ -15,7 +15,7 @@ from typing import Any
 
 import pyarrow as pa
 from pyarrow import flight
-from rig.client import read_system
+from rig.client import act, read_system
 from rig.cluster import Cluster
 from rig.process_tree import process_tree
 from rig.processes import ROOT
@@ -93,8 +93,29 @@ class Case:
     def load(self, table: str, rows: pa.Table) -> None:
         self.write(table, rows.schema, rows.to_batches(65_536))
 
-    def create_view(self, view: str, query: str, interval: str = "1 second") -> None:
-        self.execute(f"create materialized view {view} with (refresh_interval = '{interval}') as {query}")
+    def load_in_turn(self, table: str, rows: pa.Table, batch_rows: int) -> None:
+        """Sends each batch after the previous one's acknowledgment, so that no batches share a commit."""
+        writer, results = self.client.do_put(flight.FlightDescriptor.for_path(table), rows.schema, self.call_options())
+        with writer:
+            for batch in rows.to_batches(batch_rows):
+                writer.write_batch(batch)
+                results.read()
+
+    def metric(self, *endings: str) -> float:
+        """The sum of all nodes' metrics whose names have one of these endings."""
+        samples = (each for node in self.cluster.nodes for each in act(node, "metrics")["metrics"])
+        return float(sum(each["value"] for each in samples if each["name"].endswith(endings)))
+
+    def wait_for_files(self) -> None:
+        """Waits for flushes, compactions and index builds."""
+        while self.metric("table_sealed_bytes", "table_merging_bytes", "table_index_files_pending"):
+            if time.monotonic() > self.deadline:
+                raise Failure("the nodes do not finish writing their files")
+            time.sleep(0.5)
+
+    def create_view(self, view: str, query: str, interval: str = "1 second", is_partitioned: bool = False) -> None:
+        layout = " partitioned by (*)" if is_partitioned else ""
+        self.execute(f"create materialized view {view}{layout} with (refresh_interval = '{interval}') as {query}")
 
     def refresh(self, view: str) -> None:
         self.execute(f"refresh materialized view {view}")

@@ -1,11 +1,13 @@
 """The goals of the views benchmark, and the table of each scenario."""
 
 import statistics
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
-from .cells import Goal, column, factor, markdown, ratios, spread, verdict
+from .cells import Goal, column, factor, markdown, ratio_row, ratios, spread, verdict
 from .nexmark_queries import QUERIES
 from .results import Part, Parts
+from .view_events import COUNTERS, LOADS
 
 COST_GOALS = {
     "sums": ("A rollup", Goal("≤", 10)),
@@ -16,6 +18,11 @@ COST_GOALS = {
 }
 COST_FLOORS = {"insert": "Floor: an `INSERT` of one row, without a view", "unchanged": "Floor: a `REFRESH` without changes"}
 SCALING_GOAL = Goal("≤", 1.2, "×")
+STATE_GOAL, WRITE_GOAL, QUERY_GOAL = Goal("≤", 2, "×"), Goal("≤", 2, "×"), Goal("≤", 2.5, "×")
+#: On the largest cluster, the least share of the rate without a view.
+SHARE_GOALS = {"rollup": 0.4, "twenty": 0.1, "per-user": 0.16, "enriched": 0.4, "latest": 0.16}
+#: The busiest node's CPU time relative to the median node's, and the traffic relative to the smallest cluster's.
+SKEW_GOAL, TRAFFIC_GOAL = Goal("≤", 1.7, "×"), Goal("≤", 1.5, "×")
 P50_GOAL_MS, P99_GOAL_MS = Goal("≤", 100), Goal("≤", 500)
 BASELINE_GOAL = Goal("≤", 0.5, "×")
 #: The latency counts only if the writer achieves this share of its rate.
@@ -36,30 +43,90 @@ def cost(part: Part) -> Iterator[str]:
     yield markdown(["Refresh of 1,000 changes", "CPU, ms", "Unit, ms", "Units", "Goal"], rows)
 
 
-def growth_rows(part: Part) -> list[list[str]]:
+def growth_rows(runs: Sequence[dict[str, Any]], goal: Goal = SCALING_GOAL) -> list[list[str]]:
     """The cost of each view on a small and on a large table."""
     rows = []
-    for view in part["runs"][0]:
-        sides = [column(part["runs"], view, size) for size in ("small", "large")]
+    for view in runs[0]:
+        sides = [column(runs, view, size) for size in ("small", "large")]
         small, large = (column(side, "cpu_ms") for side in sides)
         growth = ratios(large, small)
         counts = " and ".join(f"{statistics.median(column(side, 'rows')):,.0f}" for side in sides)
-        rows.append([f"`{view}`", spread(small), spread(large), counts, factor(growth), SCALING_GOAL.cell(growth)])
+        rows.append([f"`{view}`", spread(small), spread(large), counts, factor(growth), goal.cell(growth)])
     return rows
 
 
 def scaling(part: Part) -> Iterator[str]:
     times = (f"CPU with {size:,} rows, ms" for size in part["sizes"])
-    yield markdown(["View", *times, "Rows examined", "Ratio", "Goal"], growth_rows(part))
+    yield markdown(["View", *times, "Rows examined", "Ratio", "Goal"], growth_rows(part["runs"]))
 
 
 def sliding(part: Part) -> Iterator[str]:
     times = (f"CPU with {history}, ms/s" for history in ("two hours", "one day"))
-    yield markdown(["View of the last hour", *times, "Rows examined per refresh", "Ratio", "Goal"], growth_rows(part))
+    header = ["View of the last hour", *times, "Rows examined per refresh", "Ratio", "Goal"]
+    yield markdown(header, growth_rows(part["runs"]))
     sizes = " and ".join(f"{each:,}" for each in part["sizes"])
     yield f"Each second, {part['rate']:,} rows enter the view and as many leave it. The tables start with {sizes} rows."
     if part["thinning"] > 1:
         yield f"The history is thinned to one row in {part['thinning']:,}, except around the rows that leave during the run."
+
+
+def state(part: Part) -> Iterator[str]:
+    times = (f"CPU with {size:,} rows, ms" for size in part["sizes"])
+    rows = [
+        [f"{view}, {int(count):,} updates", *cells]
+        for count, runs in part["runs"].items()
+        for view, *cells in growth_rows(runs, STATE_GOAL)
+    ]
+    yield markdown(["Refresh", *times, "Rows examined", "Ratio", "Goal"], rows)
+
+
+def writes(part: Part) -> Iterator[str]:
+    viewed, plain = (column(part["runs"], side) for side in ("view", "no_view"))
+    row = ratio_row("Updates of random rows", viewed, plain, WRITE_GOAL)
+    yield markdown(["CPU per row, µs", "A view of 40 groups", "No view", "Ratio", "Goal"], [row])
+
+
+def queries(part: Part) -> Iterator[str]:
+    runs = part["runs"]
+    rows = [ratio_row(each, column(runs, each, "marble"), column(runs, each, "duckdb"), QUERY_GOAL) for each in runs[0]]
+    yield markdown(["CPU per query, ms", "MarbleDB", "DuckDB", "Ratio", "Goal"], rows)
+
+
+def pipelines(part: Part) -> Iterator[str]:
+    """A ratio compares the largest cluster with the smallest."""
+    sizes = [str(size) for size in part["sizes"]]
+    loads = part["runs"][0][sizes[0]]
+
+    def by_size(load: str, value: Callable[[dict[str, Any]], float]) -> list[list[float]]:
+        return [list(map(value, column(part["runs"], size, load))) for size in sizes]
+
+    def rate(run: dict[str, Any]) -> float:
+        return float(run["rows"] / max(run["cpu_seconds"]))
+
+    rate_rows, traffic_rows, balance_rows, notes = [], [], [], []
+    for load in loads:
+        title, largest = LOADS[load].title, column(part["runs"], sizes[-1], load)
+        rates = by_size(load, rate)
+        share_cells = ["", ""]
+        if load in SHARE_GOALS:
+            shares = ratios(rates[-1], by_size("none", rate)[-1]) if "none" in loads else []
+            share_cells = [factor(shares), Goal("≥", SHARE_GOALS[load], "×").cell(shares)]
+        rate_rows.append([title, *map(spread, rates), factor(ratios(rates[-1], rates[0])), *share_cells])
+        traffic = by_size(load, lambda run: run["sent_bytes"] / run["rows"])
+        growth = ratios(traffic[-1], traffic[0])
+        traffic_rows.append([title, *map(spread, traffic), factor(growth), TRAFFIC_GOAL.cell(growth)])
+        skews = [max(each) / statistics.median(each) for each in column(largest, "cpu_seconds")]
+        counts = (f"{sum(column(largest, name)):,.0f}" for name in COUNTERS)
+        balance_rows.append([title, factor(skews), SKEW_GOAL.cell(skews), *counts])
+        if (positions := max(map(max, by_size(load, lambda run: run["positions"])))) > 1:
+            notes.append(f"{title}: the group ended with up to {positions} different positions.")
+    clusters = [f"{size} nodes" for size in sizes]
+    share = f"Relative to no view, {clusters[-1]}"
+    yield markdown(["Rows per CPU second of the busiest node", *clusters, "Ratio", share, "Goal"], rate_rows)
+    yield markdown(["Bytes between nodes per row", *clusters, "Ratio", "Goal"], traffic_rows)
+    counters = (f"`{name}`, all rounds" for name in COUNTERS)
+    yield markdown([f"On {clusters[-1]}", "CPU of the busiest node, relative to the median", "Goal", *counters], balance_rows)
+    yield from notes
 
 
 def latency(part: Part) -> Iterator[str]:
@@ -167,7 +234,13 @@ def idle(part: Part) -> Iterator[str]:
     yield markdown(["Idle cluster", "No views", f"{part['views']:,} views", "Goal"], rows)
 
 
-TABLES = {each.__name__: each for each in (cost, scaling, sliding, latency, ingestion, clickhouse, nexmark, memory, idle)}
+TABLES = {
+    each.__name__: each
+    for each in (
+        *(cost, scaling, sliding, state, writes, queries, pipelines),
+        *(latency, ingestion, clickhouse, nexmark, memory, idle),
+    )
+}
 
 
 def table(parts: Parts) -> str:

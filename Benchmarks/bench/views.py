@@ -11,15 +11,26 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import psycopg
 import pyarrow as pa
 import pyarrow.compute as pc
 from rig import memory_limits
 from rig.client import act
 from rig.processes import ROOT
 
-from . import nexmark, provenance, tables, view_clickhouse, view_cost, view_sliding
+from . import (
+    nexmark,
+    provenance,
+    tables,
+    view_clickhouse,
+    view_cost,
+    view_orders,
+    view_pipelines,
+    view_queries,
+    view_sliding,
+)
 from .nexmark_events import letters
-from .view_case import Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
+from .view_case import ERRORS, Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
 from .view_loads import CREATE_READINGS, DELETES, INSERTS, ORDER_VIEWS, READINGS, ROLLUP, UPDATES, WARM_UPS, Orders, readings
 
 #: The goal for memory applies to data of this many times the budget.
@@ -62,6 +73,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--row-bytes", type=int, default=1000, help="memory: the size of a row")
     group.add_argument("--idle-views", type=int, default=100)
     view_sliding.add_options(parser)
+    view_orders.add_options(parser)
+    view_pipelines.add_options(parser)
     nexmark.add_options(parser)
     parser.set_defaults(rounds=3)
 
@@ -271,6 +284,10 @@ SCENARIOS = {
     "cost": ("Units per refresh", view_cost.run),
     "scaling": (f"A refresh of {INSERTS + UPDATES + DELETES:,} changes", measure_scaling),
     "sliding": ("A view of the last hour", view_sliding.run),
+    "state": ("Scattered updates with large state", view_orders.measure_state),
+    "writes": ("Updates under a view", view_orders.measure_writes),
+    "queries": ("Queries on views, beside DuckDB", view_queries.run),
+    "pipelines": ("Views of a partitioned table, by cluster size", view_pipelines.run),
     "latency": ("From the acknowledgment to the view", measure_latency),
     "ingestion": ("Ingestion with a rollup", measure_ingestion),
     "clickhouse": ("A rollup beside ClickHouse", view_clickhouse.run),
@@ -282,4 +299,4 @@ SCENARIOS = {
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
     """Returns one part for each scenario. A failed scenario does not stop the others."""
-    return run_scenarios(SCENARIOS, options)
+    return run_scenarios(SCENARIOS, options, (*ERRORS, psycopg.Error))

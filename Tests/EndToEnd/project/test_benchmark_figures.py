@@ -528,6 +528,77 @@ def test_a_run_prints_its_goals_and_fills_its_blocks_without_them(bench, monkeyp
     assert expected in capsys.readouterr().out
 
 
+def test_the_views_of_a_cluster_have_their_own_block(bench, cluster_rates, monkeypatch, tmp_path, capsys):
+    plain = nodes.SCENARIOS["rollup"]
+    counted = replace(plain, workload=lambda size: replace(plain.workload(size), counters={"view_shard_fallbacks": size}))
+    monkeypatch.setitem(nodes.SCENARIOS, "rollup", counted)
+    bench("nodes --scenarios rollup per-user")
+    printed = capsys.readouterr().out
+    assert "| `view_shard_fallbacks`, all rounds |\n" in printed and "| 0.50 | 30 |\n" in printed
+    text = page.renew(marked("nodes views"), tmp_path).text
+    assert "| Batches under a rollup | 100 | 1.70× (1.50–1.80) | 2.90× (2.80–3.10) |\n" in text
+
+
+@pytest.fixture
+def pipeline_loads(monkeypatch):
+    """On ten nodes, one node does most of the work for `latest`, whose traffic also doubles."""
+
+    def load(name, size):
+        is_skewed = (name, size) == ("latest", 10)
+        seconds = (3 if name == "none" else 6) / size
+        return {
+            "rows": 600,
+            "cpu_seconds": [3 if is_skewed else seconds, *[seconds] * (size - 1)],
+            "sent_bytes": 120_000 if is_skewed else 60_000,
+            "positions": 1,
+            "view_shard_refreshes": 7,
+            "view_shard_fallbacks": int(is_skewed),
+        }
+
+    monkeypatch.setattr(
+        views.view_pipelines, "measure_cluster", lambda size, given: {each: load(each, size) for each in given.pipeline_loads}
+    )
+
+
+def test_a_pipeline_is_judged_by_its_busiest_node_and_its_traffic(bench, pipeline_loads, tmp_path, capsys):
+    bench("views --scenarios pipelines")
+    printed = capsys.readouterr().out
+    assert "| One rollup | 300 | 1,000 | 3.33× | 0.50× | ≥ 0.4× |" in printed
+    assert "| Latest event per user | 300 | 200 | 0.67× | 0.10× | ≥ 0.16×, **missed** |" in printed
+    assert "| Latest event per user | 100 | 200 | 2.00× | ≤ 1.5×, **missed** |" in printed
+    assert "| Latest event per user | 5.00× | ≤ 1.7×, **missed** | 21 | 3 |" in printed
+    text = page.renew(marked("views pipelines"), tmp_path).text
+    assert "| One rollup | 1.00× | 21 | 0 |" in text and not has_goals(text)
+
+
+def test_a_run_of_some_pipelines_is_refused(bench, pipeline_loads, tmp_path):
+    bench("views --scenarios pipelines --pipeline-loads rollup --pipeline-sizes 3")
+    reasons = page.renew(marked("views pipelines"), tmp_path).refused["views pipelines"]
+    assert {"pipelines omits 10 nodes", "pipelines omits the load none"} <= set(reasons)
+
+
+@pytest.mark.parametrize(
+    ("name", "row"),
+    [
+        ("writes", "| Updates of random rows | 9.00 | 4.00 | 2.25× | ≤ 2×, **missed** |"),
+        ("state", "| `sums`, 10,000 updates | 2.00 | 3.00 | 2 and 3 | 1.50× | ≤ 2× |"),
+        ("queries", "| One key | 3.00 | 1.00 | 3.00× | ≤ 2.5×, **missed** |"),
+    ],
+)
+def test_a_scenario_of_views_prints_its_goal_and_fills_its_block(bench, monkeypatch, tmp_path, name, row, capsys):
+    refresh = {"sums": {"small": uniform(["cpu_ms", "rows"], 2), "large": uniform(["cpu_ms", "rows"], 3)}}
+    monkeypatch.setattr(views.view_orders, "WideOrders", MagicMock())
+    monkeypatch.setattr(views.view_orders, "new_case", MagicMock())
+    monkeypatch.setattr(views.view_orders, "create_state", constant(None))
+    monkeypatch.setattr(views.view_orders, "state_rounds", lambda *given: [{}, *[refresh] * (given[-1] - 1)])
+    monkeypatch.setattr(views.view_orders, "update_cost", lambda has_view, *_: 9 if has_view else 4)
+    monkeypatch.setattr(views.view_queries, "measure_round", constant({"One key": {"marble": 3, "duckdb": 1}}))
+    bench(f"views --scenarios {name}")
+    renewal = page.renew(marked(f"views {name}"), tmp_path)
+    assert row in capsys.readouterr().out
+    assert renewal.generated == [f"views {name}"] and not has_goals(renewal.text)
+
+
 def test_the_growth_is_judged_by_its_slowest_window(bench, cluster_rates, monkeypatch, tmp_path, capsys):
     windows = uniform([f"{each}_by_window" for each in ("rows_per_s_before", "rows_per_s", "applied_rows_per_s")], [6, 18])
     state = {"nodes": 10, "seconds": 9, "balanced": True, "failed_writes": 0, "errors": [], "replicas": [3], "leaders": [1]}

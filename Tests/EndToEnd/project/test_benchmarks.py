@@ -10,6 +10,7 @@ import sys
 from contextlib import nullcontext
 from unittest.mock import MagicMock
 
+import numpy as np
 import pyarrow as pa
 import pytest
 from rig.client import read, read_system
@@ -22,6 +23,7 @@ import run as runner  # noqa: E402
 from bench import callgrind, cost, cost_thresholds, dimensions, disk, flink, nexmark, report, rows  # noqa: E402
 from bench.lock_step import PutStream, flight_data  # noqa: E402
 from bench.view_case import Failure  # noqa: E402
+from bench.view_orders import WideOrders  # noqa: E402
 from bench.view_sliding import check_refreshes  # noqa: E402
 
 # apply calls itself once, allocates twice through the Swift runtime, and reallocates once.
@@ -370,6 +372,14 @@ def test_the_nodes_of_the_reference_benchmark_exchange_messages(side):
 def test_a_dimension_reports_the_cpu_time_of_its_named_steps():
     load, _ = dimensions.DIMENSIONS["parameters"]
     assert list(dimensions.measure(load, 3)) == [step.name for step in load(3) if step.name]
+
+
+def test_an_update_of_a_wide_order_keeps_its_keys():
+    orders = WideOrders()
+    first, updates = orders.rows(np.arange(100)), orders.updates(50, 100, version=1)
+    before, after = ({(row["id"], row["customer"]) for row in each.to_pylist()} for each in (first, updates))
+    assert (first.num_columns, len(before), len(after)) == (15, 100, 50) and after < before
+    assert updates["updated"][0].as_py() > first["updated"][0].as_py()
 
 
 def test_a_stalled_sliding_view_fails():
