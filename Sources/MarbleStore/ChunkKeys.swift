@@ -9,7 +9,7 @@ import MarbleArrow
 #endif
 
 /// The key of each row of a chunk, as bytes that compare as the keys do.
-struct ChunkKeys: Sendable {
+struct ChunkKeys: Sendable, Equatable {
     private let bytes: [UInt8]
     /// How long each key is, if all are of equal length; else 0.
     private let width: Int

@@ -89,8 +89,17 @@ extension KeyedTable {
                 origins[row] = .table(Place(chunk: slot.chunk, row: slot.row))
             }
         }
-        forEachUnindexed(in: unindexedKeys.narrowed(to: keys), rows: unindexedRows, of: keys) {
+        let unindexed = unindexedKeys.narrowed(to: keys)
+        forEachUnindexed(in: unindexed, rows: unindexedRows, of: keys) {
             origins[$0] = .table($1)
+        }
+        located = nil
+        // Only a search of files costs more than remembering its result.
+        if !unindexed.files.isEmpty, batches.count == 1, staged == nil, failure == nil {
+            let places: [Place] = origins.compactMap {
+                if case .table(let place) = $0 { place } else { nil }
+            }
+            located = content.withLock { LocatedRows(keys: keys, places: places, in: $0) }
         }
         return origins
     }

@@ -46,6 +46,8 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
 
     /// Where rows are found that `index` doesn't lead to.
     var unindexedKeys = UnindexedKeys()
+    /// Set by `replacedRows` for the write that follows it.
+    var located: LocatedRows?
     /// What has changed since the last seal.
     var unsealed = UnsealedChanges()
     /// Jobs whose files aren't in place, in the order in which they were decided on.
@@ -109,8 +111,10 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         tidyUp()
         guard batch.rowCount > 0 else { return content.withLock { $0.version = version } }
         let byteCount = batch.byteCount
+        let known: [Place]? = takeLocated(for: batch, keyColumns: keyColumns)
         let (sorted, batchKeys) = inKeyOrder(batch, byteCount: byteCount)
-        let unindexed = unindexedKeys.narrowed(to: batchKeys)
+        let unindexed = known == nil ? unindexedKeys.narrowed(to: batchKeys) : UnindexedKeys()
+        dead += known ?? []
         let isLast = comesLast(batch, batchKeys, byteCount: byteCount)
         let place = takePlace(for: batchKeys)
         var newRows: [UInt32] = []
@@ -131,6 +135,13 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         _ = publish(sorted, batchKeys, at: place, version: version)
         // As the batch came: all nodes seal at the same entry, also those that don't sort.
         noteChange(rowCount: batch.rowCount, byteCount: countedByteCount)
+    }
+
+    /// The places of the live rows with the keys of a batch, if `replacedRows` has just found them.
+    private func takeLocated(for batch: ArrowRecordBatch, keyColumns: [Int]) -> [Place]? {
+        guard let located = located.take() else { return nil }
+        let keys = ChunkKeys(of: batch, columns: keyColumns)
+        return content.withLock { located.places(of: keys, in: $0) }
     }
 
     /// Whether a batch becomes a full chunk, and its keys ascend and all come behind those that the memory has.
@@ -249,8 +260,10 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         _ batch: ArrowRecordBatch, keyColumns: [Int], version: UInt64
     ) throws(StoreError) -> Int {
         tidyUp()
+        let known: [Place]? = takeLocated(for: batch, keyColumns: keyColumns)
         let batchKeys = ChunkKeys(of: batch, columns: keyColumns)
-        let unindexed = unindexedKeys.narrowed(to: batchKeys)
+        let unindexed = known == nil ? unindexedKeys.narrowed(to: batchKeys) : UnindexedKeys()
+        dead += known ?? []
         var newRows: [UInt32] = []
         for row in 0..<batchKeys.count {
             let hash = batchKeys.hash(row, seed: configuration.hashSeed)

@@ -47,9 +47,11 @@ struct CopyEstimate: Sendable {
     ///
     /// - Parameters:
     ///   - target: the table as the writer has seen it.
+    ///   - journaledColumns: returns those whose previous values are recorded; nil for all.
     ///   - current: returns the table with its rows.
     mutating func amount(
-        for write: Write, to target: Table, tolerated: Int, mayBlock: Bool, current: () -> Table?
+        for write: Write, to target: Table, tolerated: Int, mayBlock: Bool,
+        journaledColumns: (Table) -> [Int]? = { _ in nil }, current: () -> Table?
     ) -> Amount? {
         let rowCount: Int = write.rows.rowCount
         notePreserved(by: write.isMerge ? write.layout : .allColumns, in: target.schema)
@@ -84,7 +86,8 @@ struct CopyEstimate: Sendable {
                 credit: &credit)
         }
         let kept: Amount = lookUp(hasVariableWidth ? variable : [], credit: &credit)
-        let previous: Amount = lookUp(write.isJournaled ? all : [], credit: &credit)
+        let previous: Amount = lookUp(
+            write.isJournaled ? journaledColumns(table) ?? all : [], credit: &credit)
         var merged: Int = min(fixed + kept.byteCount, Table.batchByteCountMax)
         // The rows of other nodes' shards count as usual ones.
         if capture.shards?.held.contains(false) == true { merged = max(merged, usual.byteCount) }

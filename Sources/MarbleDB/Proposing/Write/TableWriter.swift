@@ -68,6 +68,8 @@ public final class TableWriter: Sendable {
     private let copyEstimate: Mutex<CopyEstimate> = Mutex(CopyEstimate())
     /// The mean size of a row according to the table's journal; nil without a journal.
     private let journaledRowByteCount: @Sendable () -> Int?
+    /// The columns whose previous values the journal records; nil for all.
+    private let journaledColumns: @Sendable (Table) -> [Int]?
     /// The IDs of tables that a write depends on.
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
@@ -88,6 +90,7 @@ public final class TableWriter: Sendable {
         reuse: @escaping @Sendable (String, UInt64, UInt64) -> DatabaseError? = { _, _, _ in nil },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         journaledRowByteCount: @escaping @Sendable () -> Int? = { nil },
+        journaledColumns: @escaping @Sendable (Table) -> [Int]? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
         let schema: ArrowSchema = continued?.schema ?? stream
@@ -101,6 +104,7 @@ public final class TableWriter: Sendable {
             : nil
         self.currentTable = currentTable
         self.journaledRowByteCount = journaledRowByteCount
+        self.journaledColumns = journaledColumns
         self.preparation = preparation
         self.features = features
         target = table
@@ -443,7 +447,7 @@ public final class TableWriter: Sendable {
         var estimate: CopyEstimate = copyEstimate.withLock { $0 }
         let amount: CopyEstimate.Amount? = estimate.amount(
             for: write, to: target, tolerated: memory.toleratedByteCount + 2 * messageByteCount,
-            mayBlock: mayBlock, current: { current })
+            mayBlock: mayBlock, journaledColumns: journaledColumns, current: { current })
         copyEstimate.withLock { [estimate] in $0 = estimate }
         guard let amount else { return false }
         if copies == .perBatch {

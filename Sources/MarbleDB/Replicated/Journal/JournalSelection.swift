@@ -19,13 +19,7 @@ package struct JournalSelection: Sendable {
     ///
     /// - Parameter blank: null rows with the table's columns.
     init?(of table: Table, in catalog: Catalog, blank: ArrowRecordBatch) {
-        guard table.options.keepChanges == nil, !catalog.holds.isHeld(table.name),
-            catalog.views.owner(of: table.name) == nil
-        else { return nil }
-        let sources = catalog.views.consumers(of: table.name).flatMap(\.sources)
-        let names = sources.filter { $0.table == table.name }.flatMap(\.columns)
-        let used = names.compactMap(table.schema.index(of:))
-        guard used.count == names.count else { return nil }
+        guard let used = Self.usedColumns(of: table, in: catalog) else { return nil }
         let fields = table.schema.fields
         // Any time can become the retention column, whose values expiry seeks in the backlog.
         let times = fields.indices.filter { fields[$0].type.canExpire }
@@ -34,9 +28,20 @@ package struct JournalSelection: Sendable {
             ? table.keyPositions : Array(fields.indices.prefix(Self.keylessColumnCount))
         written = Set(used + times + identifying)
         let cheapest = fields.firstIndex { $0.type.byteWidth != nil } ?? 0
-        previous = used.isEmpty ? [cheapest] : Set(used).sorted()
+        previous = used.isEmpty ? [cheapest] : used
         self.blank = blank.select(previous)
         if (table.isKeyed ? previous.count : written.count) == fields.count { return nil }
+    }
+
+    /// The ascending positions of the columns that views use; nil if another reader needs all.
+    static func usedColumns(of table: Table, in catalog: Catalog) -> [Int]? {
+        guard table.options.keepChanges == nil, !catalog.holds.isHeld(table.name),
+            catalog.views.owner(of: table.name) == nil
+        else { return nil }
+        let sources = catalog.views.consumers(of: table.name).flatMap(\.sources)
+        let names = sources.filter { $0.table == table.name }.flatMap(\.columns)
+        let used = names.compactMap(table.schema.index(of:))
+        return used.count == names.count ? Set(used).sorted() : nil
     }
 }
 
