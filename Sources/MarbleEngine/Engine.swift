@@ -32,10 +32,12 @@ package final class Engine: Sendable {
         catalog = CatalogService(pipeline, shardSetup: shardSetup)
         shardWrites = ShardWriteService(pipeline)
         let router = ShardRouter(shardWrites)
-        let refresher = ShardRefresher(parker: CommitParker(node: node, router: router))
+
         streams = WriteStreams(pipeline: pipeline, catalog: catalog, shards: router)
         transactions = TransactionCommitter(
             router: commits, stager: RowStager(node, catalog: catalog, streams: streams))
+        let refresher = ShardRefresher(
+            parker: CommitParker(node: node, router: router), stager: transactions.stager)
         statements = StatementRetrier(router: commits)
 
         reads = ReadView(node)

@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleEnvironment
 import MarbleReplication
+import MarbleStore
 import NIOCore
 import Testing
 
@@ -56,7 +57,7 @@ import Testing
         commands["transaction end"] = transaction.appending([1])
         commands["nested write"] = CommandEncoder.transaction(
             [upsert, upsert.with(32, at: 2)], rowCount: 2, condition: nil)
-        commands["time flag"] = CommandEncoder.timed(upsert, at: time).with(2, at: 2)
+        commands["time flag"] = CommandEncoder.timed(upsert, at: time).with(4, at: 2)
         commands["verdict code"] = refused.with(99, at: 33)
         commands["verdict reason"] = refused.with(99, at: 36)
         commands["option"] = try set("compression", "none").replacing("compression", "compaction_")
@@ -137,6 +138,19 @@ import Testing
         #expect(log.database.failure == nil)
     }
 
+    @Test func `a row hash and a narrow journal need a strict reader`() throws {
+        let time = CommitTime(microseconds: 1)
+        #expect(!CommandTraits.needsStrictReader(CommandEncoder.timed(upsert, at: time)))
+        #expect(
+            CommandTraits.needsStrictReader(
+                CommandEncoder.timed(upsert, at: time, mayOmitColumns: true)))
+        let schema = RowHashRecord.requesting(RowHash(columns: [1]), in: DatabaseFixtures.schema)
+        let creation = try log.database.createTableCommand(
+            name: StagingTable.name(node: 1, run: 1, number: 1),
+            schemaMessage: DatabaseFixtures.schemaMessage(schema), primaryKey: [])
+        #expect(CommandTraits.needsStrictReader(creation))
+    }
+
     /// Version 0.3.0 skips what it doesn't know in entries of kinds 1 to 6. Before you extend a list here, give the addition a
     /// feature bit, for which leaders wait, and a new entry kind, at which a downgraded node stops.
     @Test func `the log has nothing that the last lenient release would skip`() throws {
@@ -146,10 +160,12 @@ import Testing
         }
         let numbers: [[UInt8]] = [Array(1...25), Array(27...32), [36]]
         #expect(operations.map(\.rawValue) == Array(numbers.joined()))
-        // Only the definition of a materialized view, which is a strict entry, may have that flag.
+        // A command with one of the subtracted fields is a strict entry. The body of a creation is its row hash.
         let fields: [UInt16] = operations.filter { !$0.isWrite }.map {
             $0.traits.fields.subtracting($0 == .defineObject ? .limitsPerSchema : [])
-                .subtracting($0 == .timed ? .opensTail : []).subtracting(
+                .subtracting($0.traits.footprint == .creation ? .body : []).subtracting(
+                    $0 == .timed ? [.opensTail, .omitsColumns] : []
+                ).subtracting(
                     $0 == .pin ? [] : .followed
                 ).rawValue
         }

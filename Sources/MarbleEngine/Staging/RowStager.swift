@@ -53,6 +53,7 @@ struct RowStager: Sendable {
                 {
                     reference.deletedKeys = part
                 }
+                if let part = draft.stagedRows { reference.rows = part }
                 commit.add(reference, for: draft)
             } catch {
                 throw uncommitted(
@@ -77,14 +78,41 @@ struct RowStager: Sendable {
     private func stage(
         _ source: DraftChanges.Source, on worker: any BlockingWorker, _ tables: inout [String]
     ) async throws -> StagedRowsReference.Part? {
-        let name: String = StagingTable.name(
+        let name: String = newName()
+        let part = try await fill(name, from: source, session: name, on: worker) {
+            tables.append(name)
+            try await create(name, for: source)
+        }
+        return part.rowCount == 0 ? nil : try await verified(part, in: name)
+    }
+
+    /// A name for a staging table that this node drops if it restarts.
+    func newName() -> String {
+        StagingTable.name(
             node: node.id, run: run, number: UInt32(truncatingIfNeeded: node.runtime.random()))
+    }
+
+    func create(_ name: String, for source: DraftChanges.Source) async throws {
+        try await retrying(accepting: .tableExists) { _ in
+            try await catalog.apply(
+                .create(table: name, schema: source.schema, primaryKey: source.primaryKey))
+        }
+    }
+
+    /// Writes all rows of a source to a staging table, and returns their size.
+    ///
+    /// - Parameters:
+    ///   - session: makes a batch take effect once, however often it is sent.
+    ///   - prepare: is called before the first batch is sent, if there is one.
+    func fill(
+        _ name: String, from source: DraftChanges.Source, session: String,
+        on worker: any BlockingWorker, prepare: () async throws -> Void = {}
+    ) async throws -> StagedRowsReference.Part {
         var part: StagedRowsReference.Part = StagedRowsReference.Part()
         var (unanswered, answeredCount): ([StreamMessage], Int) = ([], 0)
         func readNext() async throws -> StreamMessage? {
-            // The session makes a batch take effect once, however often it is sent.
             let options: ByteBuffer = JSONWriter.object {
-                $0.member("session", name)
+                $0.member("session", session)
                 $0.member("sequence", answeredCount + unanswered.count + 1)
             }
             let next: (StreamMessage, Int)? = try await worker.run {
@@ -99,12 +127,8 @@ struct RowStager: Sendable {
             precondition(unanswered.count <= Self.windowCount, "retries never grow the window")
             return message
         }
-        guard try await readNext() != nil else { return nil }
-        tables.append(name)
-        try await retrying(accepting: .tableExists) { _ in
-            try await catalog.apply(
-                .create(table: name, schema: source.schema, primaryKey: source.primaryKey))
-        }
+        guard try await readNext() != nil else { return part }
+        try await prepare()
         try await retrying { hasProgressed in
             let writer: StreamWriter = StreamWriter(
                 StreamRequest(table: name, schema: StreamMessage(schema: source.schema).header),
@@ -120,7 +144,15 @@ struct RowStager: Sendable {
                 (answeredCount, hasProgressed) = (answeredCount + 1, true)
             }
         }
-        // A session can be evicted, and a table dropped or restored.
+        return part
+    }
+
+    /// A part with the ID of its table, once that is known to have all rows. A session can be evicted, and a table dropped or
+    /// restored.
+    func verified(_ given: StagedRowsReference.Part, in name: String) async throws
+        -> StagedRowsReference.Part
+    {
+        var part: StagedRowsReference.Part = given
         try await retrying { _ in
             try await node.barrier.linearize()
             let state: DatabaseState = try await ReadView(node).state(of: [name])

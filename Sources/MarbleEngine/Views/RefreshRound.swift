@@ -184,6 +184,7 @@ struct RefreshRound {
             try await node.barrier.linearize()
             return .done
         }
+        if node.database.isDistributed, members.allSatisfy(isCurrent) { return .done }
         if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
         waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
             \.1)
@@ -204,14 +205,7 @@ struct RefreshRound {
                 else { return .lost }
                 members[number].staleIndex = progress.position.baseIndex
             }
-            // Only a commit ends a claim or a report.
-            members[number].hasBacklog =
-                refresher.progress.claimant != nil || refresher.progress.report != nil
-                || members[number].plan.recomputation != nil
-                || catalog.backlogTime(of: refresher.view, at: refresher.progress.position) != nil
-                || catalog.hasUnreportedCleanup(
-                    for: refresher.view, at: refresher.progress.position)
-                || members[number].plan.followsClock && !refresher.view.isPublished
+            members[number].hasBacklog = hasBacklog(members[number])
             members[number].isIdle =
                 time != nil && !members[number].hasBacklog
                 && members[number].sources.allSatisfy { members[$0].isIdle }
@@ -219,6 +213,23 @@ struct RefreshRound {
         }
         reported.withLockedValue { $0 = members.map { $0.isIdle ? nil : $0.refresher } }
         return nil
+    }
+
+    /// Only a commit ends a claim or a report.
+    private func hasBacklog(_ member: Member) -> Bool {
+        let (view, progress) = (member.refresher.view, member.refresher.progress)
+        return progress.claimant != nil || progress.report != nil
+            || member.plan.recomputation != nil
+            || catalog.backlogTime(of: view, at: progress.position) != nil
+            || catalog.hasUnreportedCleanup(for: view, at: progress.position)
+            || member.plan.followsClock && !view.isPublished
+    }
+
+    /// Whether a view is known to be current without a snapshot, which can involve other nodes.
+    private func isCurrent(_ member: Member) -> Bool {
+        let view = member.refresher.view
+        return !view.readsClock && catalog.views.sourceViews(of: view).isEmpty
+            && !hasBacklog(member) && !member.refresher.isSuperseded
     }
 
     private mutating func takeSnapshot() async throws -> DatabaseState {
@@ -400,6 +411,7 @@ struct RefreshRound {
         } else if node.runtime.now - since < Self.slotWaitMax {
             return
         }
+        if holders?.includes(member.plan.view) == true { shards.noteFallback(of: member.plan.view) }
         end(number, .deferred(deferral))
     }
 

@@ -180,9 +180,14 @@ final class ViewRefresher: Sendable {
                 builds = true
                 snapshot.forgetAppendedRows()
             }
-            if refresh.changes == nil { shared = nil }
+            if (refresh.changes == nil) != shared?.isBuild { shared = nil }
             do {
-                if shared?.isCombined != false { try await evaluator.evaluate(refresh) }
+                if shared?.isBuild == true {
+                    for table in view.ownTables { try refresh.empty(table) }
+                    try refresh.draftTables()
+                } else if shared?.isCombined != false {
+                    try await evaluator.evaluate(refresh)
+                }
             } catch is ViewRefresh.Divergence
                 where !builds
             {
@@ -226,6 +231,9 @@ final class ViewRefresher: Sendable {
             rollup?.recordLateRows(of: refresh, in: &next)
             var part = try await refresh.finish(within: budget)
             part.commit.parked = shared?.parked ?? []
+            for (position, draft) in part.commit.drafts.enumerated() {
+                part.commit.drafts[position].stagedRows = shared?.staged[draft.name]
+            }
             let removals = next.removals
             let cleanups =
                 outputs.values.flatMap(\.cleanups) + [removals.cleanup].compactMap(\.self)

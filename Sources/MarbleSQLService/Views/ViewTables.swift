@@ -36,6 +36,12 @@ struct ViewTables: Sendable {
             // `marble_key` determines these columns. They are in the primary key because a partition key must be.
             let shared = layout?.stageHashes?[number]
             let key = stage.primaryKey + (shared ?? [])
+            if !stage.isOrdered {
+                // Refreshes look up scattered rows, and each compressed value would cost a part of its block.
+                var metadata = schema.metadata
+                metadata[TableOptions.Name.compression.metadataKey] = "none"
+                schema = ArrowSchema(schema.fields, metadata: metadata)
+            }
             if layout != nil, !stage.isOrdered {
                 schema = try SQLPartitionKey.columns(shared ?? [key[0]]).applied(
                     to: schema, primaryKey: key)

@@ -23,7 +23,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
 
     func configure(_ configuration: inout DatabaseConfiguration) {
         // The workload writes few rows, and the holders of shards should refresh most views.
-        configuration.shardRefreshByteCountMin = 100
+        configuration.shardRefreshByteCountMin = 20
         if plan.features.contains(.smallEntries) {
             // A refresh also needs room for the headers of four writes.
             configuration.entryByteCountMax =

@@ -48,6 +48,9 @@ package struct PlanDistribution {
         var key: Key? { if case .divided(let key) = self { key } else { nil } }
     }
 
+    /// A primary key has at most 16 columns, and a stage needs two for itself.
+    private static let stageHashColumnCountMax: Int = 14
+
     private let plan: ViewPlan
     private let sources: [String: Hash]
     /// By operator.
@@ -151,6 +154,7 @@ package struct PlanDistribution {
         case .aggregate, .window:
             // A stage's primary key has further columns, so it is never hashed like a whole key.
             guard let key = spreads[own.inputs[0]].key, !key.keepsBlocks,
+                key.parts.count <= Self.stageHashColumnCountMax,
                 let grouped = key.restricted(
                     to: (own.stageKeys ?? []).filter(own.columns.contains)),
                 Set(grouped.columns(among: own.columns)).count == key.parts.count

@@ -82,7 +82,9 @@ def db(cluster, table):
 
 def test_all_holders_refresh_a_group_in_one_commit(cluster, db):
     random = Random(SEED)
+    unbuilt = count(cluster, "refreshes")
     create_views(db, random, "with (refresh_interval = '30 days', keep_changes = '1 hour')")
+    assert all(new - old >= len(ON_SHARDS) for new, old in zip(count(cluster, "refreshes"), unbuilt, strict=True))
     for name in db.queries:
         place = "the holders of the shards" + ", and one node that combines their results" * (name in COMBINED)
         assert f"Runs on: {place}\n" in db.sql(f"explain refresh materialized view {name}")[0][-1], name
@@ -120,6 +122,31 @@ def test_a_truncation_rebuilds_the_view(db):
     db.check()
 
 
+@pytest.mark.parametrize("changes_shops", [False, True])
+def test_a_row_without_a_key_comes_and_goes_between_refreshes(cluster, db, changes_shops):
+    """Its delete is journaled in any shard, so usually another holder sees it."""
+    db.run("create table clicks (shop int, n int) partitioned by (*)", *TABLES_BY_USER[2:], "insert into clicks select range % 9, range from range(50)")
+    for name, join in ("plain", "join"), ("outer", "left join"):
+        db.create(name, f"select region, count(*), min(n), max(n) from clicks {join} shops on shop = id group by all", RARELY)
+    db.create("rows", "select region, n from clicks left join shops on shop = id", RARELY)
+    db.hold("insert into clicks values (1, 1)")
+    fallbacks = sum(count(cluster, "fallbacks"))
+    for number in range(6):
+        for n in range(100, 103):
+            db.run(f"insert into clicks values ({number}, {n}), ({number}, -{n}), ({number + 1}, {number})")
+        db.run("delete from clicks where abs(n) >= 100", *[f"update shops set region = region || id where id = {number}"] * changes_shops)
+        compare(db)
+    assert sum(count(cluster, "fallbacks")) > fallbacks
+
+
+def test_a_source_may_be_partitioned_by_15_columns(db):
+    names = ", ".join(f"c{each}" for each in range(15))
+    db.run(f"create table t ({names.replace(',', ' int,')} int, id int, primary key ({names}, id)) partitioned by ({names})")
+    db.create("v", f"from t qualify row_number() over (partition by {names} order by id) <= 2", f"partitioned by (*) {RARELY}")
+    db.hold(f"insert into t select {'range % 3, ' * 15} range from range(9)")
+    db.check()
+
+
 def follow_random_writes(db, queries, random, key):
     """With `(k, id)` as its key, a table is partitioned by the column that most queries group and join by."""
     for name in TABLES:
@@ -137,6 +164,8 @@ def follow_random_writes(db, queries, random, key):
         db.create(f"v{number}", query, f"{'partitioned by (*)' * (random.random() < 0.7)} {RARELY}")
     for writes in rounds(random, 3):
         run([*writes, *(insertion(random, "a", 2) for _ in range(4))])
+        # The queries rely on `id` to break ties.
+        db.run("delete from a where (id, k) in (select l.id, l.k from a l join a r on l.id = r.id and l.k > r.k)")
         compare(db)
 
 

@@ -30,6 +30,27 @@ import Testing
         try log.commit(command)
     }
 
+    @Test func `a commit is refused if the sum of its parked rows overflows`() throws {
+        try log.create("t")
+        var commit = Commit(reads: ReadSet(index: 0), writes: [])
+        let id = try log.database.catalog.find("t").writeID
+        let write = try #require(ParkedWrite(numbers: [id, 0, 1 << 31 - 1, 1, 1, 1, 0, 1, 1]))
+        commit.parked = [write, write, write]
+        let error = #expect(throws: DatabaseError.self) {
+            try log.database.commands.entries(for: commit, streamID: 1)
+        }
+        #expect(error?.code == .resourceExhausted)
+    }
+
+    @Test func `a stream does not create the staging table of a commit`() throws {
+        let schema = ByteBuffer(bytes: ArrowIPC.encodeSchema(DatabaseFixtures.batch([]).schema))
+        let name = StagingTable.name(node: 1, run: 2, number: 3)
+        let error = #expect(throws: DatabaseError.self) {
+            try log.database.commands.openWriter(table: name, schemaMessage: schema, canAlter: true)
+        }
+        #expect(error?.code == .notFound)
+    }
+
     private func rows(_ state: DatabaseState, _ table: String = "t") throws -> [Int64: Row] {
         var rows: [Int64: Row] = [:]
         let scan = try log.database.reader.scan(ScanRequest(table: table), of: state)

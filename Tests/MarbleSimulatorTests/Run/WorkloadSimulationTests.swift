@@ -14,7 +14,7 @@ import Testing
             "commits with reserved reads", "commits with reserved tables",
             "statements with lost answers", "views that rejoined their group", "clock steps",
             "compared update of view with a clock", "paused views", "resumed views",
-            "refreshes of shards", "partial results of shards",
+            "refreshes of shards", "builds of shards", "partial results of shards",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)

@@ -152,6 +152,10 @@ package final class CommandBuilder: Sendable {
             currentTable: { [catalog] in catalog.current.byID[$0] },
             journaledRowByteCount: { [catalog, name = table.name] in
                 catalog.withLock { $0.journals[name]?.rowByteCount }
+            },
+            journaledColumns: { [catalog, features] table in
+                features.contains(.narrowJournals)
+                    ? JournalSelection.usedColumns(of: table, in: catalog.current) : nil
             }, tableIDs: tableIDs)
     }
 
@@ -210,6 +214,8 @@ package final class CommandBuilder: Sendable {
                 ? .alter(table, definition)
                 : .add(ColumnAlteration.missingColumns(of: schema, in: table), to: table)
         } else {
+            // A late stream must not bring back a table that its creator has dropped.
+            guard !StagingTable.isCommitPart(name) else { throw Catalog.noTable(name) }
             let given: ByteBuffer = declared ?? schemaMessage
             definition = try self.definition(
                 ofNew: name, schemaMessage: CounterAdvance.marking(given) ?? given, primaryKey: nil)
@@ -626,8 +632,11 @@ package final class CommandBuilder: Sendable {
         for write in parked {
             try features.require(.shardRefreshes, for: "a refresh on the holders of shards")
             guard let table = catalog.current.byID[write.tableID] else { throw .outdatedDefinition }
-            payloads.append(write.record(for: table))
             rowCount += write.rowCount
+            guard max(rowCount, write.byteCount) <= Int32.max else {
+                throw DatabaseError(.resourceExhausted, "a commit has too many parked rows")
+            }
+            payloads.append(write.record(for: table))
             byteCount += payloads[payloads.count - 1].readableBytes + 24 * write.links.count
         }
         let byteCountMax = configuration.entryByteCountMax ?? .max

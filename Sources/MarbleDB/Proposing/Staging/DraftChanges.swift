@@ -27,6 +27,8 @@ package struct DraftChanges: Sendable {
     var isInsert: Bool
     /// What the batches since the last spill take besides their values.
     var overheadByteCount: Int
+    /// For a draft without rows: the staging table that other nodes have filled with the rows of its table.
+    package var stagedRows: StagedRowsReference.Part?
 
     var memoryByteCount: Int { rows.memoryByteCount + overheadByteCount }
 

@@ -25,6 +25,12 @@ extension SharedCatalog {
             ? "a view with freeze_after depends on it" : nil
     }
 
+    /// The size of this node's rows of a view's partitioned sources.
+    package func partitionedByteCount(ofSourcesOf view: MaterializedView) -> Int {
+        withLock { catalog in view.sources.compactMap { catalog.byName[$0.table]?.partitioned } }
+            .reduce(0) { $0 + $1.capture().byteCount }
+    }
+
     /// The size of the changes of a view's partitioned sources after its position.
     package func partitionedBacklogByteCount(
         of view: MaterializedView, at position: ViewProgress.Position

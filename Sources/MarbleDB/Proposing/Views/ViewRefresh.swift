@@ -141,9 +141,9 @@ package final class ViewRefresh: Sendable {
         partByteCount = 2 * transaction.database.drafting.partByteCount
     }
 
-    /// The part of a refresh that the holder of some shards computes.
+    /// The part of a refresh or a build that the holder of some shards computes.
     package convenience init(
-        _ view: MaterializedView, changes: [String: WeightedRows], ofShards state: DatabaseState,
+        _ view: MaterializedView, changes: [String: WeightedRows]?, ofShards state: DatabaseState,
         in database: Database, step: Step?
     ) {
         precondition(view.freeze == nil && !view.isVolatile, "such a view depends on no time")
@@ -266,6 +266,24 @@ package final class ViewRefresh: Sendable {
         transaction.withLock { [own] in $0 = own }
         if name == view.table {
             try record(named, weight: operation == .delete ? -1 : 1, of: table)
+        }
+    }
+
+    /// Has `finish` return the changes of all of the view's tables as drafts, however small they are.
+    package func draftTables() throws {
+        try transaction.withLock { own in
+            for name in view.ownTables { try own.beginDraft(of: name) }
+        }
+    }
+
+    /// The written rows of each of the view's `ownTables`.
+    package func writtenRows() async throws -> [DraftChanges.Source] {
+        try draftTables()
+        let own = transaction.withLock { $0 }
+        let drafts = try await own.commit().drafts
+        return try view.ownTables.compactMap { name in
+            try drafts.first { $0.name == name }?.writtenRows(
+                batchByteCountMax: own.database.drafting.partByteCount / 2)
         }
     }
 

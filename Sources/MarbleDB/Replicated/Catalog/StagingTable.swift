@@ -32,6 +32,11 @@ package enum StagingTable {
         return "\(prefix(ofNode: node))\(run.prefix(4))-\(run.suffix(4))\(hexadecimal(number))"
     }
 
+    /// Whether a name is one of `name(node:run:number:)`.
+    static func isCommitPart(_ name: String) -> Bool {
+        isName(name) && name.utf8.dropFirst(prefix.utf8.count + 8).starts(with: "-0000-8000-".utf8)
+    }
+
     /// Whether a table has parts of a commit that a node began before its current run.
     package static func isAbandoned(_ name: String, node: UInt64, run: UInt32) -> Bool {
         isName(name) && name.hasPrefix(prefix(ofNode: node))

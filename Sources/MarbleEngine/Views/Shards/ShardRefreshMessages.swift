@@ -13,6 +13,8 @@ struct ShardRefreshRequest: Codable, Sendable {
         var starts: [RaftIndex]
         /// Whether the placement is `combined`.
         var isCombined: Bool
+        /// For a build: the staging table for each of the view's `ownTables`. Nil for an incremental refresh.
+        var stagingTables: [String]?
     }
 
     var views: [View]
@@ -26,17 +28,25 @@ struct ShardRefreshRequest: Codable, Sendable {
 
 /// One message of a holder's response. Views are identified by their positions in the request.
 enum ShardRefreshEvent: Sendable {
+    /// Where the holder has left the rows of a view.
+    struct Delivery: Sendable {
+        var parked: [ParkedWrite] = []
+        /// For a build: what it has written to each staging table.
+        var staged: [StagedRowsReference.Part] = []
+    }
+
     /// The holder is still at work.
     case heartbeat
     /// Results of the step `reduce`.
     case rows(view: Int, ArrowRecordBatch)
-    case finished(view: Int, parked: [ParkedWrite], examinedRowCount: Int)
+    case finished(view: Int, Delivery, examinedRowCount: Int)
     /// The view must be refreshed on one node, which also reports any error.
     case declined(view: Int, reason: String)
 
     private struct Heading: Codable {
         var view: Int
         var parked: [[UInt64]]?
+        var staged: [[UInt64]]?
         var examinedRowCount: UInt32?
         var declined: String?
     }
@@ -48,9 +58,11 @@ enum ShardRefreshEvent: Sendable {
         case .heartbeat: return StreamMessage(appMetadata: ByteBuffer(string: "{}"))
         case .rows(let view, let rows):
             (heading, message.body) = (Heading(view: view), try rows.stream())
-        case .finished(let view, let parked, let count):
+        case .finished(let view, let delivery, let count):
             heading = Heading(
-                view: view, parked: parked.map(\.numbers), examinedRowCount: UInt32(clamping: count)
+                view: view, parked: delivery.parked.map(\.numbers),
+                staged: delivery.staged.map { [UInt64($0.rowCount), UInt64($0.byteCount)] },
+                examinedRowCount: UInt32(clamping: count)
             )
         case .declined(let view, let reason): heading = Heading(view: view, declined: reason)
         }
@@ -67,11 +79,20 @@ enum ShardRefreshEvent: Sendable {
         if let reason = heading.declined {
             self = .declined(view: heading.view, reason: reason)
         } else if let numbers = heading.parked {
-            let parked = numbers.compactMap(ParkedWrite.init(numbers:))
-            guard parked.count == numbers.count else { throw EngineError.malformedCutMessage }
+            var delivery = Delivery(parked: numbers.compactMap(ParkedWrite.init(numbers:)))
+            guard delivery.parked.count == numbers.count else {
+                throw EngineError.malformedCutMessage
+            }
+            for sizes in heading.staged ?? [] {
+                guard sizes.count == 2, sizes.allSatisfy({ $0 < 1 << 44 }) else {
+                    throw EngineError.malformedCutMessage
+                }
+                var part = StagedRowsReference.Part()
+                (part.rowCount, part.byteCount) = (Int(sizes[0]), Int(sizes[1]))
+                delivery.staged.append(part)
+            }
             self = .finished(
-                view: heading.view, parked: parked,
-                examinedRowCount: Int(heading.examinedRowCount ?? 0))
+                view: heading.view, delivery, examinedRowCount: Int(heading.examinedRowCount ?? 0))
         } else {
             self = .rows(view: heading.view, try ArrowRecordBatch(stream: message.body))
         }

@@ -29,17 +29,21 @@ final class ShardRefresher: Sendable {
         }
     }
 
-    static let heartbeatInterval: Duration = .seconds(1)
+    static let heartbeatInterval: Duration = .milliseconds(250)
     /// As many as a round runs at a time, in the same order.
     private static let runningCountMax: Int = 4
+    /// Of all rounds together. Further builds wait for a slot of their round's node.
+    private static let buildCountMax: Int = 4
 
     let parker: CommitParker
+    let stager: RowStager
     private let evaluator: Mutex<(any ViewEvaluator)?> = Mutex(nil)
     private let finished: Atomic<Int> = Atomic(0)
+    private let buildCount: Atomic<Int> = Atomic(0)
 
     private var node: NodeContext { parker.node }
 
-    init(parker: CommitParker) { self.parker = parker }
+    init(parker: CommitParker, stager: RowStager) { (self.parker, self.stager) = (parker, stager) }
 
     func start(_ evaluator: any ViewEvaluator) { self.evaluator.withLock { $0 = evaluator } }
 
@@ -64,7 +68,14 @@ final class ShardRefresher: Sendable {
                     continuation.yield(.heartbeat)
                 }
             }
-            for await event in events { try await sink.write(event.message()) }
+            // Results wait for a heartbeat or for the end, so that the round's node wakes once for many views.
+            for await event in events {
+                if case .heartbeat = event {
+                    try await sink.write(event.message())
+                } else {
+                    try await sink.gather(event.message())
+                }
+            }
         }
     }
 
@@ -86,9 +97,10 @@ final class ShardRefresher: Sendable {
                 if number >= Self.runningCountMax { await group.next() }
                 group.addTask {
                     do { try await self.refresh(view, number: number, in: work) } catch {
-                        emit(
-                            .declined(
-                                view: number, reason: "\(EngineError(answering: error).reason)"))
+                        // The message of any other error can have the values of a row.
+                        let failure = EngineError(answering: error)
+                        let reason = failure.passesByItself ? failure.message : "\(failure.reason)"
+                        emit(.declined(view: number, reason: reason))
                     }
                 }
             }
@@ -99,31 +111,44 @@ final class ShardRefresher: Sendable {
         try Task.checkCancellation()
         let (request, own) = (work.request, work.request.views[number])
         guard let view, view.isIncremental, view.freeze == nil, !view.isVolatile,
-            view.sources.count == own.starts.count, !request.shards.isEmpty,
+            view.sources.count == own.starts.count,
+            own.stagingTables?.count ?? view.ownTables.count == view.ownTables.count,
+            !request.shards.isEmpty,
             (1...Int(ShardPool.countMax)).contains(request.shardCount),
             request.shards.allSatisfy((0..<request.shardCount).contains),
             let evaluator = evaluator.withLock({ $0 }),
             try await evaluator.version() == request.evaluatorVersion
         else { throw EngineError(.failedPrecondition, "this node can't refresh the view") }
+        let builds = own.stagingTables == nil ? 0 : 1
+        let isAdmitted = buildCount.add(builds, ordering: .relaxed).newValue <= Self.buildCountMax
+        defer { buildCount.subtract(builds, ordering: .relaxed) }
+        guard builds == 0 || isAdmitted else {
+            throw EngineError(.unavailable, "this node has too many builds")
+        }
         let shards = ShardSet(shards: request.shards)
         let state = try work.state.only(view.sources.map(\.table) + view.ownTables)
             .only(ShardSelection(shards, of: request.shardCount))
         try await evaluator.blocking {
-            var changes: [String: WeightedRows] = [:]
-            for (source, start) in zip(view.sources, own.starts) {
-                changes[source.table] = try await self.changes(
+            var changes: [String: WeightedRows]? = own.stagingTables == nil ? [:] : nil
+            for (source, start) in zip(view.sources, own.starts) where changes != nil {
+                changes?[source.table] = try await self.changes(
                     of: source, after: start, for: view, in: shards, work)
             }
             let refresh = ViewRefresh(
                 view, changes: changes, ofShards: state, in: node.database,
                 step: own.isCombined ? .reduce : nil)
-            if changes.values.contains(where: { $0.rowCount > 0 }) {
+            if changes?.values.contains(where: { $0.rowCount > 0 }) != false {
                 try await evaluator.evaluate(refresh)
             }
-            let parked = try await deliver(refresh, number: number, in: work)
+            var delivery = ShardRefreshEvent.Delivery()
+            if let tables = own.stagingTables {
+                delivery.staged = try await stage(refresh, in: tables)
+            } else {
+                delivery.parked = try await deliver(refresh, number: number, in: work)
+            }
             finished.add(1, ordering: .relaxed)
             work.emit(
-                .finished(view: number, parked: parked, examinedRowCount: refresh.examinedRowCount))
+                .finished(view: number, delivery, examinedRowCount: refresh.examinedRowCount))
         }
     }
 
@@ -144,8 +169,28 @@ final class ShardRefresher: Sendable {
         guard changes.isComplete else {
             throw EngineError(.outOfRange, "the journal lacks changes, so the view needs a build")
         }
+        // Such a table journals a delete in any shard, so the row may have come and gone. Joins and extremes need the net change.
+        if changes.rows.removedCount > 0,
+            try work.state.outline(of: source.table).scattersIdenticalRows
+        {
+            throw EngineError(.unavailable, "rows were deleted from a table without a key")
+        }
         try changes.narrow(to: source.columns, in: node.database)
         return changes.rows
+    }
+
+    /// Writes the rows of a build to the round's staging tables.
+    private func stage(_ build: ViewRefresh, in tables: [String]) async throws
+        -> [StagedRowsReference.Part]
+    {
+        let worker = node.runtime.makeWorker(name: "marble-stage")
+        var parts: [StagedRowsReference.Part] = []
+        for (source, name) in zip(try await build.writtenRows(), tables) {
+            parts.append(
+                try await stager.fill(name, from: source, session: "\(name) \(node.id)", on: worker)
+            )
+        }
+        return parts
     }
 
     /// Emits the partial results, or parks the writes.

@@ -11,6 +11,8 @@ final class ShardRefreshes: Sendable {
 
     /// After the holders have failed to refresh a view, so many of its rounds don't ask them, which bounds the wasted work.
     private static let skippedRoundCount: Int = 4
+    /// A build needs staging tables, which only pay off for so many times the size of a large refresh.
+    private static let buildFactor: Int = 8
 
     let holder: ShardRefresher
     /// By the ID of a view: how many rounds remain to be skipped.
@@ -41,19 +43,28 @@ final class ShardRefreshes: Sendable {
         async throws -> (snapshot: DatabaseState, round: ShardRound?)?
     {
         guard node.database.isDistributed,
-            case let large = members.filter({ isLarge($0.refresher) }),
-            !large.isEmpty, node.database.membersHave(.shardRefreshes),
+            node.database.membersHave(.shardRefreshes),
             let shards = node.raft.shards,
             let term = shards.rootTerm, shards.count == node.database.shardLayout?.shardCount,
-            let version = try? await evaluator.version()
+            let version = try? await evaluator.version(),
+            case let large = members.filter({
+                isLarge($0.refresher, builds: $0.refresher.needsBuild(for: version))
+            }),
+            !large.isEmpty
         else { return nil }
         func placed(in state: DatabaseState) -> [ShardRound.View] {
             large.compactMap { refresher, hasReaders in
                 let (view, position) = (refresher.view, refresher.progress.position)
                 let starts = view.sources.map { position.index(in: $0.table) }
                 let placement = evaluator.placement(of: view, in: state, hasReaders: hasReaders)
+                guard !refresher.needsBuild(for: version) else {
+                    // Holders reduce the rows for any other build as they do for a query.
+                    guard placement == .shards else { return nil }
+                    let tables = view.ownTables.map { _ in holder.stager.newName() }
+                    return ShardRound.View(
+                        id: view.id, starts: starts, isCombined: false, stagingTables: tables)
+                }
                 guard placement == .shards || placement == .combined,
-                    !refresher.needsBuild(for: version),
                     starts.allSatisfy(node.database.hasKeptShards)
                 else { return nil }
                 return ShardRound.View(
@@ -82,6 +93,9 @@ final class ShardRefreshes: Sendable {
         else {
             return (snapshot, nil)
         }
+        guard try await createStagingTables(for: views, in: snapshot) else {
+            return (snapshot, nil)
+        }
         let requests = assignment.mapValues {
             ShardRefreshRequest(
                 views: views, shards: $0.shards, shardCount: leaders.count, rootTerm: term,
@@ -90,16 +104,44 @@ final class ShardRefreshes: Sendable {
         return (snapshot, ShardRound(requests, in: cut, holder: holder))
     }
 
-    /// Whether a view has enough changes to gain from several nodes, and nothing but its plan can prevent that.
-    private func isLarge(_ refresher: ViewRefresher) -> Bool {
+    /// Returns false, and leaves none, if one of them can't be created.
+    private func createStagingTables(for views: [ShardRound.View], in snapshot: DatabaseState)
+        async throws -> Bool
+    {
+        do {
+            for own in views {
+                guard let names = own.stagingTables,
+                    let view = snapshot.objects.materializedViews[id: own.id]
+                else { continue }
+                let empty = ViewRefresh(
+                    view, changes: nil, ofShards: snapshot, in: node.database, step: nil)
+                for (source, name) in zip(try await empty.writtenRows(), names) {
+                    try await holder.stager.create(name, for: source)
+                }
+            }
+            return true
+        } catch {
+            holder.stager.discard(views.flatMap { $0.stagingTables ?? [] })
+            try Task.checkCancellation()
+            return false
+        }
+    }
+
+    /// Whether a view has enough rows or changes to gain from several nodes, and nothing but its plan can prevent that.
+    private func isLarge(_ refresher: ViewRefresher, builds: Bool) -> Bool {
         let (view, progress, catalog) = (refresher.view, refresher.progress, node.database.catalog)
-        let byteCount = catalog.partitionedBacklogByteCount(of: view, at: progress.position)
+        let byteCount =
+            builds
+            ? catalog.partitionedByteCount(ofSourcesOf: view) / Self.buildFactor
+            : catalog.partitionedBacklogByteCount(of: view, at: progress.position)
         guard byteCount >= max(node.database.drafting.shardRefreshByteCountMin, 1),
-            view.isPublished, progress.position.index > 0, progress.report?.error == nil,
+            builds || view.isPublished && progress.position.index > 0,
+            progress.report?.error == nil,
             catalog.obstacle(toSharingRefreshOf: view) == nil,
-            !view.sources.contains(where: {
-                $0.isRenamed(after: progress.position.index(in: $0.table))
-            })
+            builds
+                || !view.sources.contains(where: {
+                    $0.isRenamed(after: progress.position.index(in: $0.table))
+                })
         else { return false }
         return skips.withLock { skips in
             guard let count = skips[view.id] else { return true }

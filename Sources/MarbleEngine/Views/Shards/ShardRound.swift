@@ -17,6 +17,9 @@ final class ShardRound: Sendable {
         var isCombined: Bool
         var parked: [ParkedWrite] = []
         var partials: WeightedRows?
+        /// For a build: the staging tables, by the names of the view's tables. Otherwise it is empty.
+        var staged: [String: StagedRowsReference.Part] = [:]
+        var isBuild: Bool = false
         var examinedRowCount: Int = 0
     }
 
@@ -24,12 +27,14 @@ final class ShardRound: Sendable {
         /// Nil once a holder has declined or failed.
         var result: Result?
         var awaited: Set<RaftNodeID>
+        /// For a build: what the holders have written to each staging table.
+        var sizes: [StagedRowsReference.Part] = []
     }
 
     /// A holder that stays silent for so many heartbeats counts as failed.
-    private static let silentBeatCountMax: Int = 4
+    private static let silentBeatCountMax: Int = 16
 
-    private let ids: [String]
+    private let views: [View]
     private let holder: ShardRefresher
     /// By view. Appending rows may block.
     private let progress: NIOLockedValueBox<[Progress]>
@@ -44,10 +49,13 @@ final class ShardRound: Sendable {
     /// - Parameter requests: by holder, with the same views.
     init(_ requests: [RaftNodeID: ShardRefreshRequest], in cut: ShardCut, holder: ShardRefresher) {
         let views = requests.values.first?.views ?? []
-        (ids, self.holder) = (views.map(\.id), holder)
+        (self.views, self.holder) = (views, holder)
         progress = NIOLockedValueBox(
             views.map {
-                Progress(result: Result(isCombined: $0.isCombined), awaited: Set(requests.keys))
+                Progress(
+                    result: Result(isCombined: $0.isCombined, isBuild: $0.stagingTables != nil),
+                    awaited: Set(requests.keys),
+                    sizes: ($0.stagingTables ?? []).map { _ in StagedRowsReference.Part() })
             })
         ends = views.map { _ in AsyncStream.makeStream() }
         var started = requests.sorted { $0.key < $1.key }.map { id, request in
@@ -57,14 +65,18 @@ final class ShardRound: Sendable {
         tasks.withLock { [started] in $0 = started }
     }
 
-    /// Stops the holders. The round must call it when it ends.
-    func end() { for task in tasks.withLock({ exchange(&$0, with: []) }) { task.cancel() } }
+    /// Stops the holders, and drops the staging tables that no commit has taken. The round must call it when it ends.
+    func end() {
+        for task in tasks.withLock({ exchange(&$0, with: []) }) { task.cancel() }
+        holder.stager.discard(
+            views.flatMap { $0.stagingTables ?? [] })
+    }
 
-    func includes(_ view: MaterializedView) -> Bool { ids.contains(view.id) }
+    func includes(_ view: MaterializedView) -> Bool { views.contains { $0.id == view.id } }
 
     /// Waits for all holders, once for each view that it `includes`. Nil if one of them has declined or failed. It may block.
     func takeResult(of view: MaterializedView) async throws -> Result? {
-        guard let number = ids.firstIndex(of: view.id) else { return nil }
+        guard let number = views.firstIndex(where: { $0.id == view.id }) else { return nil }
         for await _ in ends[number].stream {}
         try Task.checkCancellation()
         guard var result = progress.withLockedValue({ $0[number].result.take() }) else {
@@ -72,6 +84,14 @@ final class ShardRound: Sendable {
         }
         result.parked = ParkedWrite.joining(result.parked)
         try result.partials?.finish()
+        let sizes = progress.withLockedValue { $0[number].sizes }
+        for (position, name) in (views[number].stagingTables ?? []).enumerated()
+        where sizes[position].rowCount > 0 {
+            guard let part = try? await holder.stager.verified(sizes[position], in: name) else {
+                return nil
+            }
+            result.staged[view.ownTables[position]] = part
+        }
         return result
     }
 
@@ -86,7 +106,7 @@ final class ShardRound: Sendable {
         } catch { reason = EngineError(answering: error).message }
         // The lease keeps the cut on the holder.
         withExtendedLifetime(cut) {}
-        for number in ids.indices { receive(.declined(view: number, reason: reason), from: id) }
+        for number in views.indices { receive(.declined(view: number, reason: reason), from: id) }
     }
 
     private func read(_ request: ShardRefreshRequest, from id: RaftNodeID, cut: UInt64) async throws
@@ -126,15 +146,22 @@ final class ShardRound: Sendable {
                 }
                 try own.result?.partials?.append(rows)
             }
-        case .finished(let number, let parked, let count):
+        case .finished(let number, let delivery, let count):
             links.withLock { earliest in
-                for link in parked.flatMap(\.links)
+                for link in delivery.parked.flatMap(\.links)
                 where link.index < earliest[link.shard]?.index ?? .max {
                     earliest[link.shard] = link
                 }
             }
             update(number, from: id) { own in
-                own.result?.parked += parked
+                guard delivery.staged.count == own.sizes.count else {
+                    throw EngineError.malformedCutMessage
+                }
+                for (position, part) in delivery.staged.enumerated() {
+                    own.sizes[position].rowCount += part.rowCount
+                    own.sizes[position].byteCount += part.byteCount
+                }
+                own.result?.parked += delivery.parked
                 own.result?.examinedRowCount += count
                 own.awaited.remove(id)
             }
@@ -153,7 +180,7 @@ final class ShardRound: Sendable {
             }
             do { try change(&all[number]) } catch {
                 all[number] = Progress(result: nil, awaited: [])
-                node.logger.debug(
+                node.logger.info(
                     "a holder has not computed its part of a refresh",
                     metadata: [
                         "holder": "\(id)", "reason": "\(EngineError(answering: error).message)",

@@ -27,7 +27,7 @@ struct ModelEvaluator: ViewEvaluator {
         try await process.runningEngine().commits.change(next.amendment)
     }
 
-    /// Both queries keep `k`, by which the workload partitions its tables.
+    /// Both queries keep `k`, by which the workload partitions its tables. The stage of totals is hashed by its whole key, and so differently.
     func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
         -> RefreshPlacement
     {
@@ -38,9 +38,9 @@ struct ModelEvaluator: ViewEvaluator {
                     let position = table.schema.index(of: columns[0])
                 else { return false }
                 return ModelColumn(columns[0]).role == "k"
-                    && table.schema.fields[position].type == .int64
+                    && table.schema.fields[position].type == .int32
                     && table.partitioning?.keepsBlocks(keyColumnCount: table.primaryKey.count)
-                        == true
+                        == false
             }
         if isColocated, !hasReaders { return .shards }
         return sources.contains { $0.partitioning != nil }
@@ -50,7 +50,10 @@ struct ModelEvaluator: ViewEvaluator {
     /// Computes the part of a refresh for some shards. Only the committed result can be compared with the model.
     private func evaluate(part refresh: ViewRefresh) async throws {
         if process.world.random.chance(1, in: 200) { throw Self.failure }
-        if refresh.step == nil {
+        if refresh.changes == nil {
+            _ = try await build(refresh)
+            context()?.history.count("builds of shards")
+        } else if refresh.step == nil {
             do { _ = try await update(refresh) } catch
                 where error is ViewRefresh.Divergence || error is MissingRow
             {

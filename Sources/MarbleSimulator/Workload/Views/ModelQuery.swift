@@ -10,7 +10,9 @@ enum ModelQuery: String, CaseIterable {
 
     /// The columns that it reads, and those that it returns.
     static let roles: [String] = ["k", "a", "b"]
-    static let columns: [ModelColumn] = roles.map { ModelColumn($0, .int64, isNullable: $0 != "k") }
+    static let columns: [ModelColumn] = roles.map {
+        ModelColumn($0, $0 == "k" ? .int32 : .int64, isNullable: $0 != "k")
+    }
 
     init(_ view: MaterializedView) { self = Self(rawValue: view.plan) ?? .projection }
 

@@ -85,13 +85,15 @@ struct ViewClient {
             id: id, name: draws.pick(WorkloadPlan.views), stagingTable: StagingTable.name(id))
         let isPlain: Bool = draws.features.contains(.copartitionedViews) && !draws.oneIn(5)
         let sources: [KnownTable] =
- !isPlain && draws.oneIn(4) ? WorkloadPlan.tables.compactMap { context.tables[$0] } : [table]
+            !isPlain && draws.oneIn(4)
+            ? WorkloadPlan.tables.compactMap { context.tables[$0] } : [table]
         view.sources = sources.map {
             MaterializedView.Source(table: $0.name, columns: $0.definition.names(ModelQuery.roles))
         }
         // A small entry has no room for the origins in the position of an upstream view.
         let upstream = context.views.filter {
-            !isPlain && $0.isPublished && $0.name != view.name && !draws.features.contains(.smallEntries)
+            !isPlain && $0.isPublished && $0.name != view.name
+                && !draws.features.contains(.smallEntries)
                 && !draws.oneIn(3)
         }
         if !upstream.isEmpty, draws.oneIn(2) { view.sources = [] }
@@ -122,7 +124,7 @@ struct ViewClient {
             var schema: ArrowSchema = definition.schema
             if isPartitioned, key.isEmpty, !draws.oneIn(4) {
                 // The first hash is that of the sources, and the second has nulls.
-                let hashes = [RowHash(columns: [0], keepsBlocks: true), RowHash(columns: [1, 0])]
+                let hashes = [RowHash(columns: [0]), RowHash(columns: [1, 0])]
                 schema = RowHashRecord.requesting(hashes[draws.oneIn(3) ? 1 : 0], in: schema)
             }
             let created: Void? = await context.read("creating \(name)", on: node) {
