@@ -229,6 +229,11 @@ public final class Database: RaftStateMachine {
     /// Whether all members have a feature.
     package func membersHave(_ feature: RaftFeatures) -> Bool { features.contains(feature) }
 
+    /// Whether this node may use a feature that only saves work. Users can't avoid its log entries, so a downgrade turns it off.
+    package func mayOptimize(with feature: RaftFeatures) -> Bool {
+        membersHave(feature) && !sequencer.preparesDowngrade
+    }
+
     /// Signals the next write that this node applies to one of some tables, in place of the previous alarm.
     package func setAlarm(for tables: Set<String>, signal: AsyncStream<Void>.Continuation) {
         let ids = catalog.withLock { catalog in tables.compactMap { catalog.byName[$0]?.writeID } }

@@ -686,8 +686,10 @@ def test_replaced_views_and_dropped_columns_allow_a_downgrade(make_cluster, earl
     sql(node, "alter table t drop note")
     assert sql(node, "from marble.materialized_views where plan_version = 2") == []
     marble("store", "discard-log", "--forget-imports", *at(node))
+    sql(node, "insert into t values (7, 2)")
+    sql(node, "refresh materialized view plain")
     restart_with(node, earlier)
-    sql(node, "insert into t values (7, 1)")
+    sql(node, "update t set n = 1")
     for view in views:
         sql(node, f"refresh materialized view {view}")
         assert sql(node, f"from {view}") == [(1,)]

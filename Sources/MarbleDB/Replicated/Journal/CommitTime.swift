@@ -80,7 +80,7 @@ package struct CommitTime: Sendable, Comparable {
         }
         guard payloads.contains(where: needsTime) else { return payloads }
         let time: CommitTime = now()
-        let narrows = !catalog.views.isEmpty && database.membersHave(.narrowJournals)
+        let narrows = !catalog.views.isEmpty && database.mayOptimize(with: .narrowJournals)
         return payloads.map { payload in
             guard needsTime(payload) else { return payload }
             let operation =

@@ -41,6 +41,9 @@ final class WriteSequencer: Sendable {
 
     func omitImportsFromSnapshots() { omitsImports.store(true, ordering: .relaxed) }
 
+    /// Whether an operator has asked for data that the previous release can read.
+    var preparesDowngrade: Bool { omitsImports.load(ordering: .relaxed) }
+
     func retainsImport(session name: String) -> Bool? {
         let hasRoom: Bool? = sessions.withLock { $0.hasRoom(forImport: name) }
         return hasRoom.map { $0 && storesImports }

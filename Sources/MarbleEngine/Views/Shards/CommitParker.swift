@@ -18,7 +18,7 @@ struct CommitParker: Sendable {
         let byteCountMin = node.database.drafting.shardRefreshByteCountMin
         guard node.database.isDistributed, given.drafts.isEmpty, !given.writes.isEmpty,
             given.writes.reduce(0, { $0 + $1.rows.byteCount }) >= byteCountMin,
-            node.database.membersHave(.shardRefreshes), let term = node.raft.shards?.rootTerm
+            node.database.mayOptimize(with: .shardRefreshes), let term = node.raft.shards?.rootTerm
         else { return given }
         var commit = given
         guard

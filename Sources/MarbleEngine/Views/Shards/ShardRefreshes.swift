@@ -43,7 +43,7 @@ final class ShardRefreshes: Sendable {
         async throws -> (snapshot: DatabaseState, round: ShardRound?)?
     {
         guard node.database.isDistributed,
-            node.database.membersHave(.shardRefreshes),
+            node.database.mayOptimize(with: .shardRefreshes),
             let shards = node.raft.shards,
             let term = shards.rootTerm, shards.count == node.database.shardLayout?.shardCount,
             let version = try? await evaluator.version(),
