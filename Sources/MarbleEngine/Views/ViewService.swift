@@ -112,6 +112,7 @@ package final class ViewService: Sendable {
             state.evaluator = nil
             return (state.tasks, exchange(&state.requests, with: []))
         }
+        shards.holder.stop()
         alarm.continuation.finish()
         for (_, task) in tasks.sorted(by: { $0.key < $1.key }) { task.cancel() }
         for request in requests { request.waiter.yield(nil) }

@@ -47,6 +47,9 @@ final class ShardRefresher: Sendable {
 
     func start(_ evaluator: any ViewEvaluator) { self.evaluator.withLock { $0 = evaluator } }
 
+    /// Releases the evaluator, which refers to the node.
+    func stop() { evaluator.withLock { $0 = nil } }
+
     /// How many parts of refreshes this node has computed.
     var finishedCount: Int { finished.load(ordering: .relaxed) }
 

@@ -23,7 +23,9 @@ struct WorkloadPlan {
         }
 
         /// These make a run less varied.
-        var needsFocus: Bool { [.competingWorkers, .narrowMerges, .copartitionedViews].contains(self) }
+        var needsFocus: Bool {
+            [.competingWorkers, .narrowMerges, .copartitionedViews].contains(self)
+        }
     }
 
     enum WriteKind: CaseIterable {
@@ -86,8 +88,8 @@ struct WorkloadPlan {
             if feature == .generatedKeys { return keyRandom.chance(1, in: 4) }
             if feature.concernsCommits { return commitRandom.chance(1, in: focus == nil ? 2 : 4) }
             if feature == .materializedViews {
- return commitRandom.chance(1, in: 3) || focus?.features.contains(feature) == true
-}
+                return commitRandom.chance(1, in: 3) || focus?.features.contains(feature) == true
+            }
             let weight: UInt64 = feature == .partitions ? 3 : feature == .addedColumns ? 1 : 2
             return focus?.features.contains(feature) == true
                 || !feature.needsFocus && random.chance(weight, in: focus == nil ? 4 : 8)
