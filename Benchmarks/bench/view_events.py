@@ -18,7 +18,7 @@ CREATE_SHOPS = (
 )
 TOTALS = "count(*) as n, sum(amount)::bigint as total from events group by all"
 #: Counts of the parts that holders have computed, and of the refreshes that one node has computed after a failure.
-COUNTERS = ("view_shard_refreshes", "view_shard_fallbacks")
+COUNTERS = ("view_shard_refreshes_total", "view_shard_fallbacks_total")
 
 
 @dataclass(frozen=True)

@@ -870,7 +870,7 @@ def test_the_holders_of_shards_refresh_views_once_all_nodes_are_upgraded(make_cl
             assert sql(node, f"from {view} order by usr") == sql(node, f"{query} order by usr")
 
     def part_count():
-        return next(each["value"] for each in act(new, "metrics")["metrics"] if each["name"] == "view_shard_refreshes")
+        return next(each["value"] for each in act(new, "metrics")["metrics"] if each["name"] == "view_shard_refreshes_total")
 
     for step, node in enumerate((new, old, new)):
         change(node, step)

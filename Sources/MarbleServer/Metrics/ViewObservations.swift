@@ -29,8 +29,8 @@ package enum ViewObservations {
 
     static func of(shardCounts counts: (parts: Int, fallbacks: Int)) -> [MetricObservation] {
         [
-            MetricObservation("view_shard_refreshes", Double(counts.parts)),
-            MetricObservation("view_shard_fallbacks", Double(counts.fallbacks)),
+            MetricObservation("view_shard_refreshes", Double(counts.parts), isCounter: true),
+            MetricObservation("view_shard_fallbacks", Double(counts.fallbacks), isCounter: true),
         ]
     }
 

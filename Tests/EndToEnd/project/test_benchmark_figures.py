@@ -530,11 +530,11 @@ def test_a_run_prints_its_goals_and_fills_its_blocks_without_them(bench, monkeyp
 
 def test_the_views_of_a_cluster_have_their_own_block(bench, cluster_rates, monkeypatch, tmp_path, capsys):
     plain = nodes.SCENARIOS["rollup"]
-    counted = replace(plain, workload=lambda size: replace(plain.workload(size), counters={"view_shard_fallbacks": size}))
+    counted = replace(plain, workload=lambda size: replace(plain.workload(size), counters={"view_shard_fallbacks_total": size}))
     monkeypatch.setitem(nodes.SCENARIOS, "rollup", counted)
     bench("nodes --scenarios rollup per-user")
     printed = capsys.readouterr().out
-    assert "| `view_shard_fallbacks`, all rounds |\n" in printed and "| 0.50 | 30 |\n" in printed
+    assert "| `view_shard_fallbacks_total`, all rounds |\n" in printed and "| 0.50 | 30 |\n" in printed
     text = page.renew(marked("nodes views"), tmp_path).text
     assert "| Batches under a rollup | 100 | 1.70× (1.50–1.80) | 2.90× (2.80–3.10) |\n" in text
 
@@ -551,8 +551,8 @@ def pipeline_loads(monkeypatch):
             "cpu_seconds": [3 if is_skewed else seconds, *[seconds] * (size - 1)],
             "sent_bytes": 120_000 if is_skewed else 60_000,
             "positions": 1,
-            "view_shard_refreshes": 7,
-            "view_shard_fallbacks": int(is_skewed),
+            "view_shard_refreshes_total": 7,
+            "view_shard_fallbacks_total": int(is_skewed),
         }
 
     monkeypatch.setattr(

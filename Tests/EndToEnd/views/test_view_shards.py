@@ -42,7 +42,7 @@ COMBINED = {
 
 
 def count(cluster, name):
-    return [value(metrics_of(node), f"view_shard_{name}") for node in placement.running(cluster)]
+    return [value(metrics_of(node), f"view_shard_{name}_total") for node in placement.running(cluster)]
 
 
 def changes_by_user(random):
