@@ -31,6 +31,10 @@ import Testing
         #expect(WorkloadSimulation.run(seed: 247, stepCount: 20_000).violation == nil)
     }
 
+    @Test func aRefreshDoesNotReadTheJournalOfATableThatTookItsSourcesName() {
+        #expect(WorkloadSimulation.run(seed: 1232, stepCount: 20_000).violation == nil)
+    }
+
     @Test func anAbandonedDownloadDoesNotRetainADamagedFile() {
         let report = WorkloadSimulation.run(seed: 118, stepCount: 15_000, hasPartialFailures: true)
         #expect(report.violation == nil)

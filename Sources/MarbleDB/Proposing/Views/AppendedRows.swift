@@ -27,7 +27,8 @@ package struct AppendedRows: Sendable {
         let (table, catalog): (Table, Catalog) = (
             try snapshot.captured(source.table).table, database.catalog.current
         )
-        guard let journal = catalog.journals[source.table], journal.openSegment.begin <= start,
+        guard let journal = catalog.journal(of: source.table, asOf: snapshot.index),
+            journal.openSegment.begin <= start,
             journal.byteCount(after: start) >= Self.byteCountMin,
             let segment = catalog.byID[journal.openSegment.tableID]
         else { return nil }

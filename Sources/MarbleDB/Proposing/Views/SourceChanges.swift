@@ -72,7 +72,7 @@ package struct SourceChanges: Sendable {
             loose = try LooseChanges(of: fields[column], at: column, in: database)
         }
         let catalog: Catalog = database.catalog.current
-        let journal: ChangeJournal? = catalog.journals[source.table]
+        let journal: ChangeJournal? = catalog.journal(of: source.table, asOf: snapshot.index)
         isComplete =
             start > 0 && start <= snapshot.index && journal?.reachesBack(toView: start) == true
         guard isComplete, let journal else { return }

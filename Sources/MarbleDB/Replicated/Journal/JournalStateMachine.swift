@@ -232,6 +232,11 @@ extension Catalog {
         byName[table]?.options.keepChanges == nil ? nil : journals[table]
     }
 
+    /// The journal of the table that had a name at an entry; nil if the name may have passed to another table since.
+    func journal(of table: String, asOf index: RaftIndex) -> ChangeJournal? {
+        journals[table].flatMap { $0.nameIndex <= index ? $0 : nil }
+    }
+
     /// The journal with an ID, and the name of its table.
     func journal(_ id: RaftIndex) -> (key: String, value: ChangeJournal)? {
         journals.first { $0.value.begin == id }
