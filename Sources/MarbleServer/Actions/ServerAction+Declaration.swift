@@ -193,7 +193,7 @@ extension ServerAction {
                 purpose: "Starts to replace this node's applied log entries with a snapshot.",
                 body: #"{"index", "forget_imports"}"#,
                 details:
-                    "`index` is the last entry that must be discarded, by default the last applied one. Repeat the action with the returned `index` until `discarded` is true. With `forget_imports`, the node omits the [import ledger](../formats/snapshot.md#import-ledger) from its snapshots until it restarts",
+                    "`index` is the last entry that must be discarded, by default the last applied one. Repeat the action with the returned `index` until `discarded` is true. With `forget_imports`, the node omits the [import ledger](../formats/snapshot.md#import-ledger) from its snapshots until it restarts, and [writes only entries that 0.5.0 can apply](../operations/downgrading.md#discarding-the-log) when it refreshes views",
                 result:
                     #"`{"node_id", "index", "first_index", "discarded", "reason"}`. `reason` explains why entries through `index` remain, or is null"#
             )

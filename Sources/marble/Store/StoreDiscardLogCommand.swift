@@ -19,7 +19,7 @@ struct StoreDiscardLogCommand: AsyncParsableCommand {
 
     @Flag(
         help:
-            "Omit the records of imported files and of sessions' tables, which earlier releases cannot read, until the nodes restart."
+            "Omit the records of imported files and of sessions' tables, which earlier releases cannot read. Until the nodes restart, they also journal all columns, and one node refreshes each view."
     )
     var forgetImports: Bool = false
 
