@@ -1,17 +1,19 @@
 // Lets a prepared statement keep its physical plan, without anything that an execution has left in it.
 #pragma once
 
+#include "duckdb/execution/operator/order/physical_top_n.hpp"
 #include "duckdb/execution/operator/scan/physical_table_scan.hpp"
 #include "duckdb/execution/physical_plan_generator.hpp"
 #include "duckdb/main/client_data.hpp"
 #include "duckdb/main/prepared_statement_data.hpp"
+#include "duckdb/planner/filter/table_filter_functions.hpp"
 #include "eviction_queues.hpp"
 #include "scan_data.hpp"
 #include "statements.hpp"
 
 namespace marble {
 
-// Other operators, such as those of a CTE or a top-N, also keep rows or bounds outside of their states.
+// Other operators, such as those of a CTE, also keep rows outside of their states.
 inline bool KeepsOnlyStates(const PhysicalOperator &op) {
   using Type = PhysicalOperatorType;
   static const unordered_set<Type> types = {
@@ -19,7 +21,8 @@ inline bool KeepsOnlyStates(const PhysicalOperator &op) {
       Type::UNNEST,           Type::HASH_GROUP_BY,     Type::PERFECT_HASH_GROUP_BY, Type::UNGROUPED_AGGREGATE,
       Type::WINDOW,           Type::STREAMING_WINDOW,  Type::HASH_JOIN,            Type::CROSS_PRODUCT,
       Type::NESTED_LOOP_JOIN, Type::BLOCKWISE_NL_JOIN, Type::PIECEWISE_MERGE_JOIN, Type::COLUMN_DATA_SCAN,
-      Type::DUMMY_SCAN,       Type::EXPRESSION_SCAN,   Type::EMPTY_RESULT,         Type::STREAMING_LIMIT};
+      Type::DUMMY_SCAN,       Type::EXPRESSION_SCAN,   Type::EMPTY_RESULT,         Type::STREAMING_LIMIT,
+      Type::LIMIT,            Type::ORDER_BY,          Type::TOP_N};
   return types.count(op.type) > 0;
 }
 
@@ -52,7 +55,11 @@ inline bool ReleaseExecution(void *connection, void *statement) try {
   for (auto *op : operators) {
     op->op_state.reset();
     op->sink_state.reset();
+    // A top-N passes its scan a cutoff, which describes the rows of one execution.
+    if (op->type == PhysicalOperatorType::TOP_N && op->Cast<PhysicalTopN>().dynamic_filter) op->Cast<PhysicalTopN>().dynamic_filter->Reset();
   }
+  // The next execution needs a transaction of its own, whose start is the value of `now()`.
+  if (context.transaction.HasActiveTransaction()) context.transaction.Rollback(nullptr);
   // A kept plan never passes the optimizer, which does this for other statements.
   EvictionQueues::Purge(context);
   return true;

@@ -18,6 +18,7 @@ package final class SQLProcessService: FlightService {
     let trees: BoundedCache<ExactText, [SQLSyntaxTree]> = .forTrees()
     let rowwiseQueries: RowwiseQueries
     private let refreshes: RefreshService
+    private let smallQueries: SmallQueryService
 
     /// The address space that the thread of a statement reserves.
     package static let threadByteCount: Int = StatementThreads.stackByteCount
@@ -42,6 +43,9 @@ package final class SQLProcessService: FlightService {
         results = NIOLockedValueBox(OpenResults(byteCountMax: memory.resultByteCountMax))
         writtenResults = NIOLockedValueBox(OpenResults(byteCountMax: memory.resultByteCountMax))
         rowwiseQueries = RowwiseQueries(database: databases.serial, threads: threads)
+        smallQueries = SmallQueryService(
+            parser: SQLParser(database: databases.serial, threads: threads, cache: trees),
+            resultByteCountMax: min(memory.bufferByteCount, 1 << 20))
         refreshes = RefreshService(
             databases: databases, node: self.node, threads: threads,
             memory: RefreshMemory(byteCountMax: memory.refreshByteCount))
@@ -83,7 +87,14 @@ package final class SQLProcessService: FlightService {
     package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
-        try await serve(ticket.bytes, for: SQLCall(context)) { try await $0.write(to: writer) }
+        let (call, request) = (try SQLCall(context), try ticket.bytes.message(SQLRequest.self))
+        try await calls.serve(call) {
+            if let query = request.smallQuery {
+                try await smallQueries.serve(query, of: request, to: writer)
+            } else {
+                try await StatementRun(request, for: call, in: self).write(to: writer)
+            }
+        }
     }
 
     private func serve(

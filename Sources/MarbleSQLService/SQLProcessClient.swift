@@ -28,16 +28,34 @@ struct SQLProcessClient: Sendable {
     ) async throws {
         var request: SQLRequest = request
         if isForClient { request.isForClient = true }
-        try await call(request, from: source) { client, request in
-            var isFirst: Bool = true
-            let reader = try await client.doGet(FlightTicket(request))
-            if isForClient {
-                reader.meter(in: sql.host.memory, backlogByteCount: Self.backlogByteCount)
-            }
-            for try await data in reader {
-                try await take(isFirst ? names.respelled(schemaMessage: data) : data)
-                isFirst = false
-            }
+        try await call(request, from: source) {
+            try await receive($1, from: $0, isForClient: isForClient, take)
+        }
+    }
+
+    /// The same for a client's query that has its rows with it. There is no message if the process declines.
+    func read(_ query: SQLSmallQuery, _ take: (FlightData) async throws -> Void) async throws {
+        var request = try SQLRequest(sql: "")
+        (request.smallQuery, request.timeZone) = (query, sql.session?.timeZone)
+        if sql.hasExactResults { request.isStored = true }
+        let bytes = try ByteBuffer(message: request)
+        try await sql.host.callProcess(for: request) {
+            try await receive(bytes, from: $0, isForClient: true, take)
+        }
+    }
+
+    private func receive(
+        _ request: ByteBuffer, from client: SQLChannel, isForClient: Bool,
+        _ take: (FlightData) async throws -> Void
+    ) async throws {
+        var isFirst: Bool = true
+        let reader = try await client.doGet(FlightTicket(request))
+        if isForClient {
+            reader.meter(in: sql.host.memory, backlogByteCount: Self.backlogByteCount)
+        }
+        for try await data in reader {
+            try await take(isFirst ? names.respelled(schemaMessage: data) : data)
+            isFirst = false
         }
     }
 

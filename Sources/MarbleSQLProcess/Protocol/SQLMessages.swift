@@ -45,6 +45,8 @@ package struct SQLRequest: Codable, Sendable {
     package var isForClient: Bool?
     /// For the SQL process: whether the node writes the result to a table, which it may do more slowly than DuckDB produces it.
     package var isForWrite: Bool?
+    /// For the SQL process; it takes the place of `sql`.
+    package var smallQuery: SQLSmallQuery?
 
     package init(
         sql: String, change: SQLSearchSteps? = nil, parameters: ArrowRecordBatch? = nil,

@@ -31,12 +31,12 @@ struct ResultWriter {
         }
     }
 
-    mutating func finish(_ state: SQLState) async throws {
+    /// Sends the `SQLSummary` of a statement that has read some tables, by their stored names.
+    mutating func finish(index: UInt64, tables: [String]) async throws {
         guard let schema = encoder?.schema else { return }
         let summary = try ByteBuffer(
             json: SQLSummary(
-                index: state.index, rows: rowCount,
-                tables: state.tables.map { SystemTableName.shown($0.name) }))
+                index: index, rows: rowCount, tables: tables.map(SystemTableName.shown)))
         for message in try encoder?.encode(.empty(schema), appMetadata: summary) ?? [] {
             try await writer.gather(message)
         }

@@ -1,10 +1,10 @@
-internal import MarbleArrow
+package import MarbleArrow
 internal import MarbleJSON
 internal import MarbleQuery
-internal import MarbleSQLSyntax
+package import MarbleSQLSyntax
 
 /// A value that a statement compares a column with.
-enum SQLConstant: Codable, Sendable, Equatable {
+package enum SQLConstant: Codable, Sendable, Equatable {
     case number(String)
     /// A double without a fraction, as drivers send it for a narrow integer column.
     case wholeDouble(Int64)
@@ -28,7 +28,7 @@ enum SQLConstant: Codable, Sendable, Equatable {
 
 extension SQLConstant {
     /// The first value of a column; nil if conditions can't have it.
-    init?(_ column: ArrowArray) {
+    package init?(_ column: ArrowArray) {
         let parameter = SQLParameter(column.value(at: 0), ArrowField("", column.type))
         switch (parameter.value, parameter.field.type) {
         case (.text(let text), _): self = .text(text)
@@ -73,13 +73,8 @@ extension SQLConstant {
 }
 
 /// A comparison of a column with constants.
-struct ScanComparison: Codable, Sendable, Equatable {
-    enum Kind: Codable, Sendable, Equatable {
-        /// By `=`, `<` or another sign.
-        case sign(String)
-        case between
-        case oneOf
-    }
+package struct ScanComparison: Codable, Sendable, Equatable {
+    package typealias Kind = SQLTableQuery.Comparison.Kind
 
     /// As the statement writes it.
     var column: String
@@ -87,6 +82,10 @@ struct ScanComparison: Codable, Sendable, Equatable {
     var constants: [SQLConstant]
     /// For each constant, the time in UTC that it means in the session's zone, if it is a time. Nil for a session in UTC.
     var instants: [SQLConstant?]?
+
+    package init(column: String, kind: Kind, constants: [SQLConstant]) {
+        (self.column, self.kind, self.constants) = (column, kind, constants)
+    }
 
     /// The conjunction of those comparisons that a scan can apply; nil if there are none.
     static func condition(_ comparisons: [ScanComparison], on schema: ArrowSchema) -> String? {
@@ -101,7 +100,7 @@ struct ScanComparison: Codable, Sendable, Equatable {
 
     /// The comparison in the syntax of a ticket's `where`; nil if it may mean another one there than to DuckDB, which casts
     /// constants to the column's type.
-    func text(for field: ArrowField) -> String? {
+    package func text(for field: ArrowField) -> String? {
         guard constants.allSatisfy({ $0.isKept(by: field.type) }), fits(field.declaredType) else {
             return nil
         }

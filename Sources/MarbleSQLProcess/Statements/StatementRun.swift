@@ -96,7 +96,7 @@ final class StatementRun {
             } else if request.change != nil {
                 try await copy(query, to: &output) { try query.startReadingChange() }
             }
-            try await output.finish(state)
+            try await output.finish(index: state.index, tables: state.tables.map(\.name))
         }
     }
 

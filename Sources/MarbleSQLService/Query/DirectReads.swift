@@ -29,7 +29,7 @@ struct DirectReads: Sendable {
     }
 
     /// A table as a query sees it; nil if there is none that the caller may read, which DuckDB then reports.
-    private func captured(
+    func captured(
         _ name: String
     ) async throws -> (table: DatabaseState.TableOutline, state: DatabaseState)? {
         let access = StatementAccess(host)

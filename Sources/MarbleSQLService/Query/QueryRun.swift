@@ -90,6 +90,8 @@ struct QueryRun: Sendable {
             let notices = warnings + (omissions ?? []) + further
             try await take(ArrowStreamPart(ResultNotices.adding(notices, toSchemaIn: data)))
         }
+        let small = SmallQueryRun(sql: sql, scope: scope)
+        if try await small.read(statement, ticket.parameters, { try await send($0, []) }) { return }
         guard let calls = statement.backendCalls else {
             return try await query(statement.text) { try await send($0, []) }
         }

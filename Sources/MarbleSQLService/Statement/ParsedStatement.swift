@@ -21,6 +21,7 @@ final class ParsedStatement: Sendable {
     let refusal: SQLError?
     let pointQuery: SQLPointQuery?
     let countedTable: (table: String, column: String)?
+    let tableQuery: SQLTableQuery?
     /// If set, `text` only describes the query.
     let backendCalls: BackendCalls?
     /// Whether it needs no read barrier, and so also runs on a node that lags or has no leader.
@@ -39,11 +40,12 @@ final class ParsedStatement: Sendable {
         readsRows = !sql.isDescription
         explained = nil
         guard change == .query, names.views.isEmpty else {
-            (refusal, pointQuery, countedTable) = (nil, nil, nil)
+            (refusal, pointQuery, countedTable, tableQuery) = (nil, nil, nil, nil)
             return
         }
         refusal = UnsupportedStatement.refusal(of: sql)
         (pointQuery, countedTable) = (SQLPointQuery(sql), SQLPointQuery.countedTable(sql))
+        tableQuery = calls == nil ? SQLTableQuery(sql) : nil
     }
 
     /// - Parameter text: the `EXPLAIN` of the query that finds the statement's rows.
@@ -53,7 +55,7 @@ final class ParsedStatement: Sendable {
         readsRows = explanation.isAnalyzed
         backendCalls = nil
         readsOnlyActivity = false
-        (refusal, pointQuery, countedTable) = (nil, nil, nil)
+        (refusal, pointQuery, countedTable, tableQuery) = (nil, nil, nil, nil)
         (change, explained) = (.query, (explanation, statement.change))
     }
 }

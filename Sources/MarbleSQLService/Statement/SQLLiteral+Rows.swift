@@ -138,7 +138,7 @@ struct LiteralRow: Sendable {
 
 extension Sequence<SQLLiteral> {
     /// Whether the statement has as many parameters as were given.
-    fileprivate func takes(_ parameters: ArrowRecordBatch?) -> Bool {
+    func takes(_ parameters: ArrowRecordBatch?) -> Bool {
         let positions = compactMap { literal -> Int? in
             if case .parameter(let position) = literal { position } else { nil }
         }

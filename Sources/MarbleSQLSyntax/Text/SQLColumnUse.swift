@@ -1,5 +1,5 @@
 /// The columns of a table that some clauses may read, judged by their tokens.
-package struct SQLColumnUse {
+package struct SQLColumnUse: Sendable {
     /// Nil if they may read columns without naming them.
     private let names: Set<[UInt8]>?
 
@@ -41,6 +41,11 @@ extension SQLTokens {
             return isWord(position, "COLUMNS") || isSymbol(position, "#")
         }
         return position == 0 || isSymbol(position - 1, ",") || isSymbol(position - 1, ".")
-            || isWord(position - 1, "SELECT", "DISTINCT", "ALL")
+            || isWord(position - 1, "SELECT", "DISTINCT", "ALL") || followsDistinctOn(position)
+    }
+
+    private func followsDistinctOn(_ position: Int) -> Bool {
+        isSymbol(position - 1, ")")
+            && (0..<position).contains { isWord($0 - 1, "ON") && closing($0) == position - 1 }
     }
 }

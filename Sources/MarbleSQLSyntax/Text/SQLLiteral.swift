@@ -125,6 +125,15 @@ struct SQLLiteralReader {
             && word.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
     }
 
+    /// Steps over `=`, `<`, `<=`, `>` or `>=`, and returns it.
+    mutating func takeSign() -> String? {
+        guard let sign = ["=", "<", ">"].first(where: { take($0) }) else { return nil }
+        guard sign != "=", position < end, tokens.text(position - 1..<position + 1) == sign + "="
+        else { return sign }
+        position += 1
+        return sign + "="
+    }
+
     /// A whole condition of the form `name = literal AND …`.
     mutating func takeCondition() -> [(column: String, value: SQLLiteral)]? {
         var values: [(column: String, value: SQLLiteral)] = []
