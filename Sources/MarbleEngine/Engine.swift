@@ -84,6 +84,10 @@ package final class Engine: Sendable {
         case .journal: try await JournalReader.answer(request, node, to: sink)
         case .sections: try await BackupStream.answer(request, node, to: sink)
         case .pieces: try await InlinedLog.answer(request, node.raft, to: sink)
+        case .round:
+            try await RoundTurns(node: node).answer(request.cutMessage(), to: sink) { [views] in
+                await views.takeTurn(at: $0)
+            }
         }
     }
 

@@ -44,6 +44,33 @@ import Testing
         try log.commit(stamped[0])
     }
 
+    @Test func `a refresh doesn't read the journal of a table that has taken its source's name`()
+        throws
+    {
+        let log = try create()
+        let database = log.database
+        let schema = ArrowSchema(
+            DatabaseFixtures.schema.fields, metadata: ["marble.keep_changes": "10 seconds"])
+        try log.commit(
+            database.createTableCommand(
+                name: "u", schemaMessage: DatabaseFixtures.schemaMessage(schema), primaryKey: ["id"]
+            ))
+        let start = database.lastApplied
+        try write([Row(id: 1, price: nil)], at: 1, log)
+        let snapshot = try database.reader.state(of: ["t"])
+        func changes() throws -> SourceChanges {
+            try SourceChanges(
+                of: MaterializedView.Source(table: "t", columns: ["id"]),
+                for: MaterializedView(id: "id", name: "v", stagingTable: "s"), after: start,
+                through: snapshot, in: database, clock: nil)
+        }
+        #expect(try changes().isComplete)
+        for (old, new) in [("t", "other"), ("u", "t")] {
+            try log.commit(database.commands.renameTableCommand(name: old, to: new))
+        }
+        #expect(try !changes().isComplete)
+    }
+
     private struct Unwritten: Error {}
 
     /// Does what a gateway and the leader do for a commit in parts, and returns its index.

@@ -8,6 +8,7 @@ package enum PeerRead: String, Sendable, CaseIterable {
     case journal = "marble.journal"
     case sections = "marble.backup_sections"
     case pieces = "marble.pieces"
+    case round = "marble.round"
 }
 
 /// The messages that another node sends. Flow control bounds how many are buffered. Releasing the source cancels the read.

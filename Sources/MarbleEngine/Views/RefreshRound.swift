@@ -185,6 +185,11 @@ struct RefreshRound {
             return .done
         }
         if node.database.isDistributed, members.allSatisfy(isCurrent) { return .done }
+        if try await shards.passOn(
+            plan, members.map { ($0.refresher, $0.hasReaders) }, by: evaluator)
+        {
+            return .done
+        }
         if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
         waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
             \.1)

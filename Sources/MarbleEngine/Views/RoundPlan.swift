@@ -38,6 +38,8 @@ struct RoundPlan: Sendable {
     var isRequested: Bool
     /// Whether this node goes on to refresh the views.
     var takesOver: Bool = false
+    /// Whether another node has passed the round on to this one (see `RoundTurns`).
+    var isTurn: Bool = false
     /// Whether the round logs nothing, and only finds out whether a refresh is due (see `ClockWatch`).
     var isProbe: Bool
     /// Whether it first asks other nodes to pause, because their commits keep superseding it.

@@ -36,6 +36,7 @@ package final class ViewService: Sendable {
         var reading: ClockReading?
         /// Whether the node may still lack entries from before its start.
         var isReplaying: Bool = false
+        var turnCount: Int = 0
         var analysis: ExposureAnalysis?
         /// By table: the names of the views for which its expiry waits, and since when.
         var expiryWaits: [String: (views: [String], start: Instant)] = [:]
@@ -59,9 +60,10 @@ package final class ViewService: Sendable {
 
     private var catalog: SharedCatalog { node.database.catalog }
 
-    /// How many parts of refreshes this node has computed for its shards, and how often it has had to do without the holders.
-    package var shardCounts: (parts: Int, fallbacks: Int) {
-        (shards.holder.finishedCount, shards.fallbackCount)
+    /// How many parts of refreshes this node has computed for its shards, how often it has had to do without the holders, and how many
+    /// rounds it has run for other nodes.
+    package var shardCounts: (parts: Int, fallbacks: Int, turns: Int) {
+        (shards.holder.finishedCount, shards.fallbackCount, state.withLock(\.turnCount))
     }
 
     init(_ node: NodeContext, transactions: TransactionCommitter, shards: ShardRefreshes) {
@@ -256,6 +258,28 @@ package final class ViewService: Sendable {
         }
     }
 
+    /// Runs a round for another node, and returns whether its first commit has succeeded. Slow views may still be running then.
+    ///
+    /// It never waits for another round, which may itself be waiting for that node.
+    func takeTurn(at ids: [String]) async -> Bool {
+        let (results, waiter) = AsyncStream.makeStream(of: Bool.self)
+        let hasStarted = state.withLock { state in
+            startDue(&state)
+            guard let evaluator = state.evaluator,
+                ids.allSatisfy({ catalog.views[id: $0]?.isPublished == true }),
+                var plan = state.scheduler.start(ids, isRequested: true, at: node.runtime.now)
+            else { return false }
+            plan.isTurn = true
+            state.turnCount += 1
+            spawn(plan, by: evaluator, &state) { exits in
+                waiter.yield(
+                    exits.allSatisfy { if case .done = $0.outcome { true } else { false } })
+            }
+            return true
+        }
+        return hasStarted ? await results.first { _ in true } ?? false : false
+    }
+
     /// An entry since which a view has had the writes up to an index; nil if it may lack some.
     ///
     /// - Parameter upstream: the same for its upstream views, by name; nil to disregard them.
@@ -422,22 +446,30 @@ package final class ViewService: Sendable {
         let due = state.scheduler.startDue(
             among: node.raft.shards?.members?.members.filter { !$0.isWitness }.map(\.nodeID)
                 .sorted() ?? [node.id], at: now)
-        for var plan in plans + due.plans {
-            plan.reading = state.isReplaying ? nil : reading
-            state.tasks[plan.id] = node.runtime.spawn { [plan] in
-                var round = RefreshRound(
-                    plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
-                    clock: self.clock, slots: self.slots, shards: self.shards
-                ) { exits in
-                    self.state.withLock { self.release(exits, from: plan.id, &$0) }
-                }
-                await round.run()
-            }
-        }
+        for plan in plans + due.plans { spawn(plan, by: evaluator, &state) }
         if let end = due.next, end - now <= state.scheduler.interval,
             exchange(&state.timerEnd, with: end) != end
         {
             node.runtime.after(end - now) { self.alarm.continuation.yield() }
+        }
+    }
+
+    /// - Parameter observe: is called whenever views have left the round.
+    private func spawn(
+        _ plan: RoundPlan, by evaluator: any ViewEvaluator, _ state: inout State,
+        observe: @escaping @Sendable ([RefreshRound.Exit]) -> Void = { _ in }
+    ) {
+        var plan = plan
+        plan.reading = state.isReplaying ? nil : state.reading
+        state.tasks[plan.id] = node.runtime.spawn { [plan] in
+            var round = RefreshRound(
+                plan, on: self.node, evaluator: evaluator, transactions: self.transactions,
+                clock: self.clock, slots: self.slots, shards: self.shards
+            ) { exits in
+                self.state.withLock { self.release(exits, from: plan.id, &$0) }
+                observe(exits)
+            }
+            await round.run()
         }
     }
 

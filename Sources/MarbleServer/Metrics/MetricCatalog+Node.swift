@@ -288,6 +288,11 @@ extension MetricCatalog {
                 "Refreshes that this node has computed alone because a holder of shards failed or declined."
         ),
         counter(
+            "view_shard_turns",
+            meaning:
+                "Refreshes of a group of views that this node has taken over from another one, to spread their cost."
+        ),
+        counter(
             "view_ignored_changes", by: "view",
             meaning: "Changes that a materialized view ignored because their bucket was frozen."),
         gauge(

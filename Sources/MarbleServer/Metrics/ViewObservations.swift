@@ -27,10 +27,13 @@ package enum ViewObservations {
             + views.sorted { $0.urgency > $1.urgency }.prefix(observedCountMax).flatMap(series)
     }
 
-    static func of(shardCounts counts: (parts: Int, fallbacks: Int)) -> [MetricObservation] {
+    static func of(shardCounts counts: (parts: Int, fallbacks: Int, turns: Int))
+        -> [MetricObservation]
+    {
         [
             MetricObservation("view_shard_refreshes", Double(counts.parts), isCounter: true),
             MetricObservation("view_shard_fallbacks", Double(counts.fallbacks), isCounter: true),
+            MetricObservation("view_shard_turns", Double(counts.turns), isCounter: true),
         ]
     }
 

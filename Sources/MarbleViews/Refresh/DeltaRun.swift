@@ -71,7 +71,8 @@ struct DeltaRun {
         guard let rows = changes[input] else { return nil }
         let query = StageSQL(plan: plan, node: node).partial(
             rows.sql, states: states, hasRemovals: rows.hasRemovals)
-        try await workspace.insert(query, into: PlanShare.partials)
+        // The key would be a third of the bytes that cross the network, and the other columns determine it.
+        try await workspace.insert("SELECT * EXCLUDE (marble_key) FROM (\(query))", into: PlanShare.partials)
         return nil
     }
 

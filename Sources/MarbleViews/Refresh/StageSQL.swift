@@ -139,7 +139,7 @@ package struct StageSQL {
             + (keys + (isWeighted ? ["marble_sign"] : [])).clause("GROUP BY")
     }
 
-    /// Turns the results of `partial` for several sets of rows into its result for all of them.
+    /// Turns the results of `partial` for several sets of rows, without their `marble_key`, into its result for all of them.
     func combining(_ partials: String, states: [AggregateState]) -> String {
         let items = states.map { state in
             let (value, function) = (state.column, state.merge?.rawValue ?? "")
@@ -158,8 +158,8 @@ package struct StageSQL {
                 }
             return "CAST(\(combined) AS \(plan.type(of: value))) AS \(value)"
         }
-        return OperatorSQL.select(["marble_key"] + keys + items, from: partials)
-            + (["marble_key"] + keys + ["marble_w"]).clause("GROUP BY")
+        return OperatorSQL.select([key] + keys + items, from: partials)
++ (keys + ["marble_w"]).clause("GROUP BY")
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.

@@ -530,7 +530,7 @@ def test_the_administrator_of_a_schema_has_no_cluster_operations(root, ann):
             assert_nothing_hidden(act(ann, name))
         else:
             refusal(act, ann, name, {"table": "hr.salaries"})
-    for ticket in ({"system": "log"}, {"backup": 1}, b"marble.changes/", b"marble.journal/", b"marble.pieces/"):
+    for ticket in ({"system": "log"}, {"backup": 1}, b"marble.changes/", b"marble.journal/", b"marble.pieces/", b"marble.round/"):
         refusal(ann.get, ticket)
     for name in ("members", "pins", "shards"):
         assert_nothing_hidden(read_system(ann, name).to_pylist())

@@ -102,6 +102,44 @@ def test_all_holders_refresh_a_group_in_one_commit(cluster, db):
     assert bag(copy) == bag(db.sql("from united"))
 
 
+def create_totals(db):
+    db.run("create table t (id int primary key, text varchar) partitioned by (id)", "insert into t select range, '1' from range(500)")
+    db.create("v", "select id % 3, sum(text::int) from t group by all", RARELY)
+    db.hold("update t set text = '2'")
+
+
+def test_the_nodes_take_turns_at_combining(cluster, db):
+    create_totals(db)
+    before = count(cluster, "turns")
+    for number in range(10):
+        db.hold(f"update t set text = '{number}'")
+    assert [new - old for new, old in zip(count(cluster, "turns"), before, strict=True)] == [2, 0, 2, 2, 2]
+    assert db.status("v")["builds"] == 1
+
+
+def test_a_bad_row_is_reported_in_any_turn(db):
+    create_totals(db)
+    for number in range(5):
+        db.run(f"update t set text = 'x' where id = {300 + number}")
+        db.refuses("refresh materialized view v", f'"?id"? = {300 + number}')
+        db.hold(f"update t set text = '{number}'")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("victim", [0, 2, 3, 4])
+def test_the_turn_of_a_frozen_node_is_taken_back(cluster, db, victim):
+    create_totals(db)
+    for number in range(5):
+        db.run(f"update t set text = '{number}'")
+        cluster.nodes[victim].pause()
+        try:
+            rows = db.refreshed("v")
+        finally:
+            cluster.nodes[victim].resume()
+        assert bag(rows) == bag(db.sql(db.queries["v"]))
+        placement.wait_settled(cluster)
+
+
 def test_a_bad_row_on_a_holder_fails_the_view_with_its_key(cluster, db):
     db.run("create table t (id int primary key, text varchar) partitioned by (id)", "insert into t select range, '1' from range(500)")
     db.create("v", "select id, text::int as n from t", f"partitioned by (*) {RARELY}")

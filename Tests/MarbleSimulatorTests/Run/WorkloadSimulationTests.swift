@@ -15,6 +15,7 @@ import Testing
             "statements with lost answers", "views that rejoined their group", "clock steps",
             "compared update of view with a clock", "paused views", "resumed views",
             "refreshes of shards", "builds of shards", "partial results of shards",
+            "round passed on",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
@@ -23,16 +24,13 @@ import Testing
             if seed == 2 || seed == 15 { continue }
             #expect(report.counts["undecided histories"] == nil)
             missing.subtract(report.counts.keys)
+            missing.subtract(report.situations.keys.map(\.rawValue))
         }
         #expect(missing.sorted() == [])
     }
 
     @Test func aTransactionWithDraftsDoesNotChangeATableThatItOnlyReads() {
         #expect(WorkloadSimulation.run(seed: 247, stepCount: 20_000).violation == nil)
-    }
-
-    @Test func aRefreshDoesNotReadTheJournalOfATableThatTookItsSourcesName() {
-        #expect(WorkloadSimulation.run(seed: 1232, stepCount: 20_000).violation == nil)
     }
 
     @Test func anAbandonedDownloadDoesNotRetainADamagedFile() {

@@ -35,8 +35,6 @@ enum ShardRefreshEvent: Sendable {
         var staged: [StagedRowsReference.Part] = []
     }
 
-    /// The holder is still at work.
-    case heartbeat
     /// Results of the step `reduce`.
     case rows(view: Int, ArrowRecordBatch)
     case finished(view: Int, Delivery, examinedRowCount: Int)
@@ -55,7 +53,7 @@ enum ShardRefreshEvent: Sendable {
         var message = StreamMessage()
         let heading: Heading
         switch self {
-        case .heartbeat: return StreamMessage(appMetadata: ByteBuffer(string: "{}"))
+
         case .rows(let view, let rows):
             (heading, message.body) = (Heading(view: view), try rows.stream())
         case .finished(let view, let delivery, let count):
@@ -71,10 +69,7 @@ enum ShardRefreshEvent: Sendable {
     }
 
     init(_ message: StreamMessage) throws {
-        guard message.appMetadata != ByteBuffer(string: "{}") else {
-            self = .heartbeat
-            return
-        }
+
         let heading: Heading = try message.appMetadata.cutMessage()
         if let reason = heading.declined {
             self = .declined(view: heading.view, reason: reason)

@@ -29,7 +29,6 @@ final class ShardRefresher: Sendable {
         }
     }
 
-    static let heartbeatInterval: Duration = .milliseconds(250)
     /// As many as a round runs at a time, in the same order.
     private static let runningCountMax: Int = 4
     /// Of all rounds together. Further builds wait for a slot of their round's node.
@@ -57,28 +56,8 @@ final class ShardRefresher: Sendable {
     func answer(_ request: ShardRefreshRequest, in cut: DatabaseState, to sink: any MessageSink)
         async throws
     {
-        // The limit on results bounds what waits here.
-        let (events, continuation) = AsyncStream.makeStream(of: ShardRefreshEvent.self)
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            defer { group.cancelAll() }
-            group.addTask {
-                await self.run(request, in: cut) { continuation.yield($0) }
-                continuation.finish()
-            }
-            group.addTask {
-                while true {
-                    try await self.node.runtime.sleep(for: Self.heartbeatInterval)
-                    continuation.yield(.heartbeat)
-                }
-            }
-            // Results wait for a heartbeat or for the end, so that the round's node wakes once for many views.
-            for await event in events {
-                if case .heartbeat = event {
-                    try await sink.write(event.message())
-                } else {
-                    try await sink.gather(event.message())
-                }
-            }
+        try await Heartbeats.answer(to: sink, on: node) {
+            await self.run(request, in: cut, emit: $0)
         }
     }
 

@@ -21,6 +21,10 @@ final class ShardRefreshes: Sendable {
 
     private var node: NodeContext { holder.parker.node }
 
+    private var isEnabled: Bool {
+        node.database.isDistributed && node.database.mayOptimize(with: .shardRefreshes)
+    }
+
     init(holder: ShardRefresher) { self.holder = holder }
 
     /// How many refreshes this node has computed alone after asking the holders.
@@ -35,6 +39,25 @@ final class ShardRefreshes: Sendable {
         }
     }
 
+    /// Has another node run a round in which partial results would be combined, if it is its turn. Returns whether it has.
+    func passOn(_ plan: RoundPlan, _ members: [Member], by evaluator: any ViewEvaluator)
+        async throws -> Bool
+    {
+        let turns = RoundTurns(node: node)
+        guard isEnabled, turns.mayPassOn(plan, members.map(\.refresher)),
+            let state = try? node.database.reader.state(
+                of: Set(members.flatMap(\.refresher.tables)).sorted(), allowsCaseVariants: true),
+            let combined = members.first(where: { refresher, hasReaders in
+                isLarge(refresher, builds: false)
+                    && evaluator.placement(
+                        of: refresher.view, in: state.byOwnNames, hasReaders: hasReaders)
+                        == .combined
+            })
+        else { return false }
+        return try await turns.passOn(
+            plan, refreshCount: Int(clamping: combined.refresher.progress.position.refreshCount))
+    }
+
     /// Takes a round's snapshot, and has the holders begin their work on it.
     ///
     /// - Parameter members: in the order in which the round evaluates them.
@@ -42,13 +65,12 @@ final class ShardRefreshes: Sendable {
     func begin(_ members: [Member], reading tables: [String], by evaluator: any ViewEvaluator)
         async throws -> (snapshot: DatabaseState, round: ShardRound?)?
     {
-        guard node.database.isDistributed,
-            node.database.mayOptimize(with: .shardRefreshes),
-            let shards = node.raft.shards,
+        guard isEnabled, let shards = node.raft.shards,
             let term = shards.rootTerm, shards.count == node.database.shardLayout?.shardCount,
             let version = try? await evaluator.version(),
             case let large = members.filter({
                 isLarge($0.refresher, builds: $0.refresher.needsBuild(for: version))
+                    && !skipsRound(of: $0.refresher.view)
             }),
             !large.isEmpty
         else { return nil }
@@ -135,18 +157,21 @@ final class ShardRefreshes: Sendable {
             ? catalog.partitionedByteCount(ofSourcesOf: view) / Self.buildFactor
             : catalog.partitionedBacklogByteCount(of: view, at: progress.position)
         guard byteCount >= max(node.database.drafting.shardRefreshByteCountMin, 1),
-            builds || view.isPublished && progress.position.index > 0,
-            progress.report?.error == nil,
-            catalog.obstacle(toSharingRefreshOf: view) == nil,
-            builds
-                || !view.sources.contains(where: {
-                    $0.isRenamed(after: progress.position.index(in: $0.table))
-                })
+            progress.report?.error == nil, catalog.obstacle(toSharingRefreshOf: view) == nil
         else { return false }
-        return skips.withLock { skips in
-            guard let count = skips[view.id] else { return true }
+        return builds
+            || view.isPublished && progress.position.index > 0
+                && !view.sources.contains {
+                    $0.isRenamed(after: progress.position.index(in: $0.table))
+                }
+    }
+
+    /// Whether the holders have recently failed to refresh a view. Each call counts as one of its rounds.
+    private func skipsRound(of view: MaterializedView) -> Bool {
+        skips.withLock { skips in
+            guard let count = skips[view.id] else { return false }
             skips[view.id] = count > 1 ? count - 1 : nil
-            return false
+            return true
         }
     }
 }

@@ -31,9 +31,6 @@ final class ShardRound: Sendable {
         var sizes: [StagedRowsReference.Part] = []
     }
 
-    /// A holder that stays silent for so many heartbeats counts as failed.
-    private static let silentBeatCountMax: Int = 16
-
     private let views: [View]
     private let holder: ShardRefresher
     /// By view. Appending rows may block.
@@ -101,7 +98,11 @@ final class ShardRound: Sendable {
             if id == node.id {
                 await holder.run(request, in: cut.local) { self.receive($0, from: id) }
             } else {
-                try await read(request, from: id, cut: cut.lease.id)
+                let ticket = PeerTicket.refresh(
+                    try ByteBuffer(cutMessage: request), cut: cut.lease.id)
+                try await Heartbeats.read(.shards, ticket.bytes, at: id, on: node) {
+                    self.receive(try ShardRefreshEvent($0), from: id)
+                }
             }
         } catch { reason = EngineError(answering: error).message }
         // The lease keeps the cut on the holder.
@@ -109,36 +110,9 @@ final class ShardRound: Sendable {
         for number in views.indices { receive(.declined(view: number, reason: reason), from: id) }
     }
 
-    private func read(_ request: ShardRefreshRequest, from id: RaftNodeID, cut: UInt64) async throws
-    {
-        let silentBeats = NIOLockedValueBox(0)
-        try await withThrowingTaskGroup(of: Void.self) { [node] group in
-            defer { group.cancelAll() }
-            group.addTask {
-                let source = try await node.peers.read(
-                    .shards, PeerTicket.refresh(ByteBuffer(cutMessage: request), cut: cut).bytes,
-                    at: id)
-                while let message = try await source.next() {
-                    silentBeats.withLockedValue { $0 = 0 }
-                    self.receive(try ShardRefreshEvent(message), from: id)
-                }
-            }
-            group.addTask {
-                while silentBeats.withLockedValue({ beats in
-                    beats += 1
-                    return beats
-                }) <= Self.silentBeatCountMax {
-                    try await node.runtime.sleep(for: ShardRefresher.heartbeatInterval)
-                }
-                throw EngineError(.unavailable, "the holder doesn't respond")
-            }
-            try await group.next()
-        }
-    }
-
     private func receive(_ event: ShardRefreshEvent, from id: RaftNodeID) {
         switch event {
-        case .heartbeat: break
+
         case .rows(let number, let rows):
             update(number, from: id) { own in
                 if own.result?.partials == nil {

@@ -89,7 +89,8 @@ struct SimulatedPeers: PeerPort {
     func read(_ kind: PeerRead, _ request: ByteBuffer, at node: RaftNodeID)
         async throws(EngineError) -> any MessageSource
     {
-        try await SimulatedRead(from: process, to: node) {
+        if kind == .round { world.meet(.roundPassedOn) }
+        return try await SimulatedRead(from: process, to: node) {
             try await $0.answer(kind, request, to: $1)
         }
     }

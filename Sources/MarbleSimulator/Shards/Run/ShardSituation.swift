@@ -12,6 +12,7 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case otherTerm = "commit refused by the term"
     case outcomeUnknown = "commit with an unknown outcome"
     case pieceAbandoned = "abandoned piece released"
+
     case linkAwaited = "link to a missing entry"
     case linkOtherTerm = "link to an index with another term"
     case linkReadFromDisk = "link read from disk"
@@ -66,6 +67,7 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case allDisksSlow = "all disks slow and all nodes kept"
     case journalFileDamaged = "journal file damaged"
     case indexFileDamaged = "index file damaged"
+    case roundPassedOn = "round passed on"
 
     /// Those that occur only where shards are placed on subsets of the nodes.
     package static let ofPlacement = Array(
@@ -73,7 +75,7 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     /// Those of distributed runs with partial failures.
     package static let ofPartialFailures: [ShardSituation] = allCases.drop {
         $0 != .oneWayPartition
-    }.filter { !ofWorkloadFiles.contains($0) }
+    }.filter { !ofWorkloadFiles.contains($0) && $0 != .roundPassedOn }
     /// Only the tables of the generated workload have these files.
     package static let ofWorkloadFiles: [ShardSituation] = [.journalFileDamaged, .indexFileDamaged]
     /// Those of runs in which every shard is on every node.
@@ -81,6 +83,6 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     /// Those that runs with the generated workload must reach.
     package static let ofWorkload: [ShardSituation] = [
         .batchInSeveralShards, .rootSnapshotInstalled, .votersChanged, .replicaMoved, .shardsSplit,
-        .verdictLogged, .copyFetched,
+        .verdictLogged, .copyFetched, .roundPassedOn,
     ]
 }
