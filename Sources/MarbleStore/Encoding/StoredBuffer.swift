@@ -20,6 +20,9 @@ struct StoredBuffer: Sendable {
     private static let expansionMax: Int = 255
     private static let compressedByteCounts: Range<Int> = 1024..<1 << 31
     private static let sampleByteCount: Int = 4096
+    /// A block of at most this size consists of long runs, and is always decompressed whole. LZ4's partial decompression copies its last
+    /// run byte by byte, which takes twenty times as long for a constant column.
+    private static let repetitiveByteCountMax: Int = 256
 
     init(_ bytes: ArrowBuffer) {
         byteCount = bytes.count
@@ -175,12 +178,22 @@ struct StoredBuffer: Sendable {
             }
             let source = content.assumingMemoryBound(to: CChar.self)
             let output = target.assumingMemoryBound(to: CChar.self)
-            let written: Int32 =
-                count == Self.blockByteCount
-                ? LZ4_decompress_safe(source, output, Int32(size), Int32(count))
-                : LZ4_decompress_safe_partial(
-                    source, output, Int32(size), Int32(count), Int32(count))
-            return written == count
+            let wholeCount: Int = min(Self.blockByteCount, byteCount - block * Self.blockByteCount)
+            if count == wholeCount {
+                return LZ4_decompress_safe(source, output, Int32(size), Int32(count)) == count
+            }
+            guard size <= Self.repetitiveByteCountMax else {
+                return count
+                    == LZ4_decompress_safe_partial(
+                        source, output, Int32(size), Int32(count), Int32(count))
+            }
+            return withUnsafeTemporaryAllocation(of: CChar.self, capacity: wholeCount) { whole in
+                guard let base = whole.baseAddress,
+                    LZ4_decompress_safe(source, base, Int32(size), Int32(wholeCount)) == wholeCount
+                else { return false }
+                target.copyMemory(from: base, byteCount: count)
+                return true
+            }
         }
         guard isIntact else { throw .corruptEncoding }
     }
