@@ -51,7 +51,7 @@ import Testing
     func `a lookup returns no damaged row, and misses none`(key: [Int], compresses: Bool) throws {
         let rows = try ArrowRowEncoder().encode((0..<6000).map(Self.row))
         let (file, capture) = try stored(rows, key: key, compresses: compresses)
-        let expected = try rows.take(rows: [1023, 4381])
+        let expected = try rows.take(rows: [1023, 2500, 4381])
         func lookUp() throws -> ArrowRecordBatch {
             try capture.rows(withKeys: expected.select(key), schema: rows.schema).rows
         }
@@ -78,6 +78,7 @@ import Testing
             var optional: Int32?
             var isOdd: Bool
             var group: String
+            var text: String?
         }
         var generator = SeededGenerator(seed: UInt64(count))
         let rows = try ArrowRowEncoder().encode(
@@ -86,7 +87,8 @@ import Testing
                 return Numbers(
                     wide: Int64(truncatingIfNeeded: number),
                     optional: number % 5 == 0 ? nil : Int32(truncatingIfNeeded: number >> 8),
-                    isOdd: number % 2 == 1, group: "the group with the number \(number % 900)")
+                    isOdd: number % 2 == 1, group: "the group with the number \(number % 900)",
+                    text: number % 7 == 0 ? nil : String(number, radix: 36))
             })
         let (file, _) = try stored(rows, key: [], compresses: compresses)
         // The first range spans two blocks, and the last row is in a short one.

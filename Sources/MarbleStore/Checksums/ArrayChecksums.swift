@@ -89,6 +89,33 @@ struct ArrayChecksums: Sendable {
         else { throw .corruptEncoding }
     }
 
+    /// The width of the offsets, if the values have variable lengths and are stored as they are.
+    var plainOffsetWidth: Int? {
+        guard case .variable(let width) = layout, buffers[1].byteCount > 0,
+            !buffers.contains(where: \.isCompressed)
+        else { return nil }
+        return width
+    }
+
+    /// Verifies many ranges together: first all their offsets, and then their bytes. The width must be this array's `plainOffsetWidth`.
+    func verify(_ rows: [Range<Int>], offsetWidth width: Int) throws(ArrowError) {
+        guard !hasNulls || blocks[0].isIntact(rows: rows, bitWidth: 1),
+            blocks[1].isIntact(
+                rows: rows.map { $0.lowerBound..<$0.upperBound + 1 }, bitWidth: 8 * width)
+        else { throw .corruptEncoding }
+        var bytes: [Range<Int>] = []
+        bytes.reserveCapacity(rows.count)
+        for range in rows {
+            let first = buffers[1].stored.offset(at: range.lowerBound, width: width)
+            let last = buffers[1].stored.offset(at: range.upperBound, width: width)
+            guard first >= 0, first <= last, last <= buffers[2].byteCount else {
+                throw .corruptEncoding
+            }
+            bytes.append(first..<last)
+        }
+        guard blocks[2].isIntact(rows: bytes, bitWidth: 8) else { throw .corruptEncoding }
+    }
+
     /// The dictionary codes of some rows, which have been verified.
     func codes(of rows: Range<Int>) throws(ArrowError) -> [Int] {
         guard case .fixed(let width) = layout else { throw .corruptEncoding }

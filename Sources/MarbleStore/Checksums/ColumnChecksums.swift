@@ -10,12 +10,13 @@ final class ColumnChecksums: Sendable {
     private let dictionary: ArrayChecksums?
     private let breakEvenEntryCount: Int
     private let bitWidth: Int?
+    private let offsetWidth: Int?
 
     init(position: Int, values: ArrayChecksums, dictionary: ArrayChecksums? = nil) {
         self.position = position
         self.values = values
         self.dictionary = dictionary
-        bitWidth = values.bitWidth
+        (bitWidth, offsetWidth) = (values.bitWidth, values.plainOffsetWidth)
         breakEvenEntryCount = dictionary?.breakEvenRowCount ?? 0
         breakEvenRowCount = values.breakEvenRowCount + breakEvenEntryCount
     }
@@ -32,6 +33,9 @@ final class ColumnChecksums: Sendable {
 
     /// Verifies ranges in any order, or the whole column if that is faster.
     func verify(_ ranges: [Range<Int>]) throws(ArrowError) {
+        if ranges.count > 2, let offsetWidth {
+            return try values.verify(ranges, offsetWidth: offsetWidth)
+        }
         guard ranges.count > 2, let bitWidth else {
             guard ranges.count <= breakEvenRowCount else { return try verifyAll() }
             for rows in ranges { try verify(rows) }

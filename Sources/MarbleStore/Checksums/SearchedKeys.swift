@@ -38,6 +38,9 @@ final class SearchedKeys {
         try rows.findKey(key, columns: columns, in: verified(range, around: key))
     }
 
+    /// Verifies many matches of searches that have read `unverifiedColumn`, which is faster than `confirm` for each.
+    func verify(matches: [Range<Int>]) throws(StoreError) { try verifier?.verify(all: matches) }
+
     /// The row with a key, given the result of a search that has read `unverifiedColumn`.
     ///
     /// Keys are unique, so an intact match is right whatever led to it. Without a match, the search is repeated on verified rows.

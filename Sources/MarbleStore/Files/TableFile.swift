@@ -379,6 +379,7 @@ private final class FileKeys: Sendable {
         let isComposite = chunks[0].keyColumns.count > 1
         let last = lastRows(of: stretches, sought, in: searched)
         let texts: [Range<Int>]? = textRows(of: stretches, sought, in: searched)
+        if let texts, !isComposite { try Self.verify(matches: texts, of: stretches, in: searched) }
         for (index, stretch) in stretches.enumerated() {
             guard let keys = searched[stretch.chunk] else { continue }
             let row = try sought.keys.withKey(Int(sought.rows[stretch.position])) {
@@ -386,7 +387,7 @@ private final class FileKeys: Sendable {
                 var match: Int?
                 if let rows = texts?[index] {
                     if !isComposite {
-                        match = rows.first
+                        if !rows.isEmpty { return rows.first }
                     } else if !rows.isEmpty, let row = try keys.find(key, in: rows) {
                         return row
                     }
@@ -407,6 +408,17 @@ private final class FileKeys: Sendable {
             }
         }
         return isInOrder ? found : found.sorted { $0.position < $1.position }
+    }
+
+    /// Verifies the first row of each stretch's match, if it has one.
+    private static func verify(
+        matches: [Range<Int>], of stretches: [Stretch], in searched: [SearchedKeys?]
+    ) throws(StoreError) {
+        var rows = [[Range<Int>]](repeating: [], count: searched.count)
+        for (match, stretch) in zip(matches, stretches) where !match.isEmpty {
+            rows[stretch.chunk].append(match.prefix(1))
+        }
+        for (keys, own) in zip(searched, rows) where !own.isEmpty { try keys?.verify(matches: own) }
     }
 
     /// The only batch that may have a key, if the keys of several begin like it.
