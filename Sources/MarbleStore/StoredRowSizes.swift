@@ -13,6 +13,8 @@ package struct StoredRowSizes {
     private let fixedByteCount: Int
     /// The columns without a fixed width.
     private let variableColumns: [Int]
+    /// Those of them whose sizes are needed.
+    private let neededColumns: [Int]
 
     /// Measuring so many bytes of a file costs about as much as looking up one key.
     private static let creditPerKey: Int = 4 << 10
@@ -21,11 +23,13 @@ package struct StoredRowSizes {
     /// Rows that are this far apart on average are read one by one.
     private static let sparseDistanceMin: Int = 64
 
-    package init(_ capture: TableCapture, schema: ArrowSchema) {
+    /// - Parameter columns: the only ones for which sizes will be requested; nil for all.
+    package init(_ capture: TableCapture, schema: ArrowSchema, columns: [Int]? = nil) {
         let widths: [Int?] = schema.fields.map(\.type.fixedValueByteCount)
         self.capture = capture
         fixedByteCount = widths.reduce(0) { $0 + ($1 ?? 0) }
         variableColumns = widths.indices.filter { widths[$0] == nil }
+        neededColumns = columns?.filter { widths[$0] == nil } ?? variableColumns
     }
 
     /// What the cost of `rowByteCountMax` depends on.
@@ -75,7 +79,7 @@ package struct StoredRowSizes {
 
     private func rowByteCountMax(wanted: Int, credit: inout Int) -> Int {
         var result: Int = fixedByteCount
-        guard !variableColumns.isEmpty else { return result }
+        guard !neededColumns.isEmpty else { return result }
         for case let chunk? in capture.chunks where chunk.liveCount > 0 {
             let rows: ChunkRows = chunk.rows
             if rows.widestByteCount.load(ordering: .relaxed) < 0, rowByteCountMax(of: rows) > wanted
@@ -92,9 +96,13 @@ package struct StoredRowSizes {
     }
 
     private func rowByteCountMax(of rows: ChunkRows) -> Int {
-        guard !variableColumns.isEmpty else { return fixedByteCount }
+        guard !neededColumns.isEmpty else { return fixedByteCount }
         let widest: Int = rows.widestByteCount.load(ordering: .relaxed)
         if widest >= 0 { return fixedByteCount + widest }
+        if rows.columnMap == nil, rows.stored?.hasDictionaries(for: neededColumns) == true {
+            // A view or a pair of offsets adds up to 16 bytes to a value.
+            return fixedByteCount + neededColumns.count * (DictionaryBuilder.valueByteCountMax + 16)
+        }
         return fixedByteCount + rows.byteCount + (rows.columnMap?.columns.addedByteCount ?? 0)
     }
 

@@ -38,4 +38,28 @@ import Testing
         #expect(try size(of: ["1500", "1501"], tolerated: 3000) == .atMost(2024))
         #expect(sizes.rowByteCountMax(wanted: 0) == 1012)
     }
+
+    @Test func `a dictionary bounds the values of its column in a file`() throws {
+        struct Row: Codable {
+            var id: Int64
+            var group: String
+            var note: String
+        }
+        let rows = try ArrowRowEncoder().encode(
+            (0..<2000).map { Row(id: $0, group: wide + "\($0 % 3)", note: wide + wide + "\($0)") })
+        var writer = try TableFileWriter(
+            TableDirectory(fileSystem: VirtualFileSystem(), path: "/tables"), name: "t",
+            schema: rows.schema, keyColumns: [0])
+        try writer.append(rows)
+        let chunk = RowChunk(try writer.finish().chunks[0], level: .sealed)
+        func bound(of columns: [Int]) -> Int {
+            StoredRowSizes(
+                TableCapture(chunks: [chunk], runs: [], rowCount: 2000), schema: rows.schema,
+                columns: columns
+            ).rowByteCountMax(wanted: 0)
+        }
+        #expect(bound(of: [0]) == 8)
+        #expect((1001..<1100).contains(bound(of: [0, 1])))
+        #expect(bound(of: [1, 2]) > 3000)
+    }
 }

@@ -19,6 +19,10 @@ struct EncodingIndex: Sendable {
     /// Keeps sums over all batches of a table from overflowing.
     private static let plainByteCountMax: Int = 1 << 40
 
+    func hasDictionary(for column: Int) -> Bool {
+        if case .dictionary = encodings[column] { true } else { false }
+    }
+
     /// Reads 64-bit words.
     private struct Cursor {
         let words: ArrowBuffer

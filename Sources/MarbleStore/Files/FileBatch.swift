@@ -80,6 +80,12 @@ final class FileBatch: Sendable {
 
     var isEncoded: Bool { checked.withLock { $0.content.encoding != nil } }
 
+    /// Whether some columns all have dictionaries, whose values are short. It reads no rows.
+    func hasDictionaries(for columns: [Int]) -> Bool {
+        checked.withLock { $0.content.encoding }.map { columns.allSatisfy($0.hasDictionary) }
+            ?? columns.isEmpty
+    }
+
     /// The distinct values of a column in the whole file; nil if it has no intact dictionary.
     func dictionary(of column: Int) -> ArrowArray? {
         try? checked.withLock { $0.content.encoding }?.dictionary(of: column, .checksums)

@@ -62,7 +62,11 @@ struct CopyEstimate: Sendable {
         if rowCount > min(measurement.rowCount, measurement.batchRowCountMax)
             || measurement.rowByteCountMax > wanted
         {
-            measure(current(), wanted: wanted)
+            let table: Table? = current()
+            // Without preserved values of variable width, only the journal's columns are copied.
+            measure(
+                table, columns: hasVariableWidth ? nil : table.flatMap(journaledColumns),
+                wanted: wanted)
         }
         measurement.rowCount -= rowCount
         let mean: Int = hasVariableWidth ? measurement.meanRowByteCount : 0
@@ -82,7 +86,8 @@ struct CopyEstimate: Sendable {
         func lookUp(_ columns: [Int], credit: inout Int) -> Amount {
             Self.amount(
                 ofRowsWith: write.rows, keyColumns: keyColumns, columns: columns,
-                in: StoredRowSizes(capture, schema: table.schema), tolerated: tolerated / copyCount,
+                in: StoredRowSizes(capture, schema: table.schema, columns: columns),
+                tolerated: tolerated / copyCount,
                 credit: &credit)
         }
         let kept: Amount = lookUp(hasVariableWidth ? variable : [], credit: &credit)
@@ -113,8 +118,7 @@ struct CopyEstimate: Sendable {
 
     private mutating func notePreserved(by layout: BatchLayout, in schema: ArrowSchema) {
         guard layout != self.layout else { return }
-        self.layout = layout
-        preserved = []
+        (self.layout, preserved, measurement) = (layout, [], Measurement())
         if case .someColumns(let given, let initial) = layout {
             let replaced: Set<Int> = Set(given).subtracting(initial)
             preserved = schema.fields.indices.filter { !replaced.contains($0) }
@@ -124,10 +128,10 @@ struct CopyEstimate: Sendable {
         hasVariableWidth = widths.contains(nil)
     }
 
-    private mutating func measure(_ table: Table?, wanted: Int) {
+    private mutating func measure(_ table: Table?, columns: [Int]?, wanted: Int) {
         guard let table, table.failure == nil else { return measurement = Measurement() }
         let capture: TableCapture = table.store.capture()
-        let sizes: StoredRowSizes = StoredRowSizes(capture, schema: table.schema)
+        let sizes: StoredRowSizes = StoredRowSizes(capture, schema: table.schema, columns: columns)
         measurement = Measurement(
             meanRowByteCount: capture.meanRowByteCount,
             rowByteCountMax: sizes.rowByteCountMax(wanted: wanted),
