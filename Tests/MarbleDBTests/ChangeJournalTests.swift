@@ -64,8 +64,9 @@ import Testing
                 for: MaterializedView(id: "id", name: "v", stagingTable: "s"), after: start,
                 through: snapshot, in: database, clock: nil)
         }
+        try log.commit(database.commands.renameTableCommand(name: "u", to: "v"))
         #expect(try changes().isComplete)
-        for (old, new) in [("t", "other"), ("u", "t")] {
+        for (old, new) in [("t", "other"), ("v", "t")] {
             try log.commit(database.commands.renameTableCommand(name: old, to: new))
         }
         #expect(try !changes().isComplete)

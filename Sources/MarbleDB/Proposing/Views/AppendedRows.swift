@@ -48,7 +48,8 @@ package struct AppendedRows: Sendable {
         guard segment.failure == nil, capture.resolvePlaceholders() else { return nil }
         // Expiry changes the journal before it removes rows.
         guard capture.shards?.held.contains(false) != true,
-            database.catalog.current.journals[source.table]?.reachesBack(toView: start) == true
+            database.catalog.current.journal(of: source.table, asOf: snapshot.index)?.reachesBack(
+                toView: start) == true
         else { return nil }
         let positions: [Int] = source.columns.compactMap(
             JournalColumns(ofSegment: segment.schema).table.index(of:))

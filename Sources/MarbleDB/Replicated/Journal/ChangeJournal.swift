@@ -191,8 +191,11 @@ struct ChangeJournal: Sendable, Equatable {
         }
     }
 
-    /// Records the table's new name.
-    mutating func noteName(_ name: String) {
-        nameIndex = vacancies.first { $0.name == name }?.index ?? unlistedVacancyIndex
+    /// No other table has lost a name after this entry.
+    func vacancyIndex(of name: String) -> RaftIndex {
+        vacancies.first { $0.name == name }?.index ?? unlistedVacancyIndex
     }
+
+    /// Records the table's new name.
+    mutating func noteName(_ name: String) { nameIndex = vacancyIndex(of: name) }
 }

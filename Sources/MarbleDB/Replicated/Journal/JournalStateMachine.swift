@@ -234,7 +234,9 @@ extension Catalog {
 
     /// The journal of the table that had a name at an entry; nil if the name may have passed to another table since.
     func journal(of table: String, asOf index: RaftIndex) -> ChangeJournal? {
-        journals[table].flatMap { $0.nameIndex <= index ? $0 : nil }
+        journals[table].flatMap {
+            min($0.nameIndex, $0.vacancyIndex(of: table)) <= index ? $0 : nil
+        }
     }
 
     /// The journal with an ID, and the name of its table.
