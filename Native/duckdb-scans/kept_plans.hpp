@@ -8,10 +8,14 @@
 #include "duckdb/main/prepared_statement_data.hpp"
 #include "duckdb/planner/filter/table_filter_functions.hpp"
 #include "eviction_queues.hpp"
+#include "plan_constants.hpp"
 #include "scan_data.hpp"
 #include "statements.hpp"
 
 namespace marble {
+
+// The callers estimate a plan's memory from its text.
+constexpr idx_t kKeptConstantBytesMax = 64 << 10;
 
 // Other operators, such as those of a CTE, also keep rows outside of their states.
 inline bool KeepsOnlyStates(const PhysicalOperator &op) {
@@ -44,8 +48,10 @@ inline bool ReleaseExecution(void *connection, void *statement) try {
   auto entry = prepared.find(Identifier(static_cast<PreparedStatementWrapper *>(statement)->statement->GetName()));
   if (entry == prepared.end() || !entry->second->physical_plan) return false;
   vector<PhysicalOperator *> operators = {&entry->second->physical_plan->Root()};
+  idx_t constant_bytes = 0;
   for (idx_t next = 0; next < operators.size(); next++) {
-    if (!KeepsOnlyStates(*operators[next])) return false;
+    constant_bytes += ConstantByteCount(*operators[next]);
+    if (!KeepsOnlyStates(*operators[next]) || constant_bytes > kKeptConstantBytesMax) return false;
     for (auto &child : operators[next]->children) operators.push_back(&child.get());
   }
   for (auto *op : operators) {

@@ -14,6 +14,11 @@ enum StatementTarget {
         _ = SQLColumnUse(by: text.subqueries, alias: "t")
         _ = try? ReadingStatement(text, pragmas: ["version"])
         _ = CatalogReference.replace(in: text) { _ in "x" }
+        if let query = (try? SQLResolvedText(text, path: SQLSearchPath())).flatMap(
+            SQLTableQuery.init)
+        {
+            _ = (query.tail(keeping: query.conjuncts), query.columnUse.mayRead("a"))
+        }
         guard let statement = parse((try? SQLExplanation(text))?.statement ?? text) else {
             return .refused
         }

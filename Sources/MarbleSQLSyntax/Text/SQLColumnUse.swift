@@ -41,7 +41,8 @@ extension SQLTokens {
             return isWord(position, "COLUMNS") || isSymbol(position, "#")
         }
         return position == 0 || isSymbol(position - 1, ",") || isSymbol(position - 1, ".")
-            || isWord(position - 1, "SELECT", "DISTINCT", "ALL") || followsDistinctOn(position)
+            || isWord(position - 1, "SELECT", "DISTINCT", "ALL", "BY")
+            || followsDistinctOn(position)
     }
 
     private func followsDistinctOn(_ position: Int) -> Bool {

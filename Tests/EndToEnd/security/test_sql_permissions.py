@@ -397,6 +397,12 @@ def test_a_view_runs_with_the_permissions_of_its_caller(root, ann):
         root.sql("drop view sales.leak")
 
 
+def test_the_kept_plan_of_a_small_query_grants_nothing(root, ann):
+    text = "select max(note) from hr.salaries where id between 0 and 5"
+    assert [root.sql(text) for _ in range(2)] == [[("classified",)]] * 2
+    assert "classified" not in refusal(ann.sql, text)
+
+
 def test_a_missing_table_of_a_granted_schema_is_not_found(ann):
     for text in ("from sales.missing", "with c as (select 1) from c, sales.missing", "insert into sales.missing values (1)"):
         with pytest.raises(pa.ArrowKeyError):

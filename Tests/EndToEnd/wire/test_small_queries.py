@@ -10,6 +10,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from rig.sql import query
 from wire import url
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -60,6 +61,7 @@ FORMS = [
     "select count(*), sum(id), max(zoned::text), min(name) from {}",
     "select mood, count(*) from {} group by all having count(*) > 1 order by 1",
     "select distinct on (flag) * exclude (ratio, day, local) from {} order by flag, id",
+    "select flag, count(*) from {} group by flag order by * limit 2",
     "select id, rank() over (order by big) as r from {} qualify r < 9 order by id",
 ]
 
@@ -154,6 +156,25 @@ def test_other_constants_and_parameters_use_the_same_plan(client, scores, rest):
     assert len(set(used)) < 10
 
 
+@pytest.mark.parametrize("constant", ["printf('%100000d', 1)", "[printf('%100000d', 1)]"])
+@pytest.mark.parametrize(
+    "form",
+    [
+        "select current_connection_id(), if(id < 0, {}, null) {}",
+        "select current_connection_id() {1} and id::text <> {0}::text",
+    ],
+)
+def test_a_plan_with_a_large_constant_is_not_kept(client, scores, form, constant):
+    text = form.format(constant, f"from {scores} where id = 1")
+    assert len({client.execute(text).fetchone() for _ in range(3)}) == 3
+
+
+def test_a_sort_by_all_columns_gets_those_that_are_not_selected(client, table):
+    client.execute(f"create table {table} as select -i as rank, i as id from range(5) r(i)")
+    text = "select id from {} order by * exclude (id) limit 1"
+    assert outcome(client, text.format(table)) == outcome(client, text.format(f"(from {table})"))
+
+
 def test_a_kept_top_n_forgets_its_cutoff(client, scores):
     for last in 4000, 3000, 3:
         text = f"select score from {scores} where id between 0 and {last} order by score desc limit 2"
@@ -177,6 +198,43 @@ def test_a_kept_plan_follows_changes_of_rows_columns_and_zones(client, table):
     assert client.execute(text).fetchall() == [("3.0", 12)]
     client.execute("set timezone = 'Asia/Tokyo'")
     assert client.execute(text).fetchall() == [("3.0", 21)]
+
+
+def test_one_text_reads_the_table_that_each_session_names(cluster, client, table):
+    client.execute(f"create table {table} as select 1 as n; create schema {table}_s")
+    client.execute(f"create table {table}_s.{table} as select 2 as n")
+    text = f"select sum(n)::int from {table} where n > 0"
+    with connect(cluster.leader()) as other:
+        for change, total in [
+            ("select 1", 1),
+            (f"set search_path = {table}_s, public", 2),
+            (f"create temp table {table} as select 3 as n", 3),
+            (f"drop table temp.{table}", 2),
+        ]:
+            other.execute(change)
+            assert [each.execute(text).fetchone() for each in (other, client)] == [(total,), (1,)]
+
+
+def test_a_small_query_obeys_the_timeout(client, scores):
+    text = f"select sleep_ms(score) from {scores} where id = %s"
+    client.execute(text % 0)
+    with pytest.raises(psycopg.errors.QueryCanceled):
+        client.execute("set statement_timeout = 200")
+        client.execute(text % 19000)
+    client.execute("set statement_timeout = 0")
+    assert len(client.execute(text % 0).fetchall()) == 1
+
+
+def test_flight_gets_the_schema_and_rows_of_an_ordinary_statement(cluster, client, table):
+    client.execute(f"create table {table} ({', '.join(f'{name} {each[0]}' for name, each in COLUMNS.items())})")
+    client.execute(f"insert into {table} values ({', '.join(literal(str(each[1][0])) for each in COLUMNS.values())})")
+    selected = "*, sum(big) over (), big::uhugeint, day - local, [doc], {m: mood}, '101'::bit, zoned::timetz, null"
+    for condition in "big = 0", "big = 5":
+        small, ordinary = (
+            query(cluster.leader(), f"select {selected} from {source} where {condition}")
+            for source in (table, f"(from {table})")
+        )
+        assert small.equals(ordinary, check_metadata=True)
 
 
 def test_a_seed_does_not_outlive_its_query(client, scores):
