@@ -17,6 +17,15 @@ enum RefreshOutcome: Sendable {
     /// The view needs an upstream view, which has failed with this error.
     case blocked(EngineError)
 
+    /// The cause of the error of a refresh that a user has cancelled.
+    struct Cancellation: Error {}
+
+    var isDone: Bool { if case .done = self { true } else { false } }
+
+    var isCancelled: Bool {
+        if case .failed(let error) = self { error.cause is Cancellation } else { false }
+    }
+
     /// The error for a client that waits for this view, or for one that reads it.
     ///
     /// It omits the message of an upstream view, which can quote rows that the client may not read.

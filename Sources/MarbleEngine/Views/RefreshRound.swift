@@ -86,7 +86,8 @@ struct RefreshRound {
     private static let slotWaitMax: Duration = .seconds(10)
     private static let cancellation: EngineError = EngineError(
         .failedPrecondition,
-        "the refresh was cancelled; to prevent further attempts, run ALTER MATERIALIZED VIEW … PAUSE"
+        "the refresh was cancelled; to prevent further attempts, run ALTER MATERIALIZED VIEW … PAUSE",
+        cause: RefreshOutcome.Cancellation()
     )
     /// From so many examined rows on, a change of stages alone commits, because each further check would repeat the work.
     private static let discardedRowCountMax: UInt64 = 100_000
@@ -109,13 +110,10 @@ struct RefreshRound {
     mutating func run() async {
         defer { holders?.end() }
         do {
-            if let outcome = try await begin() {
-                return release(plan.members.map { ($0.view.id, outcome, nil) })
-            }
+            if let early = try await begin() { return release(early) }
         } catch {
             guard !members.isEmpty, !plan.isProbe else {
-                return release(
-                    plan.members.map { ($0.view.id, .failed(EngineError(answering: error)), nil) })
+                return release(allLeaving(.failed(EngineError(answering: error))))
             }
             for member in members {
                 exits.append(
@@ -145,11 +143,13 @@ struct RefreshRound {
         release(exits)
     }
 
-    /// Takes the snapshot, or returns the outcome of all views.
-    private mutating func begin() async throws -> RefreshOutcome? {
+    /// Takes the snapshot, or returns the outcomes of all views.
+    private mutating func begin() async throws -> [Exit]? {
         if let (view, time) = plan.cause {
             try await node.barrier.linearize()
-            guard catalog.progress(of: view)?.position.microseconds == time else { return .lost }
+            guard catalog.progress(of: view)?.position.microseconds == time else {
+                return allLeaving(.lost)
+            }
         }
         if plan.claims { await reporter.claim(plan.members.map(\.view)) }
         var reading: CommitTime?
@@ -167,7 +167,7 @@ struct RefreshRound {
                     verifiedAt: own.verifiedAt.flatMap { plan.reading?.time(at: $0) },
                     recomputation: own.recomputation)
             else {
-                return .lost
+                return allLeaving(.lost)
             }
             let sources = own.view.sources.compactMap { numbers[$0.table] }
             for source in sources { members[source].hasReaders = true }
@@ -177,18 +177,21 @@ struct RefreshRound {
         if !plan.definitionChanges.isEmpty {
             for change in plan.definitionChanges { try await transactions.router.change(change) }
             try await node.barrier.linearize()
-            return .done
+            return allLeaving(.done)
         }
         if let view = plan.members.first?.view, view.isOutdated == true {
             try await evaluator.replan(view)
             try await node.barrier.linearize()
-            return .done
+            return allLeaving(.done)
         }
-        if node.database.isDistributed, members.allSatisfy(isCurrent) { return .done }
-        if try await shards.passOn(
-            plan, members.map { ($0.refresher, $0.hasReaders) }, by: evaluator)
-        {
-            return .done
+        if node.database.isDistributed, members.allSatisfy(isCurrent) { return allLeaving(.done) }
+        let passed = members.map { ($0.refresher, $0.hasReaders) }
+        if let result = try await shards.passOn(plan, passed, by: evaluator) {
+            return plan.members.enumerated().map { number, member in
+                let outcome: RefreshOutcome =
+                    result == .cancelled(number) ? .failed(Self.cancellation) : .done
+                return (member.view.id, outcome, nil)
+            }
         }
         if let reading { time = clock.time(reading, for: members.map(\.refresher)) }
         waiting = members.indices.map { (members[$0].plan.expectedDuration, $0) }.sorted(by: <).map(
@@ -198,7 +201,7 @@ struct RefreshRound {
         for number in members.indices {
             let refresher = members[number].refresher
             // The snapshot may have the rows of a later position.
-            guard !refresher.isSuperseded else { return .lost }
+            guard !refresher.isSuperseded else { return allLeaving(.lost) }
             for source in catalog.views.sourceViews(of: refresher.view)
             where plan.isGrouped && numbers[source.table] == nil
                 && !catalog.hasAllWrites(source, since: snapshot.index)
@@ -207,7 +210,7 @@ struct RefreshRound {
                 guard members[number].plan.acceptsStaleSource,
                     let progress = catalog.progress(of: source),
                     progress.positionEntry <= snapshot.index
-                else { return .lost }
+                else { return allLeaving(.lost) }
                 members[number].staleIndex = progress.position.baseIndex
             }
             members[number].hasBacklog = hasBacklog(members[number])
@@ -218,6 +221,10 @@ struct RefreshRound {
         }
         reported.withLockedValue { $0 = members.map { $0.isIdle ? nil : $0.refresher } }
         return nil
+    }
+
+    private func allLeaving(_ outcome: RefreshOutcome) -> [Exit] {
+        plan.members.map { ($0.view.id, outcome, nil) }
     }
 
     /// Only a commit ends a claim or a report.

@@ -258,11 +258,11 @@ package final class ViewService: Sendable {
         }
     }
 
-    /// Runs a round for another node, and returns whether its first commit has succeeded. Slow views may still be running then.
+    /// Runs a round for another node, until its first views leave it. Returns nil if that node must run the round itself.
     ///
     /// It never waits for another round, which may itself be waiting for that node.
-    func takeTurn(at ids: [String]) async -> Bool {
-        let (results, waiter) = AsyncStream.makeStream(of: Bool.self)
+    func takeTurn(at ids: [String]) async -> RoundTurns.Result? {
+        let (results, waiter) = AsyncStream.makeStream(of: [RefreshRound.Exit].self)
         let hasStarted = state.withLock { state in
             startDue(&state)
             guard let evaluator = state.evaluator,
@@ -271,13 +271,16 @@ package final class ViewService: Sendable {
             else { return false }
             plan.isTurn = true
             state.turnCount += 1
-            spawn(plan, by: evaluator, &state) { exits in
-                waiter.yield(
-                    exits.allSatisfy { if case .done = $0.outcome { true } else { false } })
-            }
+            spawn(plan, by: evaluator, &state) { waiter.yield($0) }
             return true
         }
-        return hasStarted ? await results.first { _ in true } ?? false : false
+        guard hasStarted, let exits = await results.first(where: { !$0.isEmpty }) else {
+            return nil
+        }
+        if let cancelled = exits.first(where: \.outcome.isCancelled) {
+            return ids.firstIndex(of: cancelled.id).map { .cancelled($0) }
+        }
+        return exits.allSatisfy(\.outcome.isDone) ? .done : nil
     }
 
     /// An entry since which a view has had the writes up to an index; nil if it may lack some.
@@ -482,9 +485,7 @@ package final class ViewService: Sendable {
             guard !own.isEmpty else { return request }
             guard request.round == round else {
                 // Another round publishes nothing, and may have failed on a row that has since been corrected.
-                let hasAdvanced = own.contains {
-                    if case .done = $0.outcome { true } else { false }
-                }
+                let hasAdvanced = own.contains(where: \.outcome.isDone)
                 guard hasAdvanced, request.recomputation == nil,
                     catalog.views[id: request.target]?.isPublished != false
                 else {

@@ -290,7 +290,7 @@ extension MetricCatalog {
         counter(
             "view_shard_turns",
             meaning:
-                "Refreshes of a group of views that this node has taken over from another one, to spread their cost."
+                "Refreshes of a group of views that this node has started for another one, to spread their cost."
         ),
         counter(
             "view_ignored_changes", by: "view",

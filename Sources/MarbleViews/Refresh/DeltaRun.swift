@@ -72,7 +72,8 @@ struct DeltaRun {
         let query = StageSQL(plan: plan, node: node).partial(
             rows.sql, states: states, hasRemovals: rows.hasRemovals)
         // The key would be a third of the bytes that cross the network, and the other columns determine it.
-        try await workspace.insert("SELECT * EXCLUDE (marble_key) FROM (\(query))", into: PlanShare.partials)
+        try await workspace.insert(
+            "SELECT * EXCLUDE (marble_key) FROM (\(query))", into: PlanShare.partials)
         return nil
     }
 

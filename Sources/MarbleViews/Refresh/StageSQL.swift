@@ -159,7 +159,7 @@ package struct StageSQL {
             return "CAST(\(combined) AS \(plan.type(of: value))) AS \(value)"
         }
         return OperatorSQL.select([key] + keys + items, from: partials)
-+ (keys + ["marble_w"]).clause("GROUP BY")
+            + (keys + ["marble_w"]).clause("GROUP BY")
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.

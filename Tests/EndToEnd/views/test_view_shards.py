@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import pytest
@@ -102,9 +103,9 @@ def test_all_holders_refresh_a_group_in_one_commit(cluster, db):
     assert bag(copy) == bag(db.sql("from united"))
 
 
-def create_totals(db):
+def create_totals(db, total="sum(text::int)"):
     db.run("create table t (id int primary key, text varchar) partitioned by (id)", "insert into t select range, '1' from range(500)")
-    db.create("v", "select id % 3, sum(text::int) from t group by all", RARELY)
+    db.create("v", f"select id % 3, {total} from t group by all", RARELY)
     db.hold("update t set text = '2'")
 
 
@@ -123,6 +124,27 @@ def test_a_bad_row_is_reported_in_any_turn(db):
         db.run(f"update t set text = 'x' where id = {300 + number}")
         db.refuses("refresh materialized view v", f'"?id"? = {300 + number}')
         db.hold(f"update t set text = '{number}'")
+
+
+def test_a_refresh_that_is_cancelled_in_another_nodes_turn_is_not_repeated(cluster, db):
+    create_totals(db, "sum(levenshtein(repeat('a', text::int), repeat('b', text::int)))")
+    for number in range(3, 8):
+        turns = sum(count(cluster, "turns"))
+        db.hold(f"update t set text = '{number}'")
+        # The node's own turn is followed by that of another one.
+        if sum(count(cluster, "turns")) == turns:
+            break
+    listing = "select pid from marble.activity where kind = 'refresh'"
+    db.run("update t set text = (20000 + id)::text")
+    with ThreadPoolExecutor(1) as pool, db.on(cluster.nodes[1]) as own:
+        running = pool.submit(own.run, "refresh materialized view v")
+        try:
+            wait_until(lambda: db.sql(listing), 30, "the refresh is listed")
+            assert sum(count(cluster, "turns")) == turns + 1
+            db.run(f"select pg_cancel_backend(pid) from ({listing})")
+            assert "cancelled" in str(running.exception(30))
+        finally:
+            db.run("drop materialized view v")
 
 
 @pytest.mark.slow

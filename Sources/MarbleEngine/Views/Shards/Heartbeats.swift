@@ -4,16 +4,15 @@ internal import MarbleReplication
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// Lets a node tell another one that works for long from one that has failed.
+/// Distinguishes a busy node from a failed one.
 enum Heartbeats {
     static let interval: Duration = .milliseconds(250)
     static let message: StreamMessage = StreamMessage(appMetadata: ByteBuffer(string: "{}"))
-    /// A node that stays silent for so many intervals counts as failed.
-    private static let silentCountMax: Int = 16
 
-    /// Passes the messages of another node's response to `take`, without its heartbeats. Throws if that node falls silent.
+    /// Passes the messages of another node's response to `take`, without its heartbeats. Throws if that node stays silent for `patience`.
     static func read(
         _ kind: PeerRead, _ request: ByteBuffer, at peer: RaftNodeID, on node: NodeContext,
+        patience: Duration,
         _ take: @escaping @Sendable (StreamMessage) throws -> Void
     ) async throws {
         let silentCount = NIOLockedValueBox(0)
@@ -30,7 +29,7 @@ enum Heartbeats {
                 while silentCount.withLockedValue({ count in
                     count += 1
                     return count
-                }) <= silentCountMax {
+                }) <= Int(patience / interval) {
                     try await node.runtime.sleep(for: interval)
                 }
                 throw EngineError(.unavailable, "the node doesn't respond")

@@ -39,9 +39,9 @@ final class ShardRefreshes: Sendable {
         }
     }
 
-    /// Has another node run a round in which partial results would be combined, if it is its turn. Returns whether it has.
+    /// Has another node run a round in which partial results would be combined, if it is its turn. Returns nil unless it has.
     func passOn(_ plan: RoundPlan, _ members: [Member], by evaluator: any ViewEvaluator)
-        async throws -> Bool
+        async throws -> RoundTurns.Result?
     {
         let turns = RoundTurns(node: node)
         guard isEnabled, turns.mayPassOn(plan, members.map(\.refresher)),
@@ -53,7 +53,7 @@ final class ShardRefreshes: Sendable {
                         of: refresher.view, in: state.byOwnNames, hasReaders: hasReaders)
                         == .combined
             })
-        else { return false }
+        else { return nil }
         return try await turns.passOn(
             plan, refreshCount: Int(clamping: combined.refresher.progress.position.refreshCount))
     }

@@ -31,6 +31,9 @@ final class ShardRound: Sendable {
         var sizes: [StagedRowsReference.Part] = []
     }
 
+    /// A holder that stays silent for so long counts as failed.
+    private static let patience: Duration = .seconds(4)
+
     private let views: [View]
     private let holder: ShardRefresher
     /// By view. Appending rows may block.
@@ -100,7 +103,9 @@ final class ShardRound: Sendable {
             } else {
                 let ticket = PeerTicket.refresh(
                     try ByteBuffer(cutMessage: request), cut: cut.lease.id)
-                try await Heartbeats.read(.shards, ticket.bytes, at: id, on: node) {
+                try await Heartbeats.read(
+                    .shards, ticket.bytes, at: id, on: node, patience: Self.patience
+                ) {
                     self.receive(try ShardRefreshEvent($0), from: id)
                 }
             }
