@@ -34,7 +34,9 @@ struct ViewPositions {
                 return
                     "entry \(progress.positionEntry) moves view \(view.id) back to base index \(new.baseIndex)"
             }
-            if new.clockMicroseconds ?? .min < old.clockMicroseconds ?? .min {
+            // A view no longer has a time once an upstream view that read the clock has been replaced.
+            let time: Int64 = new.clockMicroseconds ?? (view.readsClock ? .min : .max)
+            if time < old.clockMicroseconds ?? .min {
                 return "entry \(progress.positionEntry) moves view \(view.id) back in time"
             }
             if new.index > 0 { noteSiblings(of: view, at: progress, in: catalog, count: count) }
