@@ -17,7 +17,7 @@ package struct SQLTableUse {
     /// Whether the result may depend on columns that the query doesn't mention.
     package var readsUnnamedColumns: Bool {
         let hasStar = tokens.tokens.indices.contains {
-            tokens.selectsUnnamedColumns($0) || isBareStar($0)
+            tokens.selectsUnnamedColumns($0)
                 || tokens.isWord(
                     $0, "NATURAL", "PIVOT", "PIVOT_WIDER", "UNPIVOT", "PIVOT_LONGER", "TABLE",
                     "SUMMARIZE", "DESCRIBE", "SHOW")
@@ -77,18 +77,6 @@ package struct SQLTableUse {
         found.calls.contains {
             $0.function == "query" || SQLResolvedText.tableArgumentFunctions.contains($0.function)
         }
-    }
-
-    /// Whether a star is neither that of `count(*)` nor known to be a multiplication.
-    private func isBareStar(_ position: Int) -> Bool {
-        guard tokens.isSymbol(position, "*") else { return false }
-        if tokens.isSymbol(position - 1, "(") { return !tokens.isWord(position - 2, "COUNT") }
-        return position + 1 == tokens.tokens.count || tokens.isSymbol(position + 1, ",")
-            || tokens.isSymbol(position + 1, ")")
-            || tokens.isWord(position - 1, "BY")
-            || tokens.isWord(
-                position + 1, "FROM", "EXCLUDE", "EXCEPT", "REPLACE", "RENAME", "LIKE", "ILIKE",
-                "GLOB", "SIMILAR", "NOT")
     }
 
     /// Whether `SELECT` precedes a table in the same parentheses.

@@ -152,11 +152,13 @@ extension SQLEdit {
         }
         rowName = isRowUsed ? name : nil
         guard !list.isEmpty else { return }
-        let starts = Set(tokens.items(list).map(\.lowerBound))
         let stars = list.filter { position in
-            let isUnpacking: Bool = isColumns(position + 1)
-            let isStar: Bool = starts.contains(position) && !isUnpacking || isColumns(position - 2)
-            return isStar && tokens.isSymbol(position, "*")
+            let isArgument: Bool =
+                tokens.isSymbol(position - 1, "(") && list.contains(position - 2)
+                && tokens.isIdentifier(position - 2) && !isColumns(position - 2)
+            return tokens.isStar(position) && !isArgument && !isColumns(position + 1)
+                && !tokens.isSymbol(position - 1, ".")
+                && !subqueries.contains { $0.contains(position) }
         }.map { $0 - list.lowerBound }
         returning = SQLText(
             tokens[list].tokens.replacing(stars.map { ($0..<$0 + 1, "\(alias).*") }))

@@ -37,12 +37,20 @@ package struct SQLColumnUse: Sendable {
 
 extension SQLTokens {
     func selectsUnnamedColumns(_ position: Int) -> Bool {
-        guard isSymbol(position, "*") else {
-            return isWord(position, "COLUMNS") || isSymbol(position, "#")
-        }
-        return position == 0 || isSymbol(position - 1, ",") || isSymbol(position - 1, ".")
-            || isWord(position - 1, "SELECT", "DISTINCT", "ALL", "BY")
-            || followsDistinctOn(position)
+        isStar(position) || isWord(position, "COLUMNS") || isSymbol(position, "#")
+    }
+
+    /// Whether a `*` is neither that of `count(*)` nor known to stand between two operands.
+    func isStar(_ position: Int) -> Bool {
+        guard isSymbol(position, "*") else { return false }
+        if isSymbol(position - 1, "(") { return !isWord(position - 2, "COUNT") }
+        guard position > 0, position + 1 < tokens.count else { return true }
+        return ",.:[{=<>+-/%|&^~@".contains { isSymbol(position - 1, $0) }
+            || isWord(position - 1, "SELECT", "DISTINCT", "ALL", "BY", "RETURNING")
+            || followsDistinctOn(position) || ",)]}".contains { isSymbol(position + 1, $0) }
+            || isWord(
+                position + 1, "FROM", "EXCLUDE", "EXCEPT", "RENAME", "LIKE", "ILIKE", "GLOB",
+                "SIMILAR")
     }
 
     private func followsDistinctOn(_ position: Int) -> Bool {

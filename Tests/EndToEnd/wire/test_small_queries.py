@@ -175,6 +175,36 @@ def test_a_sort_by_all_columns_gets_those_that_are_not_selected(client, table):
     assert outcome(client, text.format(table)) == outcome(client, text.format(f"(from {table})"))
 
 
+@pytest.mark.parametrize(
+    "star", ["*", "* exclude (b)", "* replace (a + 1 as a)", "* rename (a as z)", "t.*", "columns(*)", "* like 'a%'"]
+)
+def test_a_star_in_any_place_gets_all_columns(client, table, star):
+    client.execute(f"create table {table} as select 1 as shop, i % 2 as a, -i as b from range(4) r(i)")
+    items = [
+        "{}",
+        "({})",
+        "(({}))",
+        "x: {}",
+        "distinct({})",
+        "all {}",
+        "distinct on ({}) shop",
+        "distinct on (shop) {}",
+        "1, {}",
+    ]
+    clauses = [
+        "order by {}",
+        "order by ({})",
+        "order by shop, {} desc",
+        "group by {}",
+        "qualify row_number() over (order by {}) = 1",
+    ]
+    forms = [f"select {each} from @ where shop = 1 order by all" for each in items]
+    forms += [f"select rank() over (order by shop) from @ where shop = 1 {each}" for each in clauses]
+    for form in forms:
+        small, ordinary = (form.format(star).replace("@", f"{each} t") for each in (table, f"(from {table})"))
+        assert outcome(client, small) == outcome(client, ordinary), small
+
+
 def test_a_kept_top_n_forgets_its_cutoff(client, scores):
     for last in 4000, 3000, 3:
         text = f"select score from {scores} where id between 0 and {last} order by score desc limit 2"
