@@ -46,6 +46,8 @@ class Database:
     port: int
     name: str = "postgres"
     user: str = "postgres"
+    #: PgBouncer refuses a connection with session settings.
+    is_pooled: bool = False
 
     @property
     def url(self) -> str:
@@ -54,9 +56,8 @@ class Database:
     def connect(self) -> psycopg.Connection[tuple[Any, ...]]:
         """A session in autocommit mode, whose text formats don't depend on the database's settings."""
         options = "-cDateStyle=ISO -cTimeZone=UTC -cIntervalStyle=postgres -cextra_float_digits=3 -cbytea_output=hex"
-        return psycopg.connect(
-            self.url, autocommit=True, client_encoding="UTF8", options=f"{options} -cstatement_timeout=600s"
-        )
+        options = "" if self.is_pooled else f"{options} -cstatement_timeout=600s"
+        return psycopg.connect(self.url, autocommit=True, client_encoding="UTF8", options=options or None)
 
     def sql(self, *texts: str) -> list[tuple[Any, ...]]:
         """Runs each text as one transaction, and returns the rows of the last text's first statement."""
@@ -214,7 +215,7 @@ def pgbouncer(server: Postgres, database: Database, **settings: object) -> Itera
     `Database.connect` works there, but without its session settings.
     """
     with pooler(f"port={server.port}", server.data_directory.parent, server.log.parent, **settings) as port:
-        yield replace(database, port=port, user="postgres")
+        yield replace(database, port=port, user="postgres", is_pooled=True)
 
 
 @contextlib.contextmanager
@@ -230,8 +231,6 @@ def pooler(target: str, home: Path, logs: Path, **settings: object) -> Iterator[
         "auth_type": "trust",
         "auth_file": users,
         "pool_mode": "transaction",
-        # Versions before 1.23 would refuse a replication connection, which later ones accept.
-        "ignore_startup_parameters": "replication,options",
         **settings,
     }
     lines = "".join(f"{name} = {value}\n" for name, value in settings.items())

@@ -8,6 +8,32 @@ struct CommitBuffer {
         var index: UInt64?
         fileprivate var byteCount: Int = 0
 
+        init(index: UInt64? = nil) { self.index = index }
+
+        /// The log indexes of the rows, without repetitions.
+        var commits: [UInt64] {
+            var commits: [UInt64] = []
+            for part in rows {
+                for row in 0..<part.count where commits.last != part.indexes.uint64(at: row) {
+                    commits.append(part.indexes.uint64(at: row))
+                }
+            }
+            return commits
+        }
+
+        /// The commits up to an index, and the others.
+        func divided(after last: UInt64) -> (Portion, Portion) {
+            var (first, rest) = (Portion(index: last), Portion(index: index))
+            for part in rows {
+                let end =
+                    (0..<part.count).last { part.indexes.uint64(at: $0) <= last }.map { $0 + 1 }
+                    ?? 0
+                first.append(end == part.count ? part : SinkRows(part, 0..<end))
+                if end < part.count { rest.append(SinkRows(part, end..<part.count)) }
+            }
+            return (first, rest)
+        }
+
         fileprivate mutating func append(_ new: SinkRows) {
             guard new.count > 0 else { return }
             rows.append(new)
@@ -41,12 +67,9 @@ struct CommitBuffer {
         if let rows { incomplete.append(rows) }
         guard let index, index >= nextIndex else { return }
         (complete.index, nextIndex) = (index, index &+ 1)
-        for part in exchange(&incomplete, with: Portion()).rows {
-            let end =
-                (0..<part.count).last { part.indexes.uint64(at: $0) <= index }.map { $0 + 1 } ?? 0
-            complete.append(end == part.count ? part : SinkRows(part, 0..<end))
-            if end < part.count { incomplete.append(SinkRows(part, end..<part.count)) }
-        }
+        let (completed, rest) = incomplete.divided(after: index)
+        for part in completed.rows { complete.append(part) }
+        incomplete = rest
     }
 
     /// Returns all complete commits, or else a part of a large one.

@@ -22,6 +22,8 @@ final class Delivery: @unchecked Sendable {
     private(set) var offeredCopy: SinkCheckpoint?
     /// The number of rows in the open transaction, if there is one.
     private var openRowCount: Int?
+    /// The commit of which the open transaction has a part.
+    private var largeCommit: UInt64?
     /// An index that the stream has reached without rows, and that the destination has yet to store.
     private var idleIndex: UInt64?
     /// Nil until the current stream has committed.
@@ -31,6 +33,8 @@ final class Delivery: @unchecked Sendable {
 
     /// Each transaction also costs a commit in the cluster, so their rate is limited.
     private static let commitInterval: Duration = .milliseconds(20)
+    /// The waits for another table double up to this limit, which makes about five seconds in all.
+    private static let conflictPauseMax: Duration = .seconds(3)
     private static let confirmationDelay: Duration = .milliseconds(400)
     /// An empty transaction releases changes that cancelled each other, and notices a damaged destination.
     private static let idleCommitInterval: Duration = .seconds(10)
@@ -132,13 +136,53 @@ final class Delivery: @unchecked Sendable {
 
     /// A stopped sink completes a transaction whose last rows it has, because some consumers read aborted messages.
     private func deliver(_ portion: CommitBuffer.Portion) async throws {
-        guard let index = portion.index else { return try await write(portion) }
+        guard portion.index != nil else {
+            largeCommit = portion.commits.last
+            return try await write(portion)
+        }
         let next = ContinuousClock.now + Self.commitInterval
-        try await withGracePeriod(Sink.gracePeriod) { [self] in
-            try await write(portion)
-            try await commit(at: index)
+        var waiting = [portion]
+        // The rest of a large commit ends its transaction, so that a destination can always retry with fewer commits.
+        if let last = largeCommit.take(), start.index != nil, portion.commits.last ?? last > last {
+            let (first, rest) = portion.divided(after: last)
+            waiting = [rest, first]
+        }
+        var pause = Self.commitInterval
+        while let portion = waiting.popLast(), let index = portion.index {
+            let isWhole = openRowCount == nil
+            do {
+                try await withGracePeriod(Sink.gracePeriod) { [self] in
+                    try await write(portion)
+                    try await commit(at: index)
+                }
+                pause = Self.commitInterval
+            } catch let conflict as SinkConflict {
+                let discarded = UInt64(openRowCount.take() ?? 0)
+                progress.update { $0.rows -= min($0.rows, discarded) }
+                waiting += try await retries(of: isWhole ? portion : nil, after: conflict, &pause)
+            }
         }
         if request.follows { try await Task.sleep(until: next) }
+    }
+
+    /// What to try in place of a transaction, from the last portion to the first.
+    ///
+    /// - Parameter portion: nil if the transaction had more rows than this delivery has kept.
+    private func retries(
+        of portion: CommitBuffer.Portion?, after conflict: SinkConflict, _ pause: inout Duration
+    ) async throws -> [CommitBuffer.Portion] {
+        if let portion, start.index != nil, case let commits = portion.commits, commits.count > 1 {
+            let (first, rest) = portion.divided(after: commits[commits.count / 2 - 1])
+            return [rest, first]
+        }
+        guard let portion, conflict.awaitsOtherWriter, pause < Self.conflictPauseMax else {
+            // The next attempt also has the later commits, which may remove the row.
+            throw IngestError(
+                conflict.cause.description,
+                isTransient: conflict.awaitsOtherWriter && request.follows)
+        }
+        try await Task.sleep(for: exchange(&pause, with: pause * 2))
+        return [portion]
     }
 
     private func write(_ portion: CommitBuffer.Portion) async throws {
@@ -160,6 +204,9 @@ final class Delivery: @unchecked Sendable {
             throw IngestError("the node is behind the destination", isTransient: true)
         }
         hold = try await holds.advance(hold.id, delivered: start.index ?? 0, offered: index)
+        if let after = start.index, openRowCount ?? 0 == 0 {
+            try await holds.recordQuiet(QuietRange(id: hold.id, after: after, through: index))
+        }
         let checkpoint = SinkCheckpoint(id: hold.id, index: index)
         if start.index == nil { offeredCopy = checkpoint }
         try await writer.commit(checkpoint)

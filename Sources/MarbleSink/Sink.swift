@@ -101,7 +101,9 @@ package final class Sink: IngestSource {
         progress.update { $0.position = stored.map { "\($0.index)" } }
         do {
             let start = try SinkStart(
-                stored: stored, hold: hold, recopies: memory.withLock { $0.recopies })
+                stored: stored, hold: hold,
+                quiet: stored?.index ?? .max < hold.delivered ? await holds.quietRange() : nil,
+                recopies: memory.withLock { $0.recopies })
             let delivery = Delivery(
                 request, from: start, to: writer, hold: hold, holds: holds, progress: progress)
             defer {

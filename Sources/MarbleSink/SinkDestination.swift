@@ -31,11 +31,11 @@ package protocol SinkWriter: AnyObject {
 
     func begin() async throws
 
-    /// Receives a few MiB in commit order: many commits, in which a key can recur, or a part of one. A transaction has any
-    /// number of writes, or none.
+    /// Receives a few MiB in commit order: many commits, in which a key can recur, or a part of one. A transaction has several
+    /// writes only for a single commit.
     func write(_ rows: [SinkRows]) async throws
 
-    /// Stores the rows and the checkpoint durably, unless another writer has intervened.
+    /// Stores the rows and the checkpoint durably, unless another writer has intervened. It can throw `SinkConflict`.
     func commit(_ checkpoint: SinkCheckpoint) async throws
 
     /// Whether another writer has intervened, which would explain a failure. Only `close` follows. False if it is unknown.
@@ -59,6 +59,17 @@ package enum SinkReadiness: Sendable {
     case ready
     /// The destination requests `SinkStart.recopy` instead of resuming.
     case needsSnapshot
+}
+
+/// A constraint of the destination has rejected a commit, and the writer has rolled its transaction back.
+package struct SinkConflict: Error {
+    let cause: IngestError
+    /// Whether the rows of another table are missing, rather than the transaction having too many commits.
+    let awaitsOtherWriter: Bool
+
+    package init(_ cause: IngestError, awaitsOtherWriter: Bool) {
+        (self.cause, self.awaitsOtherWriter) = (cause, awaitsOtherWriter)
+    }
 }
 
 /// Another copy of the command has written to the destination. This one stands by until that copy stops reporting.

@@ -75,7 +75,29 @@ struct HoldCalls {
         }
     }
 
-    func remove() async throws { _ = try await call(Request(name: name, remove: true)) }
+    func remove() async throws {
+        _ = try await call(Request(name: name, remove: true))
+        try await changeQuietRange { _ in nil }
+    }
+
+    func quietRange() async throws -> QuietRange? {
+        try await cluster.position(name + QuietRange.suffix).value.flatMap {
+            PositionJSON.value(of: $0)
+        }
+    }
+
+    func recordQuiet(_ range: QuietRange) async throws {
+        try await changeQuietRange { range.joined(to: $0) }
+    }
+
+    /// A position with another program's value remains.
+    private func changeQuietRange(_ change: (QuietRange?) -> QuietRange?) async throws {
+        var stored = try await cluster.position(name + QuietRange.suffix)
+        let old: QuietRange? = stored.value.flatMap { PositionJSON.value(of: $0) }
+        guard old != nil || stored.value == nil else { return }
+        // A refusal, as at the limit for positions, must not stop the sink. The stored range remains true.
+        try? await cluster.set(&stored, to: change(old).map { try PositionJSON.text(of: $0) })
+    }
 
     private func hold(_ request: Request) async throws -> SinkHold {
         guard let hold: SinkHold = PositionJSON.value(of: try await call(request)) else {

@@ -13,7 +13,7 @@ package enum SinkStart: Sendable, Equatable {
     /// Compares both sides' records, and throws if resuming could skip or repeat a change.
     ///
     /// - Parameter recopies: whether the snapshot of `--recopy` has yet to commit.
-    init(stored: SinkCheckpoint?, hold: SinkHold, recopies: Bool) throws {
+    init(stored: SinkCheckpoint?, hold: SinkHold, quiet: QuietRange? = nil, recopies: Bool) throws {
         func gap(_ cause: String) -> IngestError { IngestError("\(cause); \(Self.remedy)") }
         if recopies {
             self = .recopy
@@ -38,12 +38,14 @@ package enum SinkStart: Sendable, Equatable {
                 "the destination is at index \(stored.index), but MarbleDB has sent only up to \(hold.offered), so MarbleDB was restored"
             )
         }
-        guard stored.index >= hold.delivered else {
+        guard
+            stored.index >= hold.delivered || quiet?.spans(from: stored, to: hold.delivered) == true
+        else {
             throw gap(
                 "the destination is at index \(stored.index), but had confirmed \(hold.delivered), so it was restored"
             )
         }
-        self = .resume(after: stored.index)
+        self = .resume(after: max(stored.index, hold.delivered))
     }
 
     /// Nil for a snapshot.

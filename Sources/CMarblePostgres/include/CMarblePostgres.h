@@ -22,11 +22,14 @@ typedef struct {
   X(int, serverVersion, (const PGconn *))                                       \
   X(char *, errorMessage, (const PGconn *))                                     \
   X(int, sendQuery, (PGconn *, const char *))                                   \
+  X(int, sendQueryParams, (PGconn *, const char *, int, const unsigned *,       \
+                           const char *const *, const int *, const int *, int)) \
   X(int, consumeInput, (PGconn *))                                              \
   X(int, isBusy, (PGconn *))                                                    \
   X(PGresult *, getResult, (PGconn *))                                          \
   X(int, resultStatus, (const PGresult *))                                      \
   X(char *, resultErrorField, (const PGresult *, int))                          \
+  X(char *, cmdTuples, (PGresult *))                                            \
   X(int, ntuples, (const PGresult *))                                           \
   X(int, nfields, (const PGresult *))                                           \
   X(char *, getvalue, (const PGresult *, int, int))                             \

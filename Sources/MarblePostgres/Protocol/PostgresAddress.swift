@@ -9,6 +9,7 @@ var libpq: marble_libpq { _read { yield marble_libpq_functions().pointee } }
 struct PostgresAddress: Sendable {
     private let url: String
     private let hasPassword: Bool
+    private let mentionsReplication: Bool
     private let application: String
 
     #if os(macOS)
@@ -43,6 +44,7 @@ struct PostgresAddress: Sendable {
             values["port"]?.allSatisfy({ $0.isNumber || $0 == "," }) != false
         else { throw malformed }
         (self.url, hasPassword) = (url, values["password"] != nil)
+        mentionsReplication = values["replication"] != nil
     }
 
     func warnOfPassword(_ progress: SourceProgress) {
@@ -62,7 +64,8 @@ struct PostgresAddress: Sendable {
             "connect_timeout": "10", "keepalives_idle": "15", "keepalives_interval": "5",
             "keepalives_count": "3", "tcp_user_timeout": "60000",
             "fallback_application_name": application, "dbname": url, "client_encoding": "UTF8",
-            "replication": isReplication ? "database" : "false",
+            // libpq omits an empty value. PgBouncer refuses a connection that has this parameter.
+            "replication": isReplication ? "database" : mentionsReplication ? "false" : "",
         ]
         let lists: [[UnsafePointer<CChar>?]] = [parameters.map(\.key), parameters.map(\.value)].map
         { $0.map { UnsafePointer(strdup($0)) } + [nil] }

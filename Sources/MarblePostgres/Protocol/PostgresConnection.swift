@@ -22,6 +22,8 @@ final class PostgresConnection: @unchecked Sendable {
     private(set) var version: Int = 0
     /// The ID of the server's process.
     private(set) var process: Int32 = 0
+    /// That of the last statement.
+    private var changedRowCount: Int = 0
 
     static let readByteCountMax: Int = 1 << 20
     /// A slow cluster may keep the command from reading for any time, so TCP detects a lost client instead of a timeout.
@@ -93,6 +95,22 @@ final class PostgresConnection: @unchecked Sendable {
         }
     }
 
+    /// Runs a single statement whose parameters are in the binary format.
+    func run(_ sql: String, parameters: [[UInt8]]) async throws -> [[String]] {
+        try await blocking { [self] in
+            let lengths = parameters.map { Int32($0.count) }
+            let status = Array(parameters.joined()).withUnsafeBytes { bytes in
+                var next = bytes.baseAddress?.assumingMemoryBound(to: CChar.self)
+                let values = parameters.map { exchange(&next, with: next?.advanced(by: $0.count)) }
+                return libpq.sendQueryParams(
+                    handle, sql, Int32(values.count), nil, values, lengths, lengths.map { _ in 1 },
+                    0)
+            }
+            guard status == 1 else { throw Self.failure(of: handle) }
+            return try results()
+        }
+    }
+
     /// The rows of a query, by the names of its columns.
     func rows<Row: Decodable>(of query: String) async throws -> [Row] {
         try await run("SELECT row_to_json(own) FROM (\(query)) AS own").joined().map {
@@ -143,11 +161,12 @@ final class PostgresConnection: @unchecked Sendable {
         }
     }
 
-    /// Completes a `COPY FROM`.
-    func endCopy() async throws {
+    /// Completes a `COPY FROM`, and returns its number of rows.
+    func endCopy() async throws -> Int {
         try await blocking { [self] in
             guard libpq.putCopyEnd(handle, nil) == 1 else { throw Self.failure(of: handle) }
             _ = try results()
+            return changedRowCount
         }
     }
 
@@ -182,6 +201,7 @@ final class PostgresConnection: @unchecked Sendable {
             switch libpq.resultStatus(result) {
             // `PGRES_EMPTY_QUERY`, `PGRES_COMMAND_OK` and `PGRES_TUPLES_OK`.
             case 0...2:
+                changedRowCount = libpq.cmdTuples(result).flatMap { Int(String(cString: $0)) } ?? 0
                 rows = (0..<libpq.ntuples(result)).map { row in
                     (0..<libpq.nfields(result)).map {
                         libpq.getvalue(result, row, $0).map { String(cString: $0) } ?? ""
@@ -190,8 +210,8 @@ final class PostgresConnection: @unchecked Sendable {
             // `PGRES_COPY_OUT`, `PGRES_COPY_IN` and `PGRES_COPY_BOTH`.
             case 3, 4, 8: return []
             default:
-                // SQLSTATE, message, detail, hint and context.
-                let fields: [String?] = "CMDHW".utf8.map {
+                // SQLSTATE, message, detail, hint, context and constraint.
+                let fields: [String?] = "CMDHWn".utf8.map {
                     libpq.resultErrorField(result, Int32($0)).map { String(cString: $0) }
                 }
                 guard let state = fields[0] else { throw Self.failure(of: handle) }
@@ -201,7 +221,7 @@ final class PostgresConnection: @unchecked Sendable {
                     state: state,
                     description: "PostgreSQL: "
                         + fields[1...3].compactMap(\.self).joined(separator: "; "),
-                    context: fields[4])
+                    context: fields[4], constraint: fields[5])
             }
         }
     }

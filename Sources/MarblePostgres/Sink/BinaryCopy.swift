@@ -31,21 +31,30 @@ final class BinaryCopy {
         if bytes.count >= Self.sendByteCount { try await send() }
     }
 
-    /// - Parameter part: the value of an additional first column.
-    func write(_ rows: [ByteBuffer], columnCount: Int, part: Int? = nil) async throws {
-        var head = ByteBuffer(integer: Int16(columnCount + (part == nil ? 0 : 1)))
-        if let part { head.writeMultipleIntegers(Int32(4), Int32(part)) }
-        for row in rows {
-            head.withUnsafeReadableBytes { bytes += $0 }
-            row.withUnsafeReadableBytes { bytes += $0 }
+    /// - Parameter field: the value of an additional first column.
+    func write(
+        _ changes: ArraySlice<RowChange>, columnCount: Int,
+        first field: ((RowChange.Part) -> [UInt8])? = nil
+    ) async throws {
+        let count = Int16(columnCount + (field == nil ? 0 : 1))
+        var (part, head): (RowChange.Part?, [UInt8]) = (nil, [])
+        for change in changes {
+            if exchange(&part, with: change.part) != change.part {
+                head =
+                    withUnsafeBytes(of: count.bigEndian, Array.init) + (field?(change.part) ?? [])
+            }
+            bytes += head
+            change.values.withUnsafeReadableBytes { bytes += $0 }
             if bytes.count >= Self.sendByteCount { try await send() }
         }
     }
 
-    func finish() async throws {
+    /// Returns the number of rows that were stored.
+    @discardableResult
+    func finish() async throws -> Int {
         bytes += [0xFF, 0xFF]
         try await send()
-        try await connection.endCopy()
+        return try await connection.endCopy()
     }
 
     private func send() async throws {

@@ -1,23 +1,50 @@
+internal import MarbleArrow
 internal import MarbleSink
 internal import NIOCore
 
-/// The combined effect of consecutive commits, with one change for each key. Rows and keys are values in `COPY`'s binary format.
-struct NetChanges {
-    /// The rows that one statement updates or deletes.
-    struct Part: Hashable {
-        let isRemoval: Bool
-        /// Positions in the key.
-        let nulls: [Int]
+/// A change of one row of a target.
+struct RowChange {
+    /// The rows that one `DELETE`, `UPDATE` or `INSERT` handles. Parts are applied in their order.
+    struct Part: Hashable, Comparable {
+        enum Kind: String { case delete = "1", update = "2", insert = "3" }
+
+        let kind: Kind
+        /// Positions in the key. No index serves `IS NOT DISTINCT FROM`, so the rows of a part have their nulls in the same columns.
+        var nulls: [Int] = []
+
+        /// How staged rows name their part.
+        var label: String { ([kind.rawValue] + nulls.map(String.init)).joined(separator: " ") }
+
+        static func < (left: Part, right: Part) -> Bool { left.label < right.label }
     }
 
+    let part: Part
+    /// In `COPY`'s binary format.
+    let values: ByteBuffer
+    /// Where the values come from.
+    let origin: (rows: ArrowRecordBatch, row: Int)
+}
+
+extension RowChange.Part {
+    init?(label: String) {
+        let words = label.split(separator: " ")
+        guard let kind = words.first.flatMap({ Kind(rawValue: String($0)) }) else { return nil }
+        self.init(kind: kind, nulls: words.dropFirst().compactMap { Int($0) })
+    }
+}
+
+/// The combined effect of consecutive commits, with one change for each key. Rows and keys are values in `COPY`'s binary format.
+struct NetChanges {
     private struct Entry {
         let key: ByteBuffer?
         let existed: Bool
-        var row: ByteBuffer
+        var values: ByteBuffer
+        var origin: (batch: Int, row: Int)
         /// The number of copies that were added.
         var weight: Int = 0
     }
 
+    private var batches: [ArrowRecordBatch] = []
     private var entries: [Entry] = []
     private var places: [ByteBuffer: Int] = [:]
     /// The approximate size in memory.
@@ -25,32 +52,46 @@ struct NetChanges {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// - Parameter key: nil if the table has none.
-    mutating func add(_ operation: SinkOperation, row: ByteBuffer, key: ByteBuffer?) {
-        let place = places[key ?? row] ?? entries.count
-        if place == entries.count {
-            places[key ?? row] = place
-            entries.append(
-                Entry(key: key, existed: operation.isRemoval || operation == .update, row: row))
+    /// - Parameters:
+    ///   - values: a `DataRow` for each row.
+    ///   - keys: the same for the key's columns; nil if the table has no key.
+    mutating func add(
+        _ operations: ArraySlice<SinkOperation>, of rows: ArrowRecordBatch, values: ByteBuffer,
+        keys: ByteBuffer?
+    ) {
+        var (rest, restOfKeys) = (values, keys)
+        for (row, operation) in operations.enumerated() {
+            let (values, key) = (rest.readDataRow(), restOfKeys?.readDataRow())
+            let place = places[key ?? values] ?? entries.count
+            let origin = (batches.count, row)
+            if place == entries.count {
+                places[key ?? values] = place
+                let existed = operation.isRemoval || operation == .update
+                entries.append(Entry(key: key, existed: existed, values: values, origin: origin))
+            }
+            (entries[place].values, entries[place].origin) = (values, origin)
+            entries[place].weight += operation.isRemoval ? -1 : operation == .update ? 0 : 1
+            byteCount += 256 + 2 * values.readableBytes + (key?.readableBytes ?? 0)
         }
-        entries[place].row = row
-        entries[place].weight += operation.isRemoval ? -1 : operation == .update ? 0 : 1
-        byteCount += 128 + row.readableBytes + (key?.readableBytes ?? 0)
+        batches.append(rows)
     }
 
-    /// The deletes, followed by the updates.
-    var parts: [(key: Part, value: [ByteBuffer])] {
-        var parts: [Part: [ByteBuffer]] = [:]
-        for entry in entries
-        where entry.weight < 0 || entry.weight == 0 && entry.existed && entry.key != nil {
-            let part = Part(isRemoval: entry.weight < 0, nulls: entry.key.map(Self.nulls) ?? [])
-            parts[part, default: []] += repeatElement(entry.row, count: max(-entry.weight, 1))
+    /// In the order of their parts.
+    var changes: [RowChange] {
+        var parts: [RowChange.Part: [RowChange]] = [:]
+        for entry in entries where entry.weight != 0 || entry.existed && entry.key != nil {
+            let part =
+                entry.weight > 0
+                ? RowChange.Part(kind: .insert)
+                : RowChange.Part(
+                    kind: entry.weight < 0 ? .delete : .update,
+                    nulls: entry.key.map(Self.nulls) ?? [])
+            let change = RowChange(
+                part: part, values: entry.values,
+                origin: (batches[entry.origin.batch], entry.origin.row))
+            parts[part, default: []] += repeatElement(change, count: max(abs(entry.weight), 1))
         }
-        return parts.sorted { $0.key.isRemoval && !$1.key.isRemoval }
-    }
-
-    var insertions: [ByteBuffer] {
-        entries.flatMap { repeatElement($0.row, count: max($0.weight, 0)) }
+        return parts.sorted { $0.key < $1.key }.flatMap(\.value)
     }
 
     private static func nulls(in key: ByteBuffer) -> [Int] {
@@ -64,5 +105,14 @@ struct NetChanges {
             rank += 1
         }
         return nulls
+    }
+}
+
+extension ByteBuffer {
+    /// Removes a `DataRow`, and returns its values. An empty key has no messages.
+    mutating func readDataRow() -> ByteBuffer {
+        readMultipleIntegers(as: (UInt8, Int32, Int16).self).flatMap {
+            readSlice(length: Int($0.1) - 6)
+        } ?? self
     }
 }

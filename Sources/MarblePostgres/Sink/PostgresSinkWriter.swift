@@ -4,11 +4,13 @@ internal import MarbleSink
 
 /// Commits a target's rows together with its record.
 final class PostgresSinkWriter: SinkWriter {
+    /// The state at the last commit.
     private struct Stream {
-        let shape: SinkRecord.Shape
-        let rows: RowApplier
-        /// The statements that the next transaction begins with.
-        var setup: [String]
+        let plan: SinkPlan
+        var isFirst: Bool = true
+        var lacksIndex: Bool
+        /// The number of rows that the target should have.
+        var rowCount: Int
         /// The target as the sink last saw it. Nil until it exists.
         var fingerprint: String?
     }
@@ -17,6 +19,9 @@ final class PostgresSinkWriter: SinkWriter {
     private let address: PostgresAddress
     private(set) var checkpoint: SinkCheckpoint?
     private var stream: Stream?
+    private var applier: RowApplier?
+    /// Whether the writer has requested the current or the next stream's snapshot.
+    private var needsSnapshot: Bool = false
 
     private var connection: PostgresConnection { ledger.connection }
 
@@ -57,16 +62,15 @@ final class PostgresSinkWriter: SinkWriter {
             let record = try await beginAtCheckpoint()
             let existing = try await ExistingTable.read(ledger.target, from: connection)
             try await connection.run("COMMIT")
-            guard
-                let plan = try SinkPlan(
-                    layout, from: start, target: ledger.target, existing: existing, record: record)
-            else { return .needsSnapshot }
-            let rows = RowApplier(
-                plan, existing: existing, rowCount: start.index == nil ? 0 : record?.rowCount ?? 0,
-                connection: connection)
+            let plan = try SinkPlan(
+                layout, from: start, isMigration: needsSnapshot, target: ledger.target,
+                existing: existing, record: record)
+            needsSnapshot = plan == nil || needsSnapshot && start.index == nil
+            guard let plan else { return .needsSnapshot }
             stream = Stream(
-                shape: plan.shape, rows: rows, setup: plan.setup, fingerprint: existing?.fingerprint
-            )
+                plan: plan, lacksIndex: plan.lacksIndex,
+                rowCount: start.index == nil ? 0 : record?.rowCount ?? 0,
+                fingerprint: existing?.fingerprint)
             return .ready
         }
     }
@@ -78,24 +82,32 @@ final class PostgresSinkWriter: SinkWriter {
                 throw IngestError(
                     "\(ledger.target.sql) was altered in PostgreSQL", isTransient: true)
             }
-            for statement in prepared.setup { try await connection.run(statement) }
-            stream?.setup = []
+            let setup = prepared.isFirst ? prepared.plan.setup : []
+            try await connection.run((setup + [ChangeRunner.savepoint]).joined(separator: "; "))
+            applier = RowApplier(
+                prepared.plan, isFirst: prepared.isFirst, lacksIndex: prepared.lacksIndex,
+                connection: connection)
         }
     }
 
     func write(_ rows: [SinkRows]) async throws {
-        try await Self.classifying { for part in rows { try await prepared.rows.write(part) } }
+        try await Self.classifying { for part in rows { try await open.write(part) } }
     }
 
     func commit(_ new: SinkCheckpoint) async throws {
         try await Self.classifying {
-            try await prepared.rows.finish()
+            do { try await open.finish() } catch let conflict as SinkConflict {
+                try await connection.run("ROLLBACK")
+                throw conflict
+            }
+            var next = prepared
+            (next.isFirst, next.lacksIndex) = (false, open.lacksIndex)
+            next.rowCount += open.growth
             try await ledger.store(
-                new, expecting: checkpoint, rowCount: prepared.rows.rowCount, shape: prepared.shape)
-            let fingerprint = try await lockedFingerprint()
+                new, expecting: checkpoint, rowCount: next.rowCount, shape: next.plan.shape)
+            next.fingerprint = try await lockedFingerprint()
             try await connection.run("COMMIT")
-            stream?.fingerprint = fingerprint
-            checkpoint = new
+            (stream, checkpoint, applier) = (next, new, nil)
         }
     }
 
@@ -119,6 +131,11 @@ final class PostgresSinkWriter: SinkWriter {
         return stream
     }
 
+    private var open: RowApplier {
+        guard let applier else { preconditionFailure("rows follow `begin`") }
+        return applier
+    }
+
     private func beginAtCheckpoint() async throws -> SinkRecord? {
         try await ledger.begin()
         let record = try await ledger.record()
@@ -139,16 +156,15 @@ final class PostgresSinkWriter: SinkWriter {
 
     /// Turns the errors of the server and of the encoders into `IngestError`.
     static func classifying<Value>(_ body: () async throws -> Value) async throws -> Value {
-        let remedy = "; change the target, or correct the source and \(SinkPlan.remedy)"
         do { return try await body() } catch let error as PostgresError {
             // The server is read-only for now, an idle transaction was ended, or the next attempt explains a missing schema.
             let isTransient =
                 error.isTransient || ["25006", "25P03", "3F000"].contains(error.state)
-            let concernsRow = ["22", "23", "54000"].contains(where: error.state.hasPrefix)
             throw IngestError(
                 error.description
-                    + (concernsRow ? (error.context.map { " (\($0))" } ?? "") + remedy : ""),
+                    + (error.concernsRow
+                        ? (error.context.map { " (\($0))" } ?? "") + SinkPlan.rowRemedy : ""),
                 isTransient: isTransient)
-        } catch let error as WireError { throw IngestError(error.message + remedy) }
+        } catch let error as WireError { throw IngestError(error.message + SinkPlan.rowRemedy) }
     }
 }

@@ -1,120 +1,240 @@
 internal import MarbleArrow
 internal import MarbleIngest
-internal import MarblePostgresValues
 internal import MarbleSink
 internal import NIOCore
 
-/// Writes one stream's changes to the target, within the caller's transactions.
+/// Writes the changes of one transaction to the target. They are either a few MiB, or all belong to one commit.
 final class RowApplier {
-    private let table: SinkTable
+    /// New rows that go straight to the target.
+    private struct Insertion {
+        let copy: BinaryCopy
+        /// They remain until the end of the `COPY`, which is when it reports an error.
+        var batches: [ArrowRecordBatch] = []
+        var byteCount: Int = 0
+    }
+
+    private let plan: SinkPlan
     private let connection: PostgresConnection
-    private let rowEncoder: RowEncoder
-    private let keyEncoder: RowEncoder
-    private let isNew: Bool
-    private let isOwned: Bool
-    private var lacksIndex: Bool
+    private let encoder: TargetEncoder
+    private let statement: ChangeStatement
+    private let merges: Bool
     private var pending: NetChanges = NetChanges()
-    private var insertion: BinaryCopy?
-    private var hasStagedRows: Bool = false
-    /// The number of rows that the target should have.
-    private(set) var rowCount: Int
+    private var insertion: Insertion?
+    /// The earlier changes of a large commit, if they must be applied together.
+    private var stage: ChangeStage
+    private var indexes: ClosedRange<UInt64>?
+    /// Whether the sink has yet to create the index by which it finds rows.
+    private(set) var lacksIndex: Bool
+    /// By how many rows the target has grown, or all rows of a snapshot.
+    private(set) var growth: Int = 0
 
     private static let partByteCountMax: Int = 256 << 10
     private static let pendingByteCountMax: Int = 8 << 20
+    /// The number of attempts can grow with the square of the rows.
+    private static let reorderedRowCountMax: Int = 1000
 
-    init(_ plan: SinkPlan, existing: ExistingTable?, rowCount: Int, connection: PostgresConnection)
-    {
-        (table, lacksIndex) = (plan.table, plan.lacksIndex)
-        (isNew, isOwned) = (existing == nil, existing?.isOwned ?? true)
-        (self.rowCount, self.connection) = (rowCount, connection)
-        rowEncoder = RowEncoder(columns: table.columns.map(\.encoder))
-        keyEncoder = RowEncoder(columns: (table.key ?? []).map { plan.table.columns[$0].encoder })
+    private var table: SinkTable { plan.table }
+    private var isOneCommit: Bool { indexes?.lowerBound == indexes?.upperBound }
+    private var isOneStatement: Bool { plan.rules.linksRows || merges }
+    private var runner: ChangeRunner {
+        ChangeRunner(rules: plan.rules, connection: connection, isOneCommit: isOneCommit)
+    }
+
+    /// - Parameter isFirst: whether it is the first transaction of the plan's stream.
+    init(_ plan: SinkPlan, isFirst: Bool, lacksIndex: Bool, connection: PostgresConnection) {
+        (self.plan, self.lacksIndex, self.connection) = (plan, lacksIndex, connection)
+        merges = isFirst && plan.merge != nil
+        statement = ChangeStatement(
+            table: plan.table, resetsOwnColumns: isFirst && plan.merge == .resettingOwnColumns)
+        (encoder, stage) = (TargetEncoder(plan.table), ChangeStage(plan.table, on: connection))
     }
 
     func write(_ changes: SinkRows) async throws {
+        guard changes.count > 0 else { return }
+        let first = indexes?.lowerBound ?? changes.indexes.uint64(at: 0)
+        indexes = first...max(first, changes.indexes.uint64(at: changes.count - 1))
+        precondition(isOneCommit || stage.count == 0, "a large commit has its own transaction")
         var rest = changes.operations[...]
         for rows in changes.rows.parts(byteCountMax: Self.partByteCountMax) {
             let operations = rest.prefix(rows.rowCount)
             rest = rest.dropFirst(rows.rowCount)
-            var (values, keys) = (ByteBuffer(), ByteBuffer())
-            try rowEncoder.write(rows, to: &values)
-            if pending.isEmpty, !operations.contains(where: { $0.isRemoval || $0 == .update }) {
-                try await openInsertion().write(dataRows: values)
-                rowCount += rows.rowCount
+            if !isOneStatement, pending.isEmpty,
+                !operations.contains(where: { $0.isRemoval || $0 == .update })
+            {
+                try await insert(rows)
                 continue
             }
-            if let key = table.key, !key.isEmpty {
-                try keyEncoder.write(rows.select(key), to: &keys)
+            try pending.add(
+                operations, of: rows, values: encoder.values(of: rows), keys: encoder.keys(of: rows)
+            )
+            guard pending.byteCount >= Self.pendingByteCountMax else { continue }
+            if !isOneStatement {
+                try await applyPending()
+            } else if isOneCommit {
+                try await stagePending()
             }
-            for operation in operations {
-                pending.add(
-                    operation, row: Self.nextRow(&values),
-                    key: table.key == nil ? nil : Self.nextRow(&keys))
-            }
-            if pending.byteCount >= Self.pendingByteCountMax { try await applyPending() }
         }
     }
 
     /// Completes the transaction's writes. An index is built faster after the rows, and without a key only deletes need one.
     func finish() async throws {
-        try await applyPending()
-        try await insertion.take()?.finish()
+        if merges || stage.count > 0 { try await applyStaged() } else { try await applyPending() }
+        try await finishInsertion()
         if table.key != nil { try await requireIndex() }
-        hasStagedRows = false
+    }
+
+    // MARK: Changes in memory
+
+    private func insert(_ rows: ArrowRecordBatch) async throws {
+        let values = try encoder.values(of: rows)
+        if insertion == nil {
+            insertion = Insertion(copy: try await BinaryCopy(table.copy, on: connection))
+        }
+        try await insertion?.copy.write(dataRows: values)
+        insertion?.batches.append(rows)
+        insertion?.byteCount += values.readableBytes
+        if insertion?.byteCount ?? 0 >= Self.pendingByteCountMax { try await finishInsertion() }
+    }
+
+    private func finishInsertion() async throws {
+        guard let insertion = insertion.take() else { return }
+        let count = insertion.batches.reduce(0) { $0 + $1.rowCount }
+        do { growth += try checked(insertion: await insertion.copy.finish(), of: count) } catch let
+            error as PostgresError where error.concernsRow
+        {
+            var changes = NetChanges()
+            for rows in insertion.batches {
+                try changes.add(
+                    Array(repeating: .insert, count: rows.rowCount)[...], of: rows,
+                    values: encoder.values(of: rows), keys: nil)
+            }
+            throw try await runner.rejection(of: work(changes.changes[...], copy), after: error)
+        }
     }
 
     private func applyPending() async throws {
-        let changes = exchange(&pending, with: NetChanges())
-        let (parts, insertions) = (changes.parts, changes.insertions)
-        if !parts.isEmpty { try await apply(parts) }
-        guard !insertions.isEmpty else { return }
-        try await openInsertion().write(insertions, columnCount: table.columns.count)
-        rowCount += insertions.count
-    }
-
-    private func apply(_ parts: [(key: NetChanges.Part, value: [ByteBuffer])]) async throws {
-        try await insertion.take()?.finish()
-        try await requireIndex()
-        let preparation =
-            exchange(&hasStagedRows, with: true) ? "TRUNCATE \(table.stage)" : table.stageCreation
-        let copy = try await BinaryCopy(
-            "\(preparation); COPY \(table.stage) FROM STDIN (FORMAT binary)", on: connection)
-        for (number, part) in parts.enumerated() {
-            try await copy.write(part.value, columnCount: table.columns.count, part: number)
-        }
-        try await copy.finish()
-        for (number, (part, rows)) in parts.enumerated() {
-            // The temporary table has no statistics, and those of the target may be missing too.
-            let statement =
-                "SET LOCAL enable_seqscan = off; " + table.application(of: part, number: number)
-            guard try await connection.run(statement) == [["\(rows.count)"]] else {
-                throw IngestError(
-                    "\(table.name.sql) doesn't have the rows that the sink delivered, so another writer has changed it; \(SinkPlan.remedy)"
-                )
+        let changes = exchange(&pending, with: NetChanges()).changes[...]
+        guard let first = changes.first else { return }
+        try await finishInsertion()
+        if first.part.kind != .insert { try await requireIndex() }
+        let (others, insertions) = (
+            changes.prefix { isOneStatement || $0.part.kind != .insert },
+            changes.drop { isOneStatement || $0.part.kind != .insert }
+        )
+        if !others.isEmpty {
+            let work = work(others) { [self] part, reinserts in
+                try await apply(ChangeStage(part, of: table, on: connection), reinserts: reinserts)
             }
-            if part.isRemoval { rowCount -= rows.count }
+            growth += try await runner.run(
+                work, mayReorder: others.count <= Self.reorderedRowCountMax)
+        }
+        if !insertions.isEmpty {
+            growth += try await runner.run(work(insertions, copy), mayReorder: false)
         }
     }
 
-    private func openInsertion() async throws -> BinaryCopy {
-        if let insertion { return insertion }
+    private func copy(_ changes: ArraySlice<RowChange>, reinserts: Bool) async throws -> Int {
         let copy = try await BinaryCopy(table.copy, on: connection)
-        insertion = copy
-        return copy
+        try await copy.write(changes, columnCount: table.columns.count)
+        return try checked(insertion: await copy.finish(), of: changes.count)
+    }
+
+    private func work(
+        _ changes: ArraySlice<RowChange>,
+        _ apply: @escaping (ArraySlice<RowChange>, Bool) async throws -> Int
+    ) -> ChangeRunner.Work {
+        ChangeRunner.Work(count: changes.count) { range, reinserts in
+            try await apply(changes.dropFirst(range.lowerBound).prefix(range.count), reinserts)
+        } name: { [encoder] number in
+            let origin = changes[changes.startIndex + number].origin
+            return encoder.name(ofRow: origin.row, in: origin.rows)
+        }
+    }
+
+    // MARK: Changes in a temporary table
+
+    private func stagePending() async throws {
+        let changes = exchange(&pending, with: NetChanges()).changes[...]
+        do { try await stage.append(changes) } catch let error as PostgresError
+            where error.concernsRow
+        {
+            let work = work(changes) { [self] part, _ in
+                var trial = ChangeStage(table, on: connection)
+                try await trial.append(part)
+                return 0
+            }
+            throw try await runner.rejection(of: work, after: error)
+        }
+    }
+
+    private func applyStaged() async throws {
+        try await stagePending()
+        let all =
+            merges
+            ? try await stage.derived(from: statement.difference(to: "(\(stage.query))")) : stage
+        if merges { growth = stage.count }
+        guard all.count > 0 else { return }
+        if all.parts.keys.contains(where: { $0.kind != .insert }) { try await requireIndex() }
+        try await connection.run(ChangeRunner.savepoint)
+        let work = ChangeRunner.Work(count: all.count) { [self] range, reinserts in
+            try await apply(range.count == all.count ? all : all.rows(range), reinserts: reinserts)
+        } name: { [self] number in
+            let texts = encoder.namingColumns.map { "coalesce(c\($0)::text, 'null')" }
+            let row = try await all.rows(number..<number + 1).query
+            return encoder.name(
+                ofRowWith: try await connection.run(
+                    "SELECT \(texts.joined(separator: ", ")) FROM (\(row)) AS s"
+                ).first ?? [])
+        }
+        let change = try await runner.run(work, mayReorder: all.count <= Self.reorderedRowCountMax)
+        if !merges { growth = change }
+    }
+
+    // MARK: Statements
+
+    private func apply(_ stage: ChangeStage, reinserts: Bool) async throws -> Int {
+        var statement = statement
+        statement.reinserts = reinserts
+        let parts = stage.parts.sorted { $0.key < $1.key }
+        // The stage has no statistics, and those of the target may be missing too.
+        try await connection.run("SET LOCAL enable_seqscan = off")
+        let counts = try await connection.run(
+            statement.text(parts: parts.map(\.key), stage: stage.query),
+            parameters: stage.parameters
+        ).joined().flatMap { $0.split(separator: " ") }.compactMap { Int($0) }
+        guard counts.count == parts.count else { throw ReplicationMessage.malformed }
+        var growth = 0
+        for ((part, expected), count) in zip(parts, counts) {
+            if part.kind == .insert {
+                growth += try checked(insertion: count, of: expected)
+            } else if count != expected {
+                throw IngestError(
+                    "\(table.name.sql) doesn't have the rows that the sink delivered, so another writer or a trigger has changed it; \(SinkPlan.remedy)"
+                )
+            } else if part.kind == .delete {
+                growth -= count
+            }
+        }
+        if plan.rules.linksRows { try await connection.run("SET CONSTRAINTS ALL IMMEDIATE") }
+        return growth
+    }
+
+    private func checked(insertion count: Int, of expected: Int) throws -> Int {
+        guard count == expected || plan.rules.redirectsRows else {
+            throw IngestError(
+                "a trigger of \(table.name.sql) has skipped \(expected - count) of \(expected) new rows, so the table would differ from its source; remove the trigger, and filter the rows in a view"
+            )
+        }
+        return expected
     }
 
     private func requireIndex() async throws {
-        guard exchange(&lacksIndex, with: false) else { return }
-        guard isOwned else { throw table.missingIndex }
+        guard lacksIndex else { return }
+        guard plan.isOwned else { throw table.missingIndex }
         let suffix = String(UInt32.random(in: 0 ... .max), radix: 36)
-        try await connection.run(
-            table.indexCreation(suffix: suffix, isNew: isNew, serverVersion: connection.version))
-    }
-
-    /// Removes a `DataRow`, and returns its values. An empty key has no messages.
-    private static func nextRow(_ messages: inout ByteBuffer) -> ByteBuffer {
-        messages.readMultipleIntegers(as: (UInt8, Int32, Int16).self).flatMap {
-            messages.readSlice(length: Int($0.1) - 6)
-        } ?? messages
+        let creation = table.indexCreation(
+            suffix: suffix, isNew: plan.isNew, serverVersion: connection.version)
+        try await connection.run("\(creation); \(ChangeRunner.savepoint)")
+        lacksIndex = false
     }
 }

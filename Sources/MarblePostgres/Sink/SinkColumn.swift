@@ -3,12 +3,25 @@ internal import MarbleIngest
 internal import MarblePostgresValues
 internal import MarbleQuery
 
-/// A source column, and the type of PostgreSQL that receives all its values exactly.
+/// A source column, and the type of PostgreSQL that receives its values exactly or rejects them.
 struct SinkColumn {
     let name: String
     let encoder: ColumnEncoder
     /// The type in the destination, in SQL.
     let typeName: String
+    /// That type without domains.
+    let baseName: String
+    let baseOID: UInt32
+    /// A cast that gives a value the scale with which it is stored, or nothing.
+    let scaling: String
+    let isDomain: Bool
+    let isArray: Bool
+    /// A `COLLATE` clause, or nothing.
+    let collation: String
+    /// The number of characters that a `varchar(n)` accepts.
+    let lengthMax: Int?
+    /// What an array of `varchar` or of an enum must declare instead of `text`.
+    let declaredElementOID: UInt32?
     private let elementOID: UInt32
 
     private static let varcharOID: UInt32 = 1043
@@ -24,19 +37,32 @@ struct SinkColumn {
             )
         }
         let (own, style) = (PostgresType(field), TextStyle())
-        let wanted = existing.map { PostgresType(oid: $0.type) } ?? own
+        let isVarchar = [existing?.type, existing?.element].contains(Self.varcharOID)
+        isArray = existing.map { $0.element != 0 } ?? (own.elementOID != 0)
+        // The binary format of those types is that of `text`.
+        let isLikeText = isVarchar || existing?.isEnum == true
+        let wanted =
+            isLikeText
+            ? PostgresType(oid: isArray ? PostgresType.text.arrayOID : PostgresType.text.oid)
+            : existing.map { PostgresType(oid: $0.type) } ?? own
+        let modifier = existing?.modifier ?? -1
+        lengthMax = isVarchar && modifier >= 4 ? Int(modifier) - 4 : nil
+        declaredElementOID = isLikeText && isArray ? existing?.element : nil
+        (baseName, baseOID) = (existing?.baseName ?? own.sqlName, existing?.type ?? own.oid)
+        isDomain = existing?.isDomain ?? false
+        scaling =
+            existing.flatMap { isLikeText || modifier < 0 ? nil : "::\($0.modifiedName)" } ?? ""
+        collation = existing?.collation.map { " COLLATE \($0)" } ?? ""
         (name, typeName) = (
             field.name, existing?.typeName ?? Self.typeName(of: field)
         )
-        let isText =
-            [PostgresType.text.oid, Self.varcharOID].contains(wanted?.oid)
-            && existing?.modifier ?? -1 < 0
+        let isText = wanted?.oid == PostgresType.text.oid
         guard isText || !Self.hasNanoseconds(field) else {
             throw refusal(
                 "has nanoseconds, which PostgreSQL's \(own.sqlName) lacks; deliver a view that casts it, or create the table with a text column for it"
             )
         }
-        guard let wanted, isText || Self.holds(wanted, modifier: existing?.modifier ?? -1, field)
+        guard let wanted, isText || Self.holds(wanted, modifier: isLikeText ? -1 : modifier, field)
         else {
             throw refusal(
                 "has the type \(typeName) in PostgreSQL, which can't hold all its values exactly; change it to \(Self.typeName(of: field))"

@@ -4,89 +4,81 @@ internal import MarbleSink
 
 /// Decides whether a target can receive a stream, and how the first transaction must change it.
 struct SinkPlan {
+    /// How a snapshot changes only the rows that differ, instead of deleting all.
+    enum Merge { case keepingOwnColumns, resettingOwnColumns }
+
     let shape: SinkRecord.Shape
     let table: SinkTable
+    let rules: TargetRules
+    let isNew: Bool
+    let isOwned: Bool
     /// The statements that precede the rows.
     private(set) var setup: [String] = []
+    private(set) var merge: Merge?
     /// Whether the sink has to create the index by which it finds rows.
     private(set) var lacksIndex: Bool = false
 
     static let remedy: String = "run the command once with --recopy to replace its rows"
+    /// Ends the error about a rejected row.
+    static let rowRemedy: String = "; change the target, or correct the source and \(remedy)"
 
     /// Nil if only a snapshot can bring the target up to date.
+    ///
+    /// - Parameter isMigration: whether the snapshot follows such a nil, rather than `--recopy`.
     init?(
-        _ layout: SinkLayout, from start: SinkStart, target: RelationName, existing: ExistingTable?,
-        record: SinkRecord?
+        _ layout: SinkLayout, from start: SinkStart, isMigration: Bool, target: RelationName,
+        existing found: ExistingTable?, record: SinkRecord?
     ) throws {
         let fields = layout.schema.fields
-        let record = record?.relation == existing?.oid ? record : nil
-        try Self.check(existing, record: record, from: start, name: target.sql)
+        let record = record?.relation == found?.oid ? record : nil
+        try Self.check(found, record: record, from: start, name: target.sql)
         shape = SinkRecord.Shape(
             columns: fields.map { .init(name: $0.name, type: SinkColumn.typeName(of: $0)) },
             key: layout.key?.map { fields[$0].name })
-        var others = Dictionary(existing?.columns.map { ($0.name.exact, $0) } ?? []) { $1 }
-        var delivered = Dictionary(record?.shape.columns.map { ($0.name.exact, $0.type) } ?? []) {
-            $1
-        }
-        var (columns, actions): ([SinkColumn], [String]) = ([], [])
-        var needsSnapshot = record?.shape.key != shape.key
-        for field in fields {
-            let (name, type) = (field.name.identifier, SinkColumn.typeName(of: field))
-            let earlier = delivered.removeValue(forKey: field.name.exact)
-            guard let found = others.removeValue(forKey: field.name.exact) else {
-                guard existing == nil || record != nil && (earlier == nil || start == .recopy)
-                else {
-                    throw IngestError(
-                        "\(target.sql) lacks the column \(name); add it as \(type)"
-                            + (record == nil ? "" : ", and \(Self.remedy)"))
-                }
-                columns.append(try SinkColumn(field, into: nil))
-                actions.append("ADD \(name) \(type)")
-                continue
-            }
-            guard !found.isGenerated else {
-                throw IngestError(
-                    "column \(name) of \(target.sql) is generated; make it an ordinary column")
-            }
-            // A column that the sink has created follows the source's type, and another is only checked.
-            let follows = earlier != type && earlier == found.typeName
-            columns.append(try SinkColumn(field, into: follows ? nil : found))
-            if follows { actions.append("ALTER \(name) TYPE \(type) USING NULL") }
-            if earlier != type { needsSnapshot = true }
-        }
-        for name in delivered.keys where others.removeValue(forKey: name) != nil {
-            actions.append("DROP \(name.text.identifier)")
-        }
-        // A missing column may have been renamed.
-        if needsSnapshot || !delivered.isEmpty, start.index != nil {
-            guard existing?.isEmpty == false,
-                let own = others.values.first(where: { !$0.isGenerated })
-            else { return nil }
+        let migration = try ColumnMigration(
+            from: record?.shape, to: shape, fields: fields, in: found, named: target,
+            addsMissing: start == .recopy)
+        let (existing, own) = (migration.table, migration.ownColumns.filter { !$0.isGenerated })
+        (isNew, isOwned) = (existing == nil, existing?.isOwned ?? true)
+        rules = TargetRules(existing, key: shape.key)
+        let canMerge = shape.key != nil && migration.keepsKey && existing?.isEmpty == false
+        if migration.needsSnapshot, start.index != nil {
+            guard existing?.isEmpty == false, !canMerge, let lost = own.first else { return nil }
             throw IngestError(
-                "the changed columns or key require a new copy, which would reset the column \(own.name.identifier) that only \(target.sql) has; save its values if you need them, and \(Self.remedy)"
+                "the changed columns or key require a new copy, which would reset the column \(lost.name.identifier) that only \(target.sql) has; save its values if you need them, and \(Self.remedy)"
             )
         }
-        if let required = others.values.first(where: { !$0.isNullable && !$0.hasDefault }) {
+        if let required = migration.ownColumns.first(where: { !$0.isNullable && !$0.hasDefault }) {
             throw IngestError(
                 "\(target.sql) requires the column \(required.name.identifier), which the source lacks; give it a default, or allow nulls"
             )
         }
         table = SinkTable(
-            name: target, columns: columns, key: layout.key, hasPrimaryKey: layout.hasPrimaryKey)
+            name: target, columns: migration.columns, key: layout.key,
+            hasPrimaryKey: layout.hasPrimaryKey, ownColumns: own.map(\.name),
+            isPartitioned: existing?.isPartitioned ?? false)
         guard let existing else {
             (setup, lacksIndex) = (table.creation, layout.key != [])
             return
         }
-        if start.index == nil { try clear(existing) }
+        if start.index == nil, canMerge, rules.linksRows || isMigration && !own.isEmpty {
+            merge = isMigration ? .keepingOwnColumns : .resettingOwnColumns
+        }
+        if start.index == nil, merge != .keepingOwnColumns { try checkDeletion(from: existing) }
+        // After `TRUNCATE`, a reader with an earlier snapshot would see no rows.
+        if start.index == nil, merge == nil { setup.append("DELETE FROM \(target.sql)") }
+        setup += migration.renames
         try adoptIndex(of: existing)
-        setup += actions.map { "ALTER TABLE \(target.sql) \($0)" }
+        setup += migration.statements(keepingValues: merge != nil)
     }
 
     private static func check(
         _ existing: ExistingTable?, record: SinkRecord?, from start: SinkStart, name: String
     ) throws {
         guard existing?.isDurable != false else {
-            throw IngestError("\(name) is unlogged or not a table; choose another --target")
+            throw IngestError(
+                "\(name) is not a table, or it or one of its partitions is unlogged or foreign; choose another --target"
+            )
         }
         switch start {
         case .copy where existing?.isEmpty == false:
@@ -101,14 +93,12 @@ struct SinkPlan {
         }
     }
 
-    /// After `TRUNCATE`, a reader with an earlier snapshot would see no rows.
-    private mutating func clear(_ existing: ExistingTable) throws {
+    private func checkDeletion(from existing: ExistingTable) throws {
         guard existing.isEmpty || !existing.cascades else {
             throw IngestError(
-                "a new copy deletes all rows of \(table.name.sql), which a foreign key would pass on to another table; drop that constraint first"
+                "a new copy can delete any row of \(table.name.sql), which a foreign key would pass on to another table; drop that constraint first"
             )
         }
-        setup.append("DELETE FROM \(table.name.sql)")
     }
 
     /// Drops the sink's outdated index, and looks for one that finds a row.
@@ -117,10 +107,12 @@ struct SinkPlan {
         lacksIndex = shape.key != []
         for index in existing.indexes {
             let names = index.columns.map { $0?.exact }
-            if index.name.hasPrefix(table.indexPrefix) {
-                lacksIndex = false
-            } else if index.name.hasPrefix(SinkTable.indexMark) {
-                setup += table.removal(of: index)
+            if index.name.hasPrefix(SinkTable.indexMark) {
+                if table.isCurrent(index) {
+                    lacksIndex = false
+                } else {
+                    setup += table.removal(of: index)
+                }
             } else if !key.isEmpty,
                 Set(names.prefix(key.count)) == key
                     || index.isSelective && key.isSuperset(of: names)

@@ -3,6 +3,7 @@
 import uuid
 from collections import Counter
 
+import pytest
 from rig.cluster import Cluster
 from rig.postgres import Postgres
 from rig.sink import Sink
@@ -41,3 +42,10 @@ class Mirror:
         output = self.once()
         assert self.is_equal(), output
         return output
+
+
+@pytest.fixture(name="mirror")
+def new_mirror(cluster, server):
+    yield (mirror := Mirror(cluster, server))
+    # Deleting its files takes much longer once they have reached the disk.
+    server.database.sql(f"drop database if exists {mirror.name} with (force)")

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pyarrow as pa
 import pytest
-from postgres_mirror import Mirror
+from postgres_mirror import Mirror, new_mirror  # noqa: F401
 from rig.client import create_table, read_system, write
 from rig.postgres import Postgres, Standby, pgbouncer
 from rig.processes import binary, wait_until
@@ -48,13 +48,6 @@ TYPES = [
     ("struct(a int, b varchar)", "json", "{a: 1, b: x}", '{"a":1,"b":"x"}'),
     ("map(int, int)", "json", "{1=2}", '{"1":2}'),
 ]
-
-
-@pytest.fixture
-def mirror(cluster, server):
-    yield (mirror := Mirror(cluster, server))
-    # Deleting its files takes much longer once they have reached the disk.
-    server.database.sql(f"drop database if exists {mirror.name} with (force)")
 
 
 def sink_names(mirror):
@@ -144,7 +137,8 @@ def test_an_existing_table_can_have_wider_types_partitions_and_columns_of_its_ow
     mirror.once()
     assert mirror.postgres("table @") == [("mine", 3, 1, 0.5, {"a": 1}, "2024-01-01 00:00:00.000000001")]
     mirror.marble("alter table @ drop f")
-    assert 'would reset the column "note"' in mirror.once(code=1)
+    mirror.once()
+    assert mirror.postgres("select note, n from @") == [("mine", 3)]
     mirror.once("--recopy")
     assert mirror.postgres("select note from @") == [("new",)]
 

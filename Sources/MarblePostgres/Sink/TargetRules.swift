@@ -1,0 +1,32 @@
+internal import MarbleArrow
+
+/// What the constraints and triggers of a target allow the sink to do with its rows.
+struct TargetRules {
+    /// Whether a row can be valid only together with others, so that one statement must apply all changes of a transaction.
+    private(set) var linksRows: Bool = false
+    /// Whether an update may run as a delete and an insert in one statement, which frees its unique values for other rows.
+    private(set) var allowsReinsertion: Bool = true
+    private(set) var hasTriggers: Bool = false
+    /// Whether a trigger may store a new row in another table, and so hide it from the statement's count.
+    private(set) var redirectsRows: Bool = false
+    /// The foreign keys that the writer of another table may satisfy later.
+    private(set) var externalKeys: Set<String> = []
+
+    /// - Parameter key: the names of the key's columns in `table`.
+    init(_ table: ExistingTable?, key: [String]?) {
+        guard let table else { return }
+        linksRows =
+            table.hasConstraintTriggers || !table.foreignKeys.isEmpty
+            || table.uniqueKeys.contains { columns in
+                key?.allSatisfy { name in columns.contains { $0?.exact == name.exact } } != true
+            }
+        // Only `NO ACTION` accepts a replacement for a deleted row, and a replacement would not run the action of an update.
+        allowsReinsertion =
+            !table.isInherited
+            && table.foreignKeys.allSatisfy {
+                !$0.isIncoming || $0.action == "a" && Set($0.cascading).isSubset(of: key ?? [])
+            }
+        (hasTriggers, redirectsRows) = (table.hasTriggers, table.isInherited)
+        externalKeys = Set(table.foreignKeys.filter { $0.isIncoming != $0.isOutgoing }.map(\.name))
+    }
+}

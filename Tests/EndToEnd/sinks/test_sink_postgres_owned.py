@@ -1,0 +1,152 @@
+"""`marble sink postgres` fits a table that an application owns, and the routine of its database."""
+
+import random
+from dataclasses import replace
+
+import pytest
+from postgres_mirror import Mirror, new_mirror  # noqa: F401
+from rig.postgres import Postgres, Standby
+
+pytestmark = pytest.mark.cluster(size=1)
+
+
+@pytest.mark.parametrize("kind", ["int", "int[]"])
+def test_a_running_sink_keeps_no_table_that_vacuum_cannot_freeze(mirror, kind):
+    mirror.marble(f"create table @ (id int primary key, v {kind})", "insert into @ values (1, null), (2, null)")
+    with mirror.sink() as sink:
+        sink.wait_until(mirror.is_equal, "the snapshot")
+        mirror.marble("delete from @ where id = 1")
+        sink.wait_until(mirror.is_equal, "the delete")
+        assert mirror.postgres("select relname from pg_class where relpersistence = 't'") == []
+
+
+@pytest.mark.parametrize(
+    "target, source, good, bad",
+    [
+        ("varchar(3)", "text", "'äöü'", "'abc '"),
+        ("varchar(2)[]", "text[]", "['ab', null]", "['a', 'abc']"),
+        ("mood", "text", "'glad'", "'other'"),
+        ("positive", "int", "1", "-1"),
+        ("int check (v < 5)", "int", "1", "5"),
+        ("int not null", "int", "1", "null"),
+    ],
+)
+@pytest.mark.parametrize("write", ["insert into @ values (77, {})", "update @ set v = {} where id = 7"])
+@pytest.mark.quick_cases("insert*varchar*", "update*mood*", "update*positive*")
+def test_each_value_is_checked_and_an_error_names_the_key(mirror, target, source, good, bad, write):
+    mirror.postgres("create type mood as enum ('glad')", "create domain positive as int check (value > 0)")
+    mirror.postgres(f"create table @ (id int primary key, v {target})")
+    mirror.deliver(f"create table @ (id int primary key, v {source})", f"insert into @ select range, {good} from range(20)")
+    mirror.deliver("delete from @ where id = 3", f"insert into @ values (30, {good})")
+    mirror.marble(f"insert into @ select range, {good} from range(40, 50)", write.format(bad))
+    assert f"(id)=({77 if 'insert' in write else 7})" in mirror.once(code=1)
+
+
+TARGETS = {
+    "unique": "create table @ (id int primary key, seat int unique, boss int)",
+    "references": "create table @ (id int primary key, seat int unique, boss int references @)",
+    "restricted": "create table @ (id int primary key, seat int unique, boss int references @ on delete restrict)",
+    "own column": "create table @ (id int primary key, seat int unique, boss int, note serial)",
+    "partitioned": """create table @ (id int primary key, seat int, boss int references @) partition by hash (id);
+        create table even partition of @ for values with (modulus 2, remainder 0);
+        create table odd partition of @ for values with (modulus 2, remainder 1)""",
+}
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.slow) for each in range(2, 6))])
+@pytest.mark.parametrize("target", TARGETS)
+def test_commits_that_satisfy_the_constraints_arrive_however_they_are_grouped(mirror, target, seed):
+    generator, rows = random.Random(seed), {}
+    mirror.postgres(TARGETS[target])
+    mirror.marble("create table @ (id int primary key, seat int, boss int)")
+    for _ in range(4):
+        notes, deleted = target == "own column" and dict(mirror.postgres("select id, note from @")), set()
+        for _ in range(25):
+            key = generator.randrange(6)
+            if key in rows and generator.random() < 0.3 and all(boss != key for _, boss in rows.values()):
+                mirror.marble(f"delete from @ where id = {key}")
+                del rows[key]
+                deleted.add(key)
+                continue
+            seat = generator.choice(sorted(set(range(7)) - {seat for seat, _ in rows.values()}))
+            rows[key] = seat, generator.choice(["null", *rows])
+            mirror.marble(f"insert or replace into @ values ({key}, {seat}, {rows[key][1]})")
+        output = mirror.once()
+        assert mirror.is_equal("id, seat, boss"), output
+        if notes:
+            kept = {key: note for key, note in notes.items() if key not in deleted}
+            assert kept.items() <= dict(mirror.postgres("select id, note from @")).items()
+
+
+@pytest.mark.parametrize("count", [2, pytest.param(200_000, marks=pytest.mark.slow)])
+def test_rows_can_exchange_their_unique_values_in_one_commit(mirror, count):
+    mirror.postgres("create table @ (id int primary key, seat int unique)")
+    mirror.deliver("create table @ (id int primary key, seat int)", f"insert into @ select range, range from range({count})")
+    mirror.deliver(f"update @ set seat = {count - 1} - seat")
+
+
+def test_a_sink_waits_for_the_rows_that_it_refers_to(mirror):
+    mirror.postgres("create table shops (id int primary key)", "create table @ (id int primary key, shop int references shops)")
+    mirror.deliver("create table @ (id int primary key, shop int)")
+    mirror.marble("insert into @ values (5, 1)")
+    with mirror.sink() as sink:
+        sink.wait_until(lambda: "(id)=(5)" in sink.output(), "the sink names the row")
+        mirror.postgres("insert into shops values (1)")
+        sink.wait_until(mirror.is_equal, "the row has arrived")
+
+
+def test_a_renamed_column_keeps_what_its_owner_has_added(mirror):
+    mirror.deliver("create table @ (id int primary key, mail text)", "insert into @ values (1, 'a'), (2, 'b')")
+    mirror.postgres(
+        "create index by_mail on @ (mail)",
+        "alter table @ add constraint filled check (mail <> ''), add note text",
+        "grant select (mail) on @ to public",
+        "update @ set note = 'mine'",
+    )
+    mirror.marble("alter table @ rename mail to email", "alter table @ rename id to number", "update @ set email = 'c' where number = 2")
+    mirror.once()
+    assert mirror.postgres("select number, email, note from @ order by 1") == [(1, "a", "mine"), (2, "c", "mine")]
+    assert mirror.postgres(
+        """select to_regclass('by_mail') is not null, exists (select from pg_constraint where conname = 'filled'),
+            has_column_privilege('public', '@', 'email', 'select')"""
+    ) == [(True, True, True)]
+
+
+def test_a_change_that_may_be_a_rename_drops_no_index(mirror):
+    mirror.deliver("create table @ (id int primary key, mail text)", "insert into @ values (1, 'a')")
+    mirror.postgres("create index by_mail on @ (mail)")
+    mirror.marble("alter table @ rename mail to email", "alter table @ add age int")
+    assert "rename or drop it in PostgreSQL" in mirror.once(code=1)
+    mirror.postgres("alter table @ rename mail to email")
+    mirror.deliver("select 1")
+    assert mirror.postgres("select to_regclass('by_mail') is not null") == [(True,)]
+
+
+def test_a_trigger_that_skips_rows_stops_the_sink(mirror):
+    mirror.deliver("create table @ (id int primary key)")
+    mirror.postgres(
+        "create function skip() returns trigger language plpgsql as 'begin return null; end'",
+        "create trigger skip before insert on @ for each row execute function skip()",
+    )
+    mirror.marble("insert into @ values (1)")
+    assert "has skipped 1 of 1" in mirror.once(code=1)
+
+
+@pytest.mark.parametrize("loses_rows", [False, True])
+def test_only_a_failover_that_loses_rows_needs_a_recopy(cluster, tmp_path, loses_rows):
+    with Postgres(tmp_path, fsync="off") as primary:
+        mirror = Mirror(cluster, primary)
+        mirror.deliver("create table @ (id int primary key)", "insert into @ values (1)", "create table @_other (id int)")
+        with Standby(primary) as standby:
+            standby.catch_up()
+            standby.promote()
+            for number in range(2, 4):
+                mirror.deliver(f"insert into @{'' if loses_rows and number == 2 else '_other'} values ({number})")
+            (lost,) = mirror.postgres("select * from marble_sinks")
+            mirror.database = replace(mirror.database, port=standby.port)
+            mirror.url = mirror.database.url
+            assert mirror.postgres("select * from marble_sinks") != [lost]
+            if loses_rows:
+                assert "--recopy" in mirror.once(code=1)
+            else:
+                mirror.deliver("insert into @ values (9)")
