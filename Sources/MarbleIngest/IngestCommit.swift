@@ -97,6 +97,14 @@ package final class IngestCommit {
         }
     }
 
+    /// Runs a statement that changes a table, after the earlier writes.
+    package func run(_ statement: String, on table: String) async throws {
+        try await target.begin(isSerializable: isSerializable)
+        try await flush()
+        writtenTables.insert(table)
+        try await target.run(statement)
+    }
+
     /// Nil removes the position. The commit fails unless the position still has its earlier value.
     package func set(_ position: inout StoredPosition, to value: String?) {
         message.positions.append(

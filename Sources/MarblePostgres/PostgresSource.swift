@@ -10,6 +10,8 @@ package final class PostgresSource: IngestSource {
     private let schema: String?
     private let recopies: Bool
     private let hasConnected: Atomic<Bool> = Atomic(false)
+    /// The log index of the last report after which this command has evicted another.
+    private let lastEviction: Mutex<UInt64?> = Mutex(nil)
     private let hasReset: Atomic<Bool> = Atomic(false)
 
     /// - Parameter recopies: whether to discard the stored position once.
@@ -105,10 +107,25 @@ package final class PostgresSource: IngestSource {
         }
         if earlier.checkpoint == nil { try await earlier.store(fresh) }
         let slot: ReplicationSlot = ReplicationSlot(name: fresh.slot, control: control)
+        var (standby, start) = (Standby(), ContinuousClock.now)
         while try await !slot.lock() {
             guard !resets else { throw running }
             progress.isActive = false
             progress.notice("another command follows source \"\(name)\"; waiting to take over")
+            let signs = try await cluster.positions([name + ".source", name + SourceStatus.suffix])
+            let index = signs.map(\.index).max() ?? 0
+            // Two commands that can't store their reports would otherwise evict each other forever.
+            guard standby.findsSilence(report: index, at: .now - start),
+                lastEviction.withLock({ exchange(&$0, with: index) }) != index
+            else { continue }
+            progress.log("the other command has stopped reporting, so its connection is ended")
+            (standby, start) = (Standby(), .now)
+            do { try await slot.evictHolder() } catch let error as PostgresError
+                where !error.isTransient
+            {
+                progress.notice(
+                    "warning: can't take over (\(error)); run both commands with the same role")
+            }
         }
         let state = try await SourceState(of: name, in: cluster)
         guard var checkpoint = state.checkpoint, checkpoint.slot == fresh.slot else {

@@ -17,6 +17,8 @@ struct ChangeStream {
         var ignored: Set<UInt32> = []
         /// The tables that already have the transactions of a snapshot.
         var copied: (tables: Set<UInt32>, visible: Visibility)?
+        /// Omits the transactions that a snapshot lacks.
+        var only: Visibility?
         /// Where the stream ends. Up to there, it skips unknown tables, which have since left the publication.
         var end: LSN?
         /// Receives each message of any table, with the ID of its transaction.
@@ -46,6 +48,7 @@ struct ChangeStream {
     private var tables: [UInt32: TableChanges]
     private let ignored: Set<UInt32>
     private let copied: (tables: Set<UInt32>, visible: Visibility)?
+    private let only: Visibility?
     private let end: LSN?
     private let observer: Observer?
     private var tally: Tally = Tally()
@@ -74,7 +77,7 @@ struct ChangeStream {
         (tables, ignored, copied, end) = (
             selection.tables, selection.ignored, selection.copied, selection.end
         )
-        observer = selection.observer
+        (observer, only) = (selection.observer, selection.only)
         try await connection.run(
             "START_REPLICATION SLOT \(slot.identifier) LOGICAL \(start) (proto_version '1', publication_names \(publication.identifier.literal))"
         )
@@ -195,7 +198,7 @@ struct ChangeStream {
             tally.ignored.insert(transaction)
             return false
         }
-        guard !isCopied(oid) else { return false }
+        guard !isCopied(oid), only?.contains(transaction) != false else { return false }
         do { try body(&tables.values[index]) } catch { throw Mismatch(oid: oid) }
         buffered.count += 1
         // A row's key and its entries take about four cells.

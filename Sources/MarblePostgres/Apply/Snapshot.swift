@@ -54,12 +54,13 @@ struct Snapshot {
 
     /// Passes on the published rows of a locked table in batches, with the target's types.
     func read(
-        _ table: PublishedTable, as target: TargetTable,
+        _ table: PublishedTable, where condition: String? = nil, as target: TargetTable,
         _ body: (ArrowRecordBatch) async throws -> Void
     ) async throws {
         let target = target.reading(TableShape(table))
         let columns = table.columns.compactMap { target.position(of: $0.name) }
-        let filter = try await PublicationCatalog.filter(of: table, on: connection)
+        var filter = try await PublicationCatalog.filter(of: table, on: connection)
+        if let condition { filter = "(\(filter ?? "true")) AND (\(condition))" }
         try await connection.run("COPY (\(table.query(where: filter))) TO STDOUT")
         var isAtEnd = false
         while !isAtEnd {

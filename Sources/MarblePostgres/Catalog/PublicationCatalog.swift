@@ -86,16 +86,20 @@ struct PublicationCatalog {
                   SELECT oid, \(restrictions) FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = c.oid
                     AND n.oid NOT IN (SELECT pnnspid FROM schemas)) AS t (entry, numbers, has_filter) ON true,
                 LATERAL (
-                  WITH RECURSIVE tree (oid, began_empty, attachment) AS (
-                    SELECT c.oid, true, '' UNION ALL
+                  WITH RECURSIVE tree (oid, began_empty, attachment, levels) AS (
+                    SELECT c.oid, true, '', '[]'::jsonb UNION ALL
                     SELECT i.inhrelid, began_empty AND i.xmin = y.xmin AND k.relfilenode IN (0, k.oid) AND EXISTS (
                       SELECT FROM pg_attribute WHERE attrelid = k.oid AND attnum > 0 AND xmin = y.xmin AND cmin = y.cmin),
-                      concat(attachment, ' ', i.xmin)
+                      concat(attachment, ' ', i.xmin), levels || coalesce((
+                        SELECT jsonb_build_object('column', attname, 'type', atttypid::int8, 'clause', pg_get_expr(k.relpartbound, 0))
+                        FROM pg_partitioned_table JOIN pg_attribute ON attrelid = partrelid AND attnum = partattrs[0]
+                        JOIN pg_opclass o ON o.oid = partclass[0] LEFT JOIN pg_collation l ON l.oid = partcollation[0]
+                        WHERE partrelid = i.inhparent AND partnatts = 1 AND opcdefault AND collisdeterministic IS NOT FALSE), '[]')
                     FROM tree JOIN pg_inherits i ON i.inhparent = tree.oid
                     JOIN pg_class k ON k.oid = i.inhrelid JOIN pg_type y ON y.oid = k.reltype WHERE c.relkind = 'p')
                   SELECT array_agg(oid) AS oids, ARRAY(SELECT oid::int8 FROM tree ORDER BY 1) AS tree,
                     json_agg(json_build_object('oid', oid::int8, 'file', k.relfilenode::int8, 'beganEmpty', began_empty,
-                      'attachment', attachment, 'name', oid::regclass, 'isLogged', k.relkind = 'r' AND k.relpersistence = 'p',
+                      'attachment', attachment, 'levels', levels, 'name', oid::regclass, 'isLogged', k.relkind = 'r' AND k.relpersistence = 'p',
                       'hasIdentity', k.relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = k.oid AND indimmediate
                         AND indisvalid AND CASE k.relreplident WHEN 'i' THEN indisreplident WHEN 'd' THEN indisprimary END),
                       'hasSameIdentity', k.relreplident IN ('f', c.relreplident)) ORDER BY oid) AS storage

@@ -30,6 +30,8 @@ struct PublishedTable: Decodable, Equatable, Sendable {
         var beganEmpty: Bool
         /// The transactions that attached it and its parents.
         var attachment: String
+        /// Those of it and its parents that have a single column.
+        var levels: [PartitionBound.Level]
         var name: String
         var isLogged: Bool
         /// Whether its old rows have what the published table's replica identity promises.

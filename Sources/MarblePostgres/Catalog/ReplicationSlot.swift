@@ -37,6 +37,24 @@ struct ReplicationSlot {
         return false
     }
 
+    /// Lets `evictHolder` find another session of this command.
+    func mark(_ connection: PostgresConnection) async throws {
+        try await connection.run(
+            "SELECT pg_advisory_lock_shared(hashtextextended(\(name.literal), 1))")
+    }
+
+    /// Ends the sessions of the command that has the lock.
+    func evictHolder() async throws {
+        try await control.run(
+            """
+            SELECT pg_terminate_backend(pid) FROM (
+              SELECT active_pid FROM pg_replication_slots WHERE slot_name = \(name.literal)
+              UNION ALL SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 1
+                AND (classid::int8 << 32) | objid::int8
+                  IN (hashtextextended(\(name.literal), 0), hashtextextended(\(name.literal), 1))) AS holders (pid)
+            """)
+    }
+
     /// Throws unless the slot has all changes after a position. PostgreSQL would silently start at a later one.
     func check(reaches position: LSN) async throws {
         guard let state = try await state() else {

@@ -30,6 +30,14 @@ struct TableLock: Decodable, Sendable {
                 """)
     }
 
+    static func blocksReads(of table: PublishedTable, on connection: PostgresConnection)
+        async throws -> Bool
+    {
+        try await all(on: connection).contains {
+            $0.blocksReads && table.tree.contains($0.relation)
+        }
+    }
+
     /// Whether a statement waits for a process's lock on a table.
     static func isAnyBlocked(by process: Int32, on connection: PostgresConnection) async throws
         -> Bool

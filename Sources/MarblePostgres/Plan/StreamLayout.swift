@@ -69,7 +69,9 @@ extension TableChanges {
             target.reading(shape),
             layout: earlier.map { StreamLayout(from: $0, to: shape, in: target) }
                 ?? StreamLayout(shape, in: target))
-        if table.isPartitioned { partitions = Set(table.storage.map(\.oid)) }
+        if table.isPartitioned {
+            partitions = Set(table.storage.map(\.oid) + (earlier?.partitions ?? []).map(\.oid))
+        }
         for column in table.columns
         where earlier != nil && !column.labels.isEmpty && column.dimensions == 0 {
             guard let position = target.position(of: column.name) else { continue }

@@ -9,6 +9,8 @@ struct TablePlan {
         /// Why the table can't be followed, with the remedy.
         var obstacle: String?
         var continuity: TableShape.Continuity = .broken
+        /// What a table that follows the stream needs in addition.
+        var partitionChange: PartitionChange?
         /// Whether `name` is the target of another published table.
         var isNameTaken: Bool = false
         /// Whether the obstacle needs no remedy, because the table only mirrors one that doesn't belong to the source.
@@ -64,6 +66,13 @@ struct TablePlan {
             let own = record.assigned(to: entry.table.oid)
             var continuity =
                 entry.obstacle == nil ? own.shape?.continuity(to: entry.table) ?? .broken : .broken
+            if continuity == .broken, entry.obstacle == nil,
+                let change = own.shape?.partitionChange(to: entry.table)
+            {
+                (continuity, entries[place].partitionChange) = (
+                    .streamed, change.isEmpty ? nil : change
+                )
+            }
             if continuity == .same, own.name != entry.name { continuity = .streamed }
             entries[place].continuity = continuity
             entries[place].record = continuity == .broken ? own.unfollowed : own
@@ -86,7 +95,7 @@ struct TablePlan {
         var entry = entries[place]
         if entry.record?.isFollowed == true { isSettled = false }
         entry.isSkipped = releasesTarget || !entry.ownsTarget
-        entry.continuity = .broken
+        (entry.continuity, entry.partitionChange) = (.broken, nil)
         entry.record = entry.isSkipped ? nil : entry.record?.unfollowed
         entry.obstacle =
             "\(entry.table.sql) is not followed, because sink \"\(delivered.sink)\" fills it with rows that come from table \(entry.name.sql), which would form a loop"

@@ -28,6 +28,8 @@ struct TableShape: Codable, Equatable, Sendable {
     var storage: Digest
     /// One for each partition, which a rewrite leaves unchanged; nil for an ordinary table, and in a record of 0.5.0.
     var attachments: [String]?
+    /// Nil in the same cases.
+    var partitions: [PartitionChange.Partition]?
     /// `PublishedTable.lastNumber`.
     var last: Int
 
@@ -47,12 +49,13 @@ struct TableShape: Codable, Equatable, Sendable {
         )
         storage = Digest(Self.storage(of: table))
         attachments = table.isPartitioned ? table.storage.map(Self.attachment) : nil
+        partitions = table.isPartitioned ? table.storage.map(PartitionChange.Partition.init) : nil
     }
 
     func continuity(to table: PublishedTable) -> Continuity {
         var new = TableShape(table)
         // The digest of the storage covers these.
-        new.attachments = attachments
+        (new.attachments, new.partitions) = (attachments, partitions)
         guard new != self else { return .same }
         let isRewritten = !Self.hasOnlyNewPartitions(table, since: storage)
         guard (key, membership) == (new.key, new.membership), !(isRewritten && table.isPartitioned)
@@ -73,6 +76,15 @@ struct TableShape: Codable, Equatable, Sendable {
         }
         if !table.isPartitioned { new.storage = storage }
         return new == self ? .same : .streamed
+    }
+
+    /// Nil unless only partitions have changed, and copying those suffices.
+    func partitionChange(to table: PublishedTable) -> PartitionChange? {
+        let new = TableShape(table)
+        guard let partitions, table.isPartitioned, columns == new.columns,
+            (key, membership, last) == (new.key, new.membership, new.last)
+        else { return nil }
+        return PartitionChange(from: partitions, to: table)
     }
 
     func column(_ number: Int) -> Column? { columns.first { $0.number == number } }

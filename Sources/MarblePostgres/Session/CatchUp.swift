@@ -20,6 +20,20 @@ struct CatchUp {
     private var entries: [TablePlan.Entry] { plan.entries.filter { targets[$0.table.oid] != nil } }
     private var copies: [TablePlan.Entry] { entries.filter(\.needsCopy) }
 
+    private var partitionCopy: PartitionCopy {
+        PartitionCopy(
+            link: link, ledger: ledger, writer: writer,
+            tables: entries.compactMap { entry in
+                guard let change = entry.partitionChange, let target = targets[entry.table.oid]
+                else { return nil }
+                return (entry, change, target)
+            })
+    }
+    /// The tables that are read from the snapshot, in whole or in part.
+    private var copiedOIDs: Set<UInt32> {
+        Set(entries.filter { $0.needsCopy || $0.partitionChange != nil }.map(\.table.oid))
+    }
+
     /// - Parameter note: receives what the stream reads.
     func run(note: (ChangeStream.Tally) -> Void) async throws {
         let copied = Set(copies.map(\.name))
@@ -39,7 +53,7 @@ struct CatchUp {
         let (position, visible, migrations) = try await copy(expiring)
         if let start = ledger.checkpoint.lsn, start < position {
             var selection = ChangeStream.Selection(
-                tables: leaving, copied: (Set(copies.map(\.table.oid)), visible), end: position)
+                tables: leaving, copied: (copiedOIDs, visible), end: position)
             for entry in entries {
                 selection.tables[entry.table.oid] = targets[entry.table.oid].map {
                     TableChanges(entry.table, in: $0, since: entry.record?.shape)
@@ -81,7 +95,7 @@ struct CatchUp {
             throw OutdatedPlan()
         }
         // The snapshot's locks have protected the columns of the copied tables.
-        if let entry = affected.first(where: { !$0.needsCopy }) {
+        if let entry = affected.first(where: { !copiedOIDs.contains($0.table.oid) }) {
             throw ChangeStream.Mismatch(oid: entry.table.oid)
         }
     }
@@ -91,7 +105,7 @@ struct CatchUp {
         LSN, Visibility, migrations: [TableLock]
     ) {
         let isFirst = ledger.checkpoint.lsn == nil
-        guard isFirst || !copies.isEmpty else {
+        guard isFirst || !copiedOIDs.isEmpty else {
             return try await (link.endOfLog(), .all, validate())
         }
         ledger.progress.update { $0.state = .copying }
@@ -99,14 +113,13 @@ struct CatchUp {
         let snapshot =
             try await isFirst || link.isStandby ? slotSnapshot() : Snapshot(through: link)
         defer { withExtendedLifetime(snapshot) {} }
+        try await link.slot.mark(snapshot.connection)
         for entry in copies {
             do { try await snapshot.lock(entry.table) } catch let error as PostgresError {
                 _ = try await validate()
                 // The queue finds the holder of a lock on the table itself, but not on one of its indexes.
                 if error.isLockTimeout,
-                    try await TableLock.all(on: link.control).contains(where: {
-                        $0.blocksReads && entry.table.tree.contains($0.relation)
-                    })
+                    try await TableLock.blocksReads(of: entry.table, on: link.control)
                 {
                     throw OutdatedPlan()
                 }
@@ -118,7 +131,12 @@ struct CatchUp {
                     cost: .milliseconds(250))
             }
         }
+        do { try await partitionCopy.prepare(in: snapshot) } catch let error as FullCopyNeeded {
+            _ = try await validate()
+            throw error
+        }
         let migrations = try await validate()
+        try await partitionCopy.run(from: snapshot) { try await giveWay(snapshot) }
         try await expiring.skipEmptyAttachments(in: snapshot)
         try await expiring.readInserts(before: snapshot, through: link) {
             try await giveWay(snapshot)
@@ -155,7 +173,7 @@ struct CatchUp {
     private func validate() async throws -> [TableLock] {
         let migrations = try await TableLock.migrations(on: link.control)
         guard
-            try await plan.holds(for: link.catalog.tables(), copying: Set(copies.map(\.table.oid)))
+            try await plan.holds(for: link.catalog.tables(), copying: copiedOIDs)
         else { throw OutdatedPlan() }
         return migrations
     }

@@ -311,6 +311,13 @@ final class SourceSession {
             if (error as? OutdatedPlan)?.hasYielded == true { yieldCount += 1 }
             try await Task.sleep(for: .milliseconds(20))
         case let failure as TableFailure: try await stop([failure])
+        case let need as FullCopyNeeded:
+            for record in ledger.records where record.oid == need.oid {
+                progress.log(
+                    "partitions of table \(record.name.sql) have changed, and it is copied whole because \(need.cause)"
+                )
+            }
+            try await ledger.unfollow { $0.oid == need.oid }
         case let mismatch as ChangeStream.Mismatch:
             guard exchange(&needsCatchUp, with: true) else { return }
             for record in ledger.records where record.oid == mismatch.oid {

@@ -416,3 +416,17 @@ def test_a_rename_stops_its_table_until_the_source_has_the_role_admin(server, tm
             pipeline.options = ["--token-file", tmp_path / "admin"]
         pipeline.check("u")
         assert pipeline.rows("t") is None
+
+
+@pytest.mark.slow
+def test_a_standby_takes_over_from_a_command_that_hangs(pipeline):
+    pipeline.follow(TABLE)
+    active = pipeline.command
+    pipeline.start().process.wait_for_line("waiting to take over")
+    active.process.signal(signal.SIGSTOP)
+    pipeline.upstream("insert into t values (3, 'three')")
+    pipeline.check()
+    active.process.signal(signal.SIGCONT)
+    active.process.wait_for_line("waiting to take over")
+    pipeline.upstream("insert into t values (4, 'four')")
+    pipeline.check()

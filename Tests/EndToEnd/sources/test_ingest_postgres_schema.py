@@ -1,6 +1,7 @@
 """`marble ingest postgres` notices the changes that PostgreSQL's log lacks: of tables, partitions and publications."""
 
 import contextlib
+import random
 
 import pytest
 from keepalive_relay import KeepaliveRelay
@@ -237,3 +238,43 @@ def test_only_recopy_replaces_the_rows_of_an_existing_table(pipeline):
     pipeline.catch_up()
     pipeline.upstream("update t set id = 3 where id = 1")
     pipeline.check(columns="id, v")
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+def test_changed_partitions_cost_only_their_own_rows(pipeline, is_stopped):
+    pipeline.follow(PARTITIONED, tables="t", options=VIA_ROOT)
+    for change in [LOADED, ATTACH], ["drop table low"], ["truncate new"]:
+        with pipeline.stopped() if is_stopped else contextlib.nullcontext():
+            pipeline.upstream("update t set v = v || 'x'", *change, "update t set v = v || 'y'")
+        pipeline.wait_rows()
+    assert sum(each.output().count('copying "public"."t"') for each in pipeline.commands) == 1
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.slow) for each in range(2, 8))])
+def test_random_maintenance_of_partitions_under_writes(pipeline, seed):
+    generator, attached = random.Random(seed), {0}
+
+    def bounds(number):
+        return f"for values from ({number * 10}) to ({number * 10 + 10})"
+
+    pipeline.may_fall_back = True
+    pipeline.follow(
+        "create table t (id int primary key, v int) partition by range (id)",
+        *(f"create table p{number} (like t including all)" for number in range(5)),
+        f"alter table t attach partition p0 {bounds(0)}",
+        tables="t",
+        options=VIA_ROOT,
+    )
+    for _ in range(4):
+        with pipeline.stopped() if generator.random() < 0.5 else contextlib.nullcontext():
+            for step in range(12):
+                number = generator.randrange(5)
+                key = number * 10 + generator.randrange(3)
+                choices = [f"insert into p{number} values ({key}, {step}) on conflict (id) do update set v = {step}"] * 4
+                choices += [f"delete from p{number} where id = {key}", "update t set v = v + 100", f"truncate p{number}"]
+                if number and generator.random() < 0.3:
+                    action = f"detach partition p{number}" if number in attached else f"attach partition p{number} {bounds(number)}"
+                    choices = [f"alter table t {action}"]
+                    attached ^= {number}
+                pipeline.upstream(generator.choice(choices))
+        pipeline.wait_rows()
