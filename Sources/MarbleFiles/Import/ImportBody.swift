@@ -50,15 +50,27 @@ package struct ImportBody: Sendable {
         bytes = ArrowBuffer(content)
     }
 
+    /// JSON Lines, which may have no row.
+    package init(lines: [UInt8]) { bytes = ArrowBuffer(lines.isEmpty ? Array("[]".utf8) : lines) }
+
     /// Whether the content is valid UTF-8.
     package var isUTF8: Bool { bytes.withUnsafeBytes(JSONMessage.isUTF8) }
 
-    /// Converts the text to the columns of a table, or infers those of a new one.
-    ///
-    /// - Throws: `FileError` for the first defect.
-    package func rows(options: ImportOptions, table: ImportTable?) async throws -> Rows {
+    /// See `ImportTable.widening`. Nil also if the text is malformed.
+    package func widening(options: ImportOptions, table: ImportTable?) async throws -> ImportTable
+        .Widening?
+    {
+        guard let table, table.addsColumns, case let options = options.adapted(to: table),
+            let file = try? await examined(options, table)
+        else { return nil }
+        return try await table.widening(for: [file], options: options)
+    }
+
+    private func examined(_ given: ImportOptions, _ table: ImportTable?) async throws
+        -> ExaminedFile
+    {
         guard bytes.count > 0 else { throw FileError("the body is empty; send at least one row") }
-        var options = options.adapted(to: table)
+        var options = given
         // Malformed JSON must not pass for the header of CSV.
         let first = bytes.withUnsafeBytes { $0.first { $0 > 0x20 } }
         if options.format == nil, options.csvText == nil,
@@ -66,17 +78,36 @@ package struct ImportBody: Sendable {
         {
             options.format = .json
         }
+        let known = table?.schema.fields ?? []
         let file = try await ExaminedFile(
             InputFile(bytes, name: Self.name), partition: [], number: 0, options: options,
-            known: table?.schema.fields ?? [], readers: nil)
+            known: known, readers: nil)
+        guard file.format != .json else { return file }
         // Any single line, such as a form or a file whose line breaks curl has removed, would pass for CSV.
-        if file.format != .json, options.format == nil || file.source.rowCount == 0,
+        if options.format == nil || file.source.rowCount == 0,
             !bytes.withUnsafeBytes({ $0.contains { $0 == 0x0A || $0 == 0x0D } })
         {
             throw FileError(
                 "the body is neither JSON nor CSV with a line break; send a file with curl's --data-binary "
                     + "instead of -d, or store any body with format=raw")
         }
+        if file.source.rowCount == 0, options.csv.hasHeader != true,
+            table != nil || options.format == nil,
+            !file.columns.contains(where: { known.position(matching: $0.name) != nil })
+        {
+            throw FileError(
+                "the body's only line names no column of the table; for a row without a header, specify "
+                    + "\(Wording.csv("header=false")), or store any body with format=raw")
+        }
+        return file
+    }
+
+    /// Converts the text to the columns of a table, or infers those of a new one.
+    ///
+    /// - Throws: `FileError` for the first defect.
+    package func rows(options given: ImportOptions, table: ImportTable?) async throws -> Rows {
+        let options = given.adapted(to: table)
+        let file = try await examined(options, table)
         let columns = try TableColumns([file], options: options, table: table)
         let plans = columns.mappings[0].plans
         let schema = ArrowSchema(plans.map(\.field), metadata: columns.schema.metadata)

@@ -15,6 +15,11 @@ package struct ImportOptions {
     /// The options that can change the values of a file. Stored sessions depend on this text.
     let interpretation: String
 
+    /// Whether a new table gets the option `add_columns`.
+    package var createsEvolvingTable: Bool = false
+    /// False for a node that can't give an untyped field its type.
+    package var widensColumns: Bool = true
+
     var values: ValueOptions { csv.values }
 
     package init(
@@ -39,8 +44,27 @@ package struct ImportOptions {
             .map { $0 ?? "" }.joined(separator: "\n")
     }
 
+    /// - Parameter subject: the options that require it.
+    package func requiringJSON(for subject: String) throws -> ImportOptions {
+        guard format ?? .json == .json, encoding ?? .utf8 == .utf8 else {
+            throw FileError("\(subject) require JSON in UTF-8")
+        }
+        var options = self
+        options.format = .json
+        return options
+    }
+
+    /// Lets objects have members that their struct lacks: any, or only nulls.
+    package mutating func dropUnknownMembers(_ dropsAll: Bool) {
+        csv.values.droppedMembers = dropsAll ? .all : .nulls
+    }
+
     func adapted(to table: ImportTable?) -> ImportOptions {
         var options = self
+        if widensColumns, table?.addsColumns ?? createsEvolvingTable {
+            options.csv.values.typesByValues = true
+            if values.droppedMembers == .none { options.dropUnknownMembers(false) }
+        }
         // A row without a key can't be stored, so an empty one is only formatting.
         if key != nil || table?.key.isEmpty == false { options.csv.skipsEmptyRows = true }
         return options
@@ -73,11 +97,38 @@ package struct ImportTable {
     /// Empty for an ordinary table.
     let partitionKey: [String]
 
+    var addsColumns: Bool { schema.metadata["marble.add_columns"] == "true" }
+
     /// Both keys are comma-separated lists of columns.
     package init(schema: ArrowSchema, key: String?, partitionKey: String?) {
         self.schema = schema
         self.key = key.map(Self.columns(ofKey:)) ?? []
         self.partitionKey = partitionKey.map(Self.columns(ofKey:)) ?? []
+    }
+
+    /// A table after it has followed the values of some files.
+    package struct Widening {
+        package let table: ImportTable
+        /// The columns that have got other types.
+        package let changed: [ArrowField]
+    }
+
+    /// Nil unless the table has `add_columns`, and the JSON among the files needs wider types.
+    func widening(for files: [ExaminedFile], options: ImportOptions) async throws -> Widening? {
+        guard addsColumns, options.widensColumns else { return nil }
+        let converter = JSONRowConverter(options: options, ignoresUnknownFields: false)
+            .typingByValues(true)
+        var fields = schema.fields
+        for case let source as JSONSource in files.map(\.source) {
+            fields = try await source.evolved(fields, key: key, by: converter)
+        }
+        let changed = zip(fields, schema.fields).filter { $0 != $1 }.map(\.0)
+        guard !changed.isEmpty else { return nil }
+        let wider = ImportTable(
+            schema: ArrowSchema(
+                Array(fields.prefix(schema.fields.count)), metadata: schema.metadata),
+            key: key.joined(separator: ","), partitionKey: partitionKey.joined(separator: ","))
+        return Widening(table: wider, changed: changed)
     }
 
     package static func columns(ofKey key: String) -> [String] {

@@ -91,6 +91,9 @@ package struct ImportPlan {
     /// The kinds of rules that the table has, but that are only checked while rows are written.
     package let uncheckedRules: [String]
 
+    /// The columns of the table that need these types before the rows are written.
+    package private(set) var widened: [ArrowField] = []
+
     /// Whether the import requests a partitioned table.
     package var isPartitioned: Bool { schema.metadata[ImportTable.partitionKeyMetadataKey] != nil }
 
@@ -117,8 +120,25 @@ package struct ImportPlan {
         guard options.csvText == nil || examined.contains(where: { $0.format.isText }) else {
             throw FileError("--csv applies to CSV files, and \(examined[0].file.name) is not one")
         }
+        do {
+            self = try await ImportPlan(examined, options, table, notes: found.notes, progress)
+        } catch let error as FileError {
+            guard let wider = try await table?.widening(for: examined, options: options) else {
+                throw error
+            }
+            self = try await ImportPlan(
+                examined, options, wider.table, notes: found.notes, progress)
+            widened = wider.changed
+        }
+    }
+
+    private init(
+        _ examined: [ExaminedFile], _ options: ImportOptions, _ table: ImportTable?,
+        notes pathNotes: [String],
+        _ progress: (String) -> Void
+    ) async throws {
         let columns = try TableColumns(examined, options: options, table: table)
-        (schema, key, notes) = (columns.schema, columns.key, found.notes + columns.notes)
+        (schema, key, notes) = (columns.schema, columns.key, pathNotes + columns.notes)
         nullMarkers = columns.nullMarkers.mapValues(\.occurrences)
         uncheckedRules = columns.rules.enforcedSubjects
         var copies: [UInt64: [InputFile]] = [:]

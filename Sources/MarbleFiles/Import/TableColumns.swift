@@ -35,7 +35,7 @@ struct TableColumns {
         var columns = (table?.schema.fields ?? []).map {
             Column(field: $0, isInTable: true)
         }
-        let addsColumns = table.map { $0.schema.metadata["marble.add_columns"] == "true" } ?? true
+        let addsColumns = table?.addsColumns ?? true
         let sources = files.map(\.columns)
         let positions = try zip(files, sources).map {
             try Self.match($1, of: $0.file.name, with: &columns, addsColumns: addsColumns)
@@ -68,7 +68,12 @@ struct TableColumns {
                 reader: reader, isKey: key.contains(field.name),
                 roundsFloats: options.values.roundsFloats, hasNullMarkers: !nulls.isEmpty)
             planned.append(
-                (plan, column.profile.map { planner.isProven(reader.type, $0) } ?? false))
+                (
+                    plan,
+                    column.profile.map {
+                        field.isUntyped ? $0.isEmpty : planner.isProven(reader.type, $0)
+                    } ?? false
+                ))
         }
         var keyMetadata: ArrowMetadata =
             key.isEmpty ? [:] : [ImportTable.primaryKeyMetadataKey: key.joined(separator: ",")]
@@ -112,10 +117,13 @@ struct TableColumns {
                 "\(files[0].file.name) has no rows from which to create the table; create it first")
         }
         for (number, file) in files.enumerated() {
-            var mapping = Mapping()
+            var (mapping, partlyMissing): (Mapping, [String]) = (Mapping(), [])
             for (source, position) in zip(sources[number], positions[number]) {
                 guard let (plan, isProven) = planned[position] else { continue }
                 mapping.plans.append(plan)
+                if file.format == .json, source.hasNulls, plan.field.hasDefault, !plan.isRequired {
+                    partlyMissing.append(plan.field.name)
+                }
                 if !isProven || plan.isRequired && source.hasNulls { mapping.isProven = false }
             }
             let present = Set(positions[number])
@@ -124,6 +132,11 @@ struct TableColumns {
                     planned[$0]?.plan.field ?? columns[$0].field
                 }
                 mapping.notes = try Self.notes(onMissing: missing, of: file.file.name, key: key)
+            }
+            if !partlyMissing.isEmpty {
+                mapping.notes.append(
+                    "any rows that lack \(Self.list(partlyMissing)) get null instead of the default"
+                )
             }
             if key.allSatisfy({ name in mapping.plans.contains { $0.field.name == name } }) {
                 mapping.metadata = keyMetadata
@@ -253,6 +266,11 @@ struct TableColumns {
             field.metadata = first.metadata
         }
         field.nullable = column.typed.count < fileCount || column.typed.contains(where: \.nullable)
+        if let profile = column.profile, profile.isJSON, field.type == .null,
+            planner.staysUntyped(profile)
+        {
+            return ArrowField(untyped: field.name)
+        }
         if let profile = column.profile, !profile.isEmpty || field.type == .null {
             let inferred = try planner.infer(field.name, profile)
             if field.type == .null || !inferred.isText {

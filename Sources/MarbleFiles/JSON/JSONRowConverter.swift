@@ -24,20 +24,52 @@ package struct JSONRowConverter: Sendable {
     }
 
     /// The cluster's limit for tables that writes extend.
-    private static let columnCountMax: Int = 1000
+    static let columnCountMax: Int = 1000
     private static let nameByteCountMax: Int = 255
     private static let depthMax: Int = 16
     /// These limit the memory of a conversion to wider types.
     private static let trialRowCount: Int = 16
     private static let trialValueCountMax: Int = 2_000_000
 
-    private let options: ValueOptions
+    private var options: ValueOptions
     private let ignoresUnknownFields: Bool
 
     package init(options: ImportOptions, ignoresUnknownFields: Bool) {
         var values = options.values
         values.droppedMembers = ignoresUnknownFields ? .all : .nulls
         (self.options, self.ignoresUnknownFields) = (values, ignoresUnknownFields)
+    }
+
+    /// - Parameter isEnabled: whether new fields without a value are untyped, and the first value of one requires a widening.
+    package func typingByValues(_ isEnabled: Bool) -> JSONRowConverter {
+        var converter = self
+        converter.options.typesByValues = isEnabled
+        return converter
+    }
+
+    /// The columns after a table has followed some rows: the known ones with wider types, and then the new ones.
+    ///
+    /// - Parameter isSelective: whether rows that this converter rejects anyway have no effect. An import accepts more, by guessing.
+    func evolved(_ known: [ArrowField], key: [String], for rows: [Row], isSelective: Bool) throws
+        -> [ArrowField]
+    {
+        var fields =
+            known + (ignoresUnknownFields ? [] : newFields(in: rows, declared: [], known: known))
+        let positions = key.compactMap { fields.position(matching: $0) }
+        let step = max(Self.trialValueCountMax / max(ArrowSchema(fields).nestedColumnCount, 1), 1)
+        for start in stride(from: 0, to: rows.count, by: step) {
+            let part = Array(rows[start...].prefix(step))
+            let flawed = try convert(part, to: fields, key: positions).flaws.map(\.row)
+            for field in try widenedFields(
+                in: part, flawed: flawed, declared: [], known: fields, key: positions,
+                isSelective: isSelective)
+            {
+                if let position = fields.firstIndex(where: { $0.name == field.name }) {
+                    fields[position] = field
+                }
+            }
+        }
+        return fields
     }
 
     /// The columns that `known` lacks: declared ones, and those with a value other than null. Invalid rows are skipped.
@@ -72,13 +104,14 @@ package struct JSONRowConverter: Sendable {
 
     /// The columns that need a wider type, because a schema declares one, or because it lets a flawed row be stored.
     package func widenedFields(
-        in rows: [Row], flawed: [Int], declared: [ArrowField], known: [ArrowField], key: [Int]
+        in rows: [Row], flawed: [Int], declared: [ArrowField], known: [ArrowField], key: [Int],
+        isSelective: Bool = true
     ) throws -> [ArrowField] {
         let widening = StreamWidening(addsFields: !ignoresUnknownFields)
         var (fields, fixed) = (known, Set(key))
         for field in declared {
             guard let position = known.position(matching: field.name) else { continue }
-            fields[position].type = widening.widen(known[position].type, for: field.type)
+            fields[position] = widening.widen(known[position], for: field)
             // A union of several types is declared as text, which says nothing about a column of another type.
             if field.type != .utf8 { fixed.insert(position) }
         }
@@ -87,13 +120,20 @@ package struct JSONRowConverter: Sendable {
             for (name, values) in StreamWidening.members(of: rows.map(\.text)) {
                 guard let position = known.position(matching: name), !fixed.contains(position)
                 else { continue }
-                let type = widening.widen(wider[position].type, for: values, infer: infer)
+                let field = widening.widen(wider[position], for: values, infer: infer)
                 // Each item of a list takes the space of all its fields.
-                let width = ArrowSchema(type.children).nestedColumnCount
+                let width = ArrowSchema(field.type.children).nestedColumnCount
                 let itemCount = values.map { $0.count { $0 == UInt8(ascii: ",") } }.max() ?? 0
-                if width <= Self.columnCountMax, width * itemCount <= Self.trialValueCountMax {
-                    wider[position].type = type
-                }
+                let fits =
+                    width <= Self.columnCountMax && width * itemCount <= Self.trialValueCountMax
+                    && Self.isUsable(field.type, depth: 0)
+                // Untyped fields can at least become strings.
+                wider[position] =
+                    fits
+                    ? field
+                    : StreamWidening(addsFields: false).widen(wider[position], for: values) { _ in
+                        .utf8
+                    }
             }
             return wider
         }
@@ -101,7 +141,8 @@ package struct JSONRowConverter: Sendable {
         if trial != fields {
             // A row that is rejected anyway must not change the table. The rows that fit must continue to do so.
             var hopeless: Set<Int> = []
-            for start in stride(from: 0, to: flawed.count, by: Self.trialRowCount) {
+            for start in stride(from: 0, to: isSelective ? flawed.count : 0, by: Self.trialRowCount)
+            {
                 let part = flawed[start...].prefix(Self.trialRowCount).map { rows[$0] }
                 for flaw in try convert(part, to: trial, key: key).flaws {
                     hopeless.insert(flawed[start + flaw.row])
@@ -134,7 +175,7 @@ package struct JSONRowConverter: Sendable {
         (1...nameByteCountMax).contains(name.utf8.count) && name.utf8.allSatisfy { $0 >= 0x20 }
     }
 
-    private static func isUsable(_ type: ArrowType, depth: Int) -> Bool {
+    static func isUsable(_ type: ArrowType, depth: Int) -> Bool {
         let fields: [ArrowField] = type.children
         return depth < depthMax && Set(fields.map { $0.name.lowercased() }).count == fields.count
             && fields.allSatisfy { isUsable($0.name) && isUsable($0.type, depth: depth + 1) }
@@ -173,7 +214,7 @@ package struct JSONRowConverter: Sendable {
                     if ignoresUnknownFields || value[0] == UInt8(ascii: "n") { continue }
                     result.hasUnknownFields = true
                     throw FileError(
-                        "the table has no column \(name.shown); add it, or specify --ignore-unknown-fields"
+                        "the table has no column \(name.shown); add it, or specify \(Wording.option("ignore-unknown-fields"))"
                     )
                 }
                 guard values[column] == nil else {

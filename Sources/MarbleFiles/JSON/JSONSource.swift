@@ -123,6 +123,29 @@ struct JSONSource: RowSource {
         }
     }
 
+    /// The columns after a table has followed all rows.
+    func evolved(_ known: [ArrowField], key: [String], by converter: JSONRowConverter) async throws
+        -> [ArrowField]
+    {
+        var fields = known
+        try await process(recordCountMax: 1000) {
+            $0
+        } deliver: { chunk in
+            var rows: [JSONRowConverter.Row] = []
+            _ = try records.forEach(in: chunk.bytes, at: chunk.offset) { _, offset in
+                let rest = chunk.bytes.part(offset - chunk.offset..<chunk.bytes.count)
+                var tokens = JSONTokens(rest)
+                if (try? tokens.takeValue(depth: 0)) != nil {
+                    rows.append(JSONRowConverter.Row(rest.part(0..<tokens.position), isKey: false))
+                }
+            }
+            fields = try withExtendedLifetime(chunk) {
+                try converter.evolved(fields, key: key, for: rows, isSelective: false)
+            }
+        }
+        return fields
+    }
+
     private func process<Result: Sendable>(
         recordCountMax: Int, transform: @escaping @Sendable (TextFile.Chunk) throws -> Result,
         deliver: (Result) async throws -> Void
@@ -159,7 +182,12 @@ extension ValueProfile {
         jsonCount += 1
         switch json[0] {
         case 0x22:
-            hasStrings = true
+            if !exchange(&hasStrings, with: true) {
+                firstString = Tally.Miss(
+                    place: place, shown: json.part(1..<json.count - 1).shown, precedingMatchCount: 0
+                )
+            }
+            stringCount += 1
             let content = json.part(1..<json.count - 1)
             guard content.contains(0x5C) else {
                 return add(string: content, at: place, datePatterns)
@@ -180,7 +208,11 @@ extension ValueProfile {
                 guard keys.insert(key).inserted else { throw JSONValues.duplicate(key) }
                 try member(key).add(json: value, at: place, datePatterns)
             }
-        default: scalars.add(json, at: place, datePatterns: [])
+        default:
+            if firstLiteral == nil {
+                firstLiteral = Tally.Miss(place: place, shown: json.shown, precedingMatchCount: 0)
+            }
+            scalars.add(json, at: place, datePatterns: [])
         }
     }
 

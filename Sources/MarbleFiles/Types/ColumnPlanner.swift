@@ -10,6 +10,8 @@ struct ValueOptions: Sendable {
     var epochUnit: ArrowTimeUnit?
     var roundsFloats = false
     var droppedMembers: DroppedMembers = .none
+    /// Whether a field without a value is untyped, and refuses values until it has been given a type.
+    var typesByValues: Bool = false
 }
 
 /// Decides the type of each column and how its values are written, and records every guess in `notes`.
@@ -65,7 +67,9 @@ final class ColumnPlanner {
         let hasScalars = profile.scalars.valueCount > 0 || profile.hasBlankStrings
         switch (hasScalars, profile.items, profile.hasObjects) {
         case (_, nil, false): return try inferScalar(name, profile) ?? .utf8
-        case (false, let items?, false): return .list(of: try infer(name + "[]", items))
+        case (false, let items?, false):
+            guard !staysUntyped(items) else { return .list(ArrowField(untyped: "item")) }
+            return .list(of: try infer(name + "[]", items))
         case (false, nil, true):
             if let values = profile.mapValues {
                 note(name, "is a map: its objects have over \(ValueProfile.fieldCountMax) keys")
@@ -74,7 +78,9 @@ final class ColumnPlanner {
             guard !profile.fields.isEmpty else { return .utf8 }
             return .struct(
                 try profile.fields.map {
-                    ArrowField($0.name, try infer("\(name).\($0.name)", $0.profile))
+                    staysUntyped($0.profile)
+                        ? ArrowField(untyped: $0.name)
+                        : ArrowField($0.name, try infer("\(name).\($0.name)", $0.profile))
                 })
         default:
             note(
@@ -85,8 +91,15 @@ final class ColumnPlanner {
         }
     }
 
+    func staysUntyped(_ profile: ValueProfile) -> Bool { options.typesByValues && profile.isEmpty }
+
     private func inferScalar(_ name: String, _ profile: ValueProfile) throws -> ArrowType? {
         let values = profile.scalars
+        if let string = profile.firstString, let literal = profile.firstLiteral {
+            noteString(
+                name, because: profile.stringCount * 2 <= profile.jsonCount ? string : literal)
+            return nil
+        }
         guard values.valueCount > 0, !profile.hasBlankStrings else { return nil }
         let numbers = profile.hasStrings ? [] : [values.point.tally, values.comma.tally]
         let others =
@@ -231,12 +244,20 @@ final class ColumnPlanner {
             epochUnit: options.epochUnit, roundsFloats: options.roundsFloats || isCast,
             droppedMembers: options.droppedMembers,
             isHugeint: target.metadata["marble.sql_type"] == "HUGEINT")
+        conventions.isUntyped = options.typesByValues && target.isUntyped
+        if options.typesByValues || target.isUntyped { noteOtherKinds(name, target, profile) }
         switch type {
         case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float16, .float32,
             .float64, .decimal32, .decimal64, .decimal128, .decimal256:
             planNumbers(name, profile, &conventions)
             let numbers = profile.scalars.point
             conventions.allowsLongPadding = isCast || numbers.wholeCountMin >= 4
+            if numbers.hasCodes, !isCast {
+                note(
+                    name,
+                    "has numbers, so it drops leading zeros and plus signs; codes need a VARCHAR column"
+                )
+            }
         case .date32, .date64, .timestamp: try planDates(name, type, profile.scalars, &conventions)
         default: break
         }
@@ -250,6 +271,26 @@ final class ColumnPlanner {
                 return try self.reader(name + "[]", field, isValue ? profile.allMembers : nil)
             default: return try self.reader(name + "[]", field, profile.items)
             }
+        }
+    }
+
+    /// Reports the JSON values that are converted to the kind of a column's earlier ones.
+    private func noteOtherKinds(_ name: String, _ target: ArrowField, _ profile: ValueProfile) {
+        guard profile.isJSON, target.metadata["marble.sql_type"] == nil, target.extensionName == nil
+        else { return }
+        let (type, values) = (target.type.valueType, profile.scalars)
+        if type.isText {
+            guard profile.firstLiteral != nil || profile.hasObjects || profile.items != nil else {
+                return
+            }
+            note(
+                name,
+                "is a string column, so it stores numbers, booleans, arrays and objects as their JSON text"
+            )
+        } else if profile.hasStrings, !values.dates.tally.holds, !values.times.holds {
+            note(name, "is \(type.isNested ? "nested" : "\(type)"), so its strings are converted")
+        } else if type == .bool, !values.bools.holds, values.valueCount > 0 {
+            note(name, "is \(type), so its numbers are converted")
         }
     }
 

@@ -9,16 +9,28 @@ package struct StreamWidening {
 
     package let addsFields: Bool
 
+    /// Whether strings can become binary values.
+    var convertsText: Bool = true
+
     package init(addsFields: Bool) { self.addsFields = addsFields }
 
-    /// A type that also holds the values of `other`. The parts of `type` for which there is none stay as they are.
+    /// A field that also holds the values of `other`. The parts of `field` for which there is none stay as they are.
+    package func widen(_ field: ArrowField, for other: ArrowField) -> ArrowField {
+        guard !field.isUntyped else { return other.isUntyped ? field : field.typed(as: other) }
+        guard !other.isUntyped else { return field }
+        var wider = field
+        wider.type = widen(field.type, for: other.type)
+        return wider
+    }
+
     package func widen(_ type: ArrowType, for other: ArrowType) -> ArrowType {
         switch (type, other) {
         case (_, type): return type
         case (.struct(let fields), .struct(let others)): return .struct(merge(fields, others))
         case (.list, .list), (.largeList, .list), (.map, .map):
-            return type.mappingItem { widen($0, for: other.valueFields.last?.type ?? $0) }
-        case (.utf8, .binary), (.float32, .float64), (.date32, .timestamp(_, nil)): return other
+            return type.mappingFields { widen($0, for: other.valueFields.last ?? $0) }
+        case (.utf8, .binary): return convertsText ? other : type
+        case (.float32, .float64), (.date32, .timestamp(_, nil)): return other
         case (.timestamp(let unit, let zone), .timestamp(let finer, _))
         where finer.perSecond > unit.perSecond:
             return .timestamp(finer, timezone: zone)
@@ -32,7 +44,7 @@ package struct StreamWidening {
         var merged = fields
         for other in others {
             if let position = merged.position(matching: other.name) {
-                merged[position].type = widen(merged[position].type, for: other.type)
+                merged[position] = widen(merged[position], for: other)
             } else if addsFields {
                 merged.append(other)
             }
@@ -44,7 +56,12 @@ package struct StreamWidening {
     package static func keepingIntegers(of old: ArrowType, in new: ArrowType) -> ArrowType {
         guard case .struct(var fields) = new else {
             if old == .int64, new == .float64 { return exactFraction }
-            return new.mappingItem { keepingIntegers(of: old.valueFields.last?.type ?? $0, in: $0) }
+            return new.mappingFields { item in
+                var exact = item
+                exact.type = keepingIntegers(
+                    of: old.valueFields.last?.type ?? item.type, in: item.type)
+                return exact
+            }
         }
         for (position, field) in old.children.enumerated() {
             fields[position].type = keepingIntegers(of: field.type, in: fields[position].type)
@@ -77,31 +94,42 @@ package struct StreamWidening {
 
     // MARK: Values without a schema
 
-    /// A type that also holds JSON values, whose syntax has been checked. Values of another kind have no effect.
+    /// A field that also holds JSON values, whose syntax has been checked. Values of another kind have no effect.
     ///
-    /// - Parameter infer: returns the type of a new field.
-    func widen(_ type: ArrowType, for values: [Bytes], infer: ([Bytes]) -> ArrowType) -> ArrowType {
-        switch type {
+    /// - Parameter infer: returns the type of a new or untyped field.
+    func widen(_ field: ArrowField, for given: [Bytes], infer: ([Bytes]) -> ArrowType) -> ArrowField
+    {
+        let values = given.filter { $0[0] != UInt8(ascii: "n") }
+        guard !values.isEmpty else { return field }
+        guard !field.isUntyped else { return field.typed(as: ArrowField("", infer(values))) }
+        var wider = field
+        switch field.type {
         case .struct(var fields):
             for (name, members) in Self.members(of: values) {
                 if let position = fields.position(matching: name) {
-                    fields[position].type = widen(fields[position].type, for: members, infer: infer)
+                    fields[position] = widen(fields[position], for: members, infer: infer)
                 } else if addsFields, fields.count < ValueProfile.fieldCountMax {
                     fields.append(ArrowField(name, infer(members)))
                 }
             }
-            return .struct(fields)
+            wider.type = .struct(fields)
         case .list, .largeList:
             let items = values.flatMap { JSONMessage.items(of: $0) ?? [] }
-            return type.mappingItem { widen($0, for: items, infer: infer) }
+            wider.type = field.type.mappingFields { widen($0, for: items, infer: infer) }
         case .map:
             let items = Self.members(of: values).flatMap(\.values)
-            return type.mappingItem { widen($0, for: items, infer: infer) }
+            wider.type = field.type.mappingFields { widen($0, for: items, infer: infer) }
         // A decimal with fewer digits was chosen by a person or a schema.
         case .int8, .int16, .int32, .int64, .float32, .decimal128(38, _):
-            return Self.widen(type, forNumbersIn: values)
-        default: return type
+            wider.type = Self.widen(field.type, forNumbersIn: values)
+        case .date32, .timestamp:
+            guard let reader = try? ValueReader(field.type, ValueConventions()) else { break }
+            let builder = ArrowColumnBuilder(field.type)
+            let others = values.filter { (try? reader.append(json: $0, to: builder)) == nil }
+            if !others.isEmpty { wider.type = widen(field.type, for: infer(others)) }
+        default: break
         }
+        return wider
     }
 
     /// The values other than null of the objects' members, in the order of their first appearance.
@@ -150,18 +178,4 @@ package struct StreamWidening {
 
 extension ArrowType {
     fileprivate var isSignedInteger: Bool { [.int8, .int16, .int32, .int64].contains(self) }
-
-    /// Changes the type of a list's items or of a map's values.
-    fileprivate func mappingItem(_ change: (ArrowType) -> ArrowType) -> ArrowType {
-        guard var item = valueFields.last else { return self }
-        item.type = change(item.type)
-        switch self {
-        case .list: return .list(item)
-        case .largeList: return .largeList(item)
-        case .map(var entries, let isSorted):
-            entries.type = .struct(valueFields.dropLast() + [item])
-            return .map(entries: entries, keysSorted: isSorted)
-        default: return self
-        }
-    }
 }

@@ -11,6 +11,10 @@ final class ValueProfile: @unchecked Sendable {
     /// Whether there are JSON strings, which are never inferred to be numbers or booleans.
     var hasStrings = false
     var hasBlankStrings = false
+    var stringCount: Int = 0
+    /// The first JSON string, and the first JSON number or boolean.
+    var firstString: Tally.Miss?
+    var firstLiteral: Tally.Miss?
     /// Whether CSV fields were separated by commas, which makes a decimal comma unlikely.
     var isCommaSeparated = false
     /// The number of JSON values other than null.
@@ -65,6 +69,10 @@ final class ValueProfile: @unchecked Sendable {
         hasBlankStrings = hasBlankStrings || other.hasBlankStrings
         isCommaSeparated = isCommaSeparated || other.isCommaSeparated
         jsonCount += other.jsonCount
+        stringCount += other.stringCount
+        (firstString, firstLiteral) = (
+            firstString ?? other.firstString, firstLiteral ?? other.firstLiteral
+        )
         hasObjects = hasObjects || other.hasObjects
         if let others = other.items {
             items = items ?? ValueProfile()

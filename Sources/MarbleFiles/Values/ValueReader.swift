@@ -18,6 +18,8 @@ struct ValueConventions: Sendable {
     var epochUnit: ArrowTimeUnit?
     var roundsFloats = false
     var droppedMembers: DroppedMembers = .none
+    /// Whether the field must get a type before it can have a JSON value.
+    var isUntyped: Bool = false
     /// Whether a decimal can use all its 128 bits, which hold some numbers of 39 digits.
     var isHugeint: Bool = false
 }
@@ -373,6 +375,9 @@ final class ValueReader: Sendable {
     func append(json: Bytes, to builder: ArrowColumnBuilder) throws(ValueFlaw) {
         switch (json[0], kind) {
         case (0x6E, _): builder.appendNull()
+        case _ where conventions.isUntyped:
+            throw ValueFlaw(
+                message: "has \(json.shown), and has no type yet; give it one with ALTER TABLE")
         case (0x22, _):
             let content = json.part(1..<json.count - 1)
             guard content.contains(0x5C) else { return try append(content, to: builder) }

@@ -80,7 +80,7 @@ struct CallAccess: Sendable {
             if let table = try reader.string("table") {
                 try await require(role, table: table, for: what)
             }
-        case .createTable, .dropTable, .truncateTable, .compact, .alterTable:
+        case .createTable, .dropTable, .truncateTable, .compact, .alterTable, .widenColumns:
             var reader: JSONObjectReader = try members()
             try await require(role, table: reader.requiredString("table"), for: what)
             if let name = try reader.string("rename_to") {

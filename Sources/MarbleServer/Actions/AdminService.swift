@@ -12,6 +12,7 @@ struct AdminService: Sendable {
     let diagnostics: DiagnosticActions
     let backups: BackupMonitor
     let callLog: CallLog
+    let widener: TableWidener
 
     private var tables: TableActions { TableActions(engine: engine) }
 
@@ -91,6 +92,7 @@ struct AdminService: Sendable {
             case .dropTable: try await tables.change(&reader, CatalogChange.drop)
             case .truncateTable: try await tables.change(&reader, CatalogChange.truncate)
             case .alterTable: try await tables.alterTable(&reader, memory: context.requestMemory)
+            case .widenColumns: try await widener.perform(&reader)
             case .writeTables: try await tables.writeTables(&reader, memory: context.requestMemory)
             case .positions: try await tables.positions(&reader, for: access)
             case .holdChanges: try await HoldAction(engine: engine).perform(&reader)

@@ -71,6 +71,16 @@ extension ServerAction {
                 details:
                     "Without `names`, it returns all [positions](../usage/positions.md) that the caller may read. A position that is not set is omitted",
                 result: #"`{"positions": [{"name", "value", "index"}]}`"#)
+        case .widenColumns:
+            Declaration(
+                purpose: "Widens columns of a table that has the option add_columns.",
+                body:
+                    #"{"table", "schema": base64 of an IPC schema message with some of its columns}"#,
+                details:
+                    "Each column takes only those parts of the given type that [lose nothing](../usage/json-feeds.md#schema-changes), and keeps its others",
+                result:
+                    #"`{"notes": [string]}`, with a note for each column that has not got its type"#
+            )
         case .holdChanges:
             Declaration(
                 purpose:

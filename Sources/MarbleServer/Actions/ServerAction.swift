@@ -7,6 +7,7 @@ enum ServerAction: String, CaseIterable {
     case dropTable = "drop_table"
     case truncateTable = "truncate_table"
     case alterTable = "alter_table"
+    case widenColumns = "widen_columns"
     case writeTables = "write_tables"
     case positions
     case holdChanges = "hold_changes"
@@ -67,7 +68,7 @@ enum ServerAction: String, CaseIterable {
         case .resumeExpiry: .admin
         case .scrub: .reader
         case .startScrub, .discardLog, .rollbackTransaction: .admin
-        case .createTable, .writeTables, .holdChanges: .writer
+        case .createTable, .widenColumns, .writeTables, .holdChanges: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
             .reloadSettings, .transferLeadership, .compact, .cancelStatement,
             .addMember,
@@ -85,7 +86,7 @@ enum ServerAction: String, CaseIterable {
         case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
         case .balance, .pauseBalance, .resumeBalance, .recoverShards, .shardMap: "retry the action"
         case .scrub, .startScrub, .discardLog, .rollbackTransaction: "retry the action"
-        case .resumeExpiry, .holdChanges: "retry the action"
+        case .resumeExpiry, .holdChanges, .widenColumns: "retry the action"
         case .alterTable: "check the table's columns"
         case .writeTables: "check whether the rows were written"
         case .transferLeadership: "check the current leader with marble status"
@@ -102,6 +103,7 @@ enum ServerAction: String, CaseIterable {
     var needsTables: Bool {
         self == .tables || self == .session || self == .positions || self == .shardMap
             || self == .materializedViews || self == .sources || self == .sinks
+            || self == .widenColumns
     }
 
     /// Whether it waits until a node's shards have moved, which can take hours.
@@ -116,7 +118,7 @@ enum ServerAction: String, CaseIterable {
             true
         case .pauseBalance, .resumeBalance, .recoverShards: true
         case .resumeExpiry, .holdChanges: true
-        case .pin, .unpin, .pinBackup, .unpinBackup, .rollbackTransaction: false
+        case .pin, .unpin, .pinBackup, .unpinBackup, .rollbackTransaction, .widenColumns: false
         case .recordBackup, .retainLog, .balance, .shardMap, .scrub, .startScrub, .discardLog: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .positions, .cancelStatement, .materializedViews, .sources,

@@ -243,7 +243,7 @@ struct TableActions: Sendable {
 
     /// The message that JSON has as base64. Throws an error that names "schema" when it can't be read. Which schemas a
     /// table may have is checked by the database.
-    private static func schemaMessage(_ text: String) throws(FlightError) -> ByteBuffer {
+    static func schemaMessage(_ text: String) throws(FlightError) -> ByteBuffer {
         guard let decoded = Data(base64Encoded: text) else {
             throw FlightError(.invalidArgument, "\"schema\" isn't base64")
         }

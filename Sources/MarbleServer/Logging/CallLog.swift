@@ -139,7 +139,7 @@ extension ServerAction {
             .removeMember, .replaceMember, .pauseBalance, .resumeBalance, .recoverShards,
             .compact, .cancelStatement, .rollbackTransaction, .startScrub, .discardLog:
             true
-        case .holdChanges: true
+        case .holdChanges, .widenColumns: true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
             .session, .positions, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance,
             .materializedViews, .sources, .sinks, .shardMap,

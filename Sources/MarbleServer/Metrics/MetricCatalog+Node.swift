@@ -125,6 +125,13 @@ extension MetricCatalog {
         gauge(
             "scrub_age_seconds", meaning: "Time since the last complete scrubbing pass ended.",
             details: "Absent until the first pass has ended"),
+        counter(
+            "http_refused_requests", by: "table",
+            meaning: "HTTP requests whose body a table has refused.",
+            details: "Missing tables, and those after the first 100, have an empty name"),
+        counter(
+            "http_rejected_rows", by: "table",
+            meaning: "Rows of HTTP requests that went to an error table."),
         gauge("tables", meaning: "Number of tables."),
         gauge(
             "table_rows", by: "table", meaning: "Rows per table, for the largest tables.",
@@ -309,7 +316,7 @@ extension MetricCatalog {
             "source_problems", by: "source", "kind",
             meaning: "Number of a source's current problems.",
             details:
-                "As last reported. The kinds are `stopped_table`, `waiting`, `rejecting`, `conflict` and `inexact_sinks`"
+                "As last reported. The kinds are `stopped_table`, `waiting`, `rejecting`, `conflict`, `inexact_sinks` and `missed_deletes`"
         ),
         gauge(
             "source_lag_seconds", by: "source",

@@ -37,6 +37,20 @@ struct NodeObservations: Sendable {
     ///
     /// - Parameter access: selects the tables that have series; nil for all.
     func metricFamilies(for access: TableAccess? = nil) async -> [MetricFamily] {
+        let families = await allFamilies(for: access)
+        guard let access, !access.isUnrestricted else { return families }
+        return families.map { family in
+            var family = family
+            family.samples.removeAll { sample in
+                sample.labels.contains {
+                    $0.name == "table" && !access.allows(.reader, table: $0.value)
+                }
+            }
+            return family
+        }
+    }
+
+    private func allFamilies(for access: TableAccess?) async -> [MetricFamily] {
         // Most measurements would wait for the disk, and hide the reason behind a timeout.
         guard !isHung else {
             return metrics.families(adding: (try? await shardReport())?.observations ?? [])

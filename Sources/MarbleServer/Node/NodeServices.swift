@@ -89,16 +89,19 @@ final class NodeServices: Sendable {
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,
             logging: logging, statements: statements)
-        admin = AdminService(
-            engine: engine, router: router, diagnostics: diagnostics, backups: backups,
-            callLog: callLog)
-        uploads = UploadService(engine: engine, router: router, callLog: callLog)
-
         pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
             access: .denyingAll(database), engine: engine, router: router, settings: settings,
             sqlProcesses: sqlProcesses, callLog: callLog,
             systemTables: SystemTables(observations: observations))
+        let widener = TableWidener(
+            engine: engine, converter: ColumnConverter(host: host, resources: sql))
+        admin = AdminService(
+            engine: engine, router: router, diagnostics: diagnostics, backups: backups,
+            callLog: callLog, widener: widener)
+        uploads = UploadService(
+            engine: engine, router: router, callLog: callLog, widener: widener,
+            refusals: UploadRefusals(engine.node, factory: metrics))
         let service = SQLService(host: host, resources: sql)
         flightSQL = FlightSQLResources(
             service,

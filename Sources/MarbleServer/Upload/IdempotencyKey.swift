@@ -20,6 +20,8 @@ struct IdempotencyKey: Sendable {
         ArrowField("received_at", .timestamp(.microsecond, timezone: "UTC")),
     ]
 
+    private static let waitCountMax: Int = 10
+
     /// The values of the primary key.
     private let identity: [String]
     /// A hash of the parameters and the decompressed body. It is stored, so it must never change.
@@ -60,7 +62,7 @@ struct IdempotencyKey: Sendable {
         // The read may have seen a commit that the catalog and the applied index don't include yet.
         try await engine.node.barrier.linearize()
         // A table with another ID may have the rows, as after ALTER TABLE, so writing them again is no safer than skipping them.
-        guard found.tableID == (try? tableID(in: engine)) else {
+        guard try await continues(found.tableID, in: engine) else {
             throw refusal(
                 "for rows that were committed, but their table has since been dropped, truncated, renamed, replaced or rewritten; "
                     + "if it lacks them, send them with a new key")
@@ -68,8 +70,9 @@ struct IdempotencyKey: Sendable {
         return found.rowCount
     }
 
-    private func tableID(in engine: Engine) throws -> UInt64 {
-        try engine.node.database.table(named: identity[1]).id
+    /// 0 if the table is missing, as it is after a request that had only rejected rows.
+    private func tableID(in engine: Engine) -> UInt64 {
+        (try? engine.node.database.table(named: identity[1]).id) ?? 0
     }
 
     private func refusal(_ use: String) -> UploadRefusal {
@@ -77,24 +80,71 @@ struct IdempotencyKey: Sendable {
         return UploadRefusal(status: 422, error: FlightError(.failedPrecondition, message))
     }
 
-    /// Commits a write together with this key, and returns the log index. It fails if the key exists.
-    /// This node must have applied the creation of the written table.
-    func commit(_ write: TableWrite, in engine: Engine) async throws -> UInt64 {
+    /// The write that records this key, and that fails if the key exists. This node must have applied the creation of the key's table.
+    func write(rowCount: Int, in engine: Engine) async throws -> TableWrite {
         try await createTable(in: engine)
-        let builders = Self.fields.map { ArrowColumnBuilder($0.type) }
+        return try Self.write(
+            identity, fingerprint: fingerprint, rowCount: rowCount, tableID: tableID(in: engine),
+            in: engine)
+    }
+
+    private static func write(
+        _ identity: [String], fingerprint: UInt64, rowCount: Int, tableID: UInt64, in engine: Engine
+    ) throws -> TableWrite {
+        let builders = fields.map { ArrowColumnBuilder($0.type) }
         for (builder, text) in zip(builders, identity) { builder.append(text) }
         builders[3].append(fingerprint)
-        builders[4].append(write.rows.rowCount)
-        builders[5].append(try tableID(in: engine))
+        builders[4].append(rowCount)
+        builders[5].append(tableID)
         builders[6].append(engine.node.runtime.wallTime.microseconds)
         let row = try ArrowRecordBatch(
-            schema: ArrowSchema(Self.fields), columns: builders.map { try $0.makeArray() })
-        let writes = [TableWrite(table: Self.table, operation: .insert, rows: row), write].filter {
-            $0.rows.rowCount > 0
+            schema: ArrowSchema(fields), columns: builders.map { try $0.makeArray() })
+        return TableWrite(table: table, operation: .insert, rows: row)
+    }
+
+    // MARK: Widened tables
+
+    /// No header has a line break, so this is no request's key.
+    private static func successionKey(_ tableID: UInt64) -> String { "\n\(tableID)" }
+
+    /// Records that a table has kept its rows under a new ID. Without the record, a retry is merely refused.
+    static func noteWidening(of name: String, from former: UInt64, in engine: Engine) async {
+        guard let id = try? engine.node.database.table(named: name).id, id != former,
+            engine.node.database.catalog.hasTable(named: table),
+            let write = try? write(
+                ["", name, successionKey(former)], fingerprint: 0, rowCount: 0, tableID: id,
+                in: engine)
+        else { return }
+        _ = try? await engine.catalog.apply(
+            .write([write], unchangedSince: nil, tables: nil, extras: WriteExtras()))
+    }
+
+    /// Whether only widenings have led from an ID to the table's present one.
+    private func continues(_ first: UInt64, in engine: Engine) async throws -> Bool {
+        var (id, waitCount) = (first, 0)
+        while id != 0, id != tableID(in: engine) {
+            var request = ScanRequest(table: Self.table)
+            request.columns = ["table_id"]
+            request.condition = "caller = '' and table_name = ? and idempotency_key = ?"
+            request.parameters = [.text(identity[1]), .text(Self.successionKey(id))]
+            let earlier = id
+            try await engine.reads.scan(request) { rows in
+                if rows.rowCount > 0, case .uint(let next) = rows.columns[0].value(at: 0) {
+                    id = max(id, next)
+                }
+            }
+            if id == earlier {
+                // The record follows its widening after a moment.
+                let mayWiden =
+                    (try? engine.node.database.table(named: identity[1]))?.options.addsColumns
+                    == true
+                guard mayWiden, waitCount < Self.waitCountMax else { return false }
+                waitCount += 1
+                try await engine.node.runtime.sleep(for: .milliseconds(100))
+            }
+            try await engine.node.barrier.linearize()
         }
-        return try await engine.catalog.apply(
-            .write(writes, unchangedSince: nil, tables: nil, extras: WriteExtras())
-        ).index
+        return true
     }
 
     private func createTable(in engine: Engine) async throws {

@@ -12,7 +12,7 @@ internal import NIOCore
 struct Upload: Sendable {
     private static let attemptCountMax: Int = 10
     /// After these errors, nothing was written.
-    private static let refusalCodes: [FlightStatusCode] = [
+    static let refusalCodes: [FlightStatusCode] = [
         .invalidArgument, .failedPrecondition, .notFound, .alreadyExists,
     ]
 
@@ -20,11 +20,14 @@ struct Upload: Sendable {
     let caller: FlightIdentity?
     /// The stored name.
     let table: String
+    let errorTable: String?
     let body: ImportBody
     let key: IdempotencyKey?
     let resources: ReadingResources
     let memory: UploadMemory
     let engine: Engine
+    let widener: TableWidener
+    let refusals: UploadRefusals
 
     private var definition: TableDescription? { try? engine.node.database.table(named: table) }
 
@@ -32,28 +35,54 @@ struct Upload: Sendable {
     func run() async throws -> ByteBuffer {
         if let response = try await duplicateResponse() { return response }
         let bodyByteCount: Int = memory.usedByteCount
-        var attemptCount = 0
+        var (attemptCount, mayWiden, wideningNotes): (Int, Bool, [String]) = (0, true, [])
         while true {
             attemptCount += 1
             let known = definition
             // This covers the strings in the rows, and the parser's chunks of the text.
             try memory.use(bodyByteCount + body.bytes.count * 3 / 2)
-            let rows = try await resources.run { try await self.rows(for: known) }
-            try memory.useForRows(byteCount: rows.batch.byteCount, after: bodyByteCount)
-            do {
-                let index = try await write(rows.batch, to: known)
-                let warnings: [String] = known == nil ? await nameWarnings() : []
-                return response(
-                    rowCount: rows.batch.rowCount, index: index, isDuplicate: false,
-                    notes: warnings + rows.notes)
-            } catch  where Self.refusalCodes.contains(FlightError(answering: error).code) {
-                // A concurrent request may have used the key, or created or altered the table.
-                try await engine.node.barrier.linearize()
-                if let response = try await duplicateResponse() { return response }
-                let isRedefined = definition?.id != known?.id || definition?.schema != known?.schema
-                guard isRedefined, attemptCount < Self.attemptCountMax else { throw error }
+            let conversion = UploadRows(
+                request: request, body: body, known: known, mayWiden: mayWiden,
+                microseconds: engine.node.runtime.wallTime.microseconds)
+            switch try await resources.run({ try await conversion.outcome() }) {
+            case .needsWidening(let fields, let flaw):
+                let notes = try await widener.widen(table, for: fields)
+                let hasChanged = definition?.schema != known?.schema
+                if !hasChanged, let flaw = flaw as? FileError {
+                    throw FileError(([flaw.message] + notes).joined(separator: "; also, "))
+                }
+                wideningNotes += notes
+                mayWiden = hasChanged && attemptCount < Self.attemptCountMax
+            case .rows(let rows, let rejections):
+                try memory.useForRows(byteCount: rows.batch.byteCount, after: bodyByteCount)
+                do {
+                    let index = try await write(rows.batch, rejections, to: known)
+                    if let first = rejections.first {
+                        refusals.note(table, rowCount: rejections.count, reason: first.reason)
+                    }
+                    let warnings: [String] = known == nil ? await nameWarnings() : []
+                    let reasons = rejections.prefix(5).map {
+                        "row \($0.number) is in the error table: \($0.reason)"
+                    }
+                    return response(
+                        rowCount: rows.batch.rowCount,
+                        rejectedCount: errorTable.map { _ in rejections.count },
+                        index: index, isDuplicate: false,
+                        notes: warnings + wideningNotes + reasons + rows.notes)
+                } catch  where Self.isRefusal(FlightError(answering: error)) {
+                    // A concurrent request may have used the key, or created or altered the table.
+                    try await engine.node.barrier.linearize()
+                    if let response = try await duplicateResponse() { return response }
+                    let isRedefined =
+                        definition?.id != known?.id || definition?.schema != known?.schema
+                    guard isRedefined, attemptCount < Self.attemptCountMax else { throw error }
+                }
             }
         }
+    }
+
+    private static func isRefusal(_ error: FlightError) -> Bool {
+        refusalCodes.contains(error.code) || error.reason == .tableAltered
     }
 
     /// Another node may have created the table in another case at the same time. The rows are committed, so this must not fail.
@@ -67,75 +96,60 @@ struct Upload: Sendable {
         return ["warning: table \(JSONValue.quoted(table)) is new, and \(flaw.explanation)"]
     }
 
-    private func rows(for known: TableDescription?) async throws -> ImportBody.Rows {
-        let options = Dictionary(
-            uniqueKeysWithValues: (known?.options.texts ?? [:]).map { ($0.rawValue, $1) })
-        var rows: ImportBody.Rows
-        if request.isRaw {
-            let row = RawRow(
-                request: request, body: body,
-                microseconds: engine.node.runtime.wallTime.microseconds)
-            rows = ImportBody.Rows(batch: try row.batch(for: known?.schema), notes: [])
-        } else {
-            let target = known.map {
-                ImportTable(
-                    schema: ArrowSchema(
-                        $0.schema.fields,
-                        metadata: ["marble.add_columns": options["add_columns"] ?? "false"]),
-                    key: $0.primaryKey.joined(separator: ","),
-                    partitionKey: $0.partitionColumns?.joined(separator: ","))
-            }
-            rows = try await body.rows(options: request.importOptions(), table: target)
-        }
-        var metadata = rows.batch.schema.metadata
-        for (name, text) in request.tableOptions {
-            if known == nil {
-                metadata["marble." + name] = text
-            } else if options[name] == nil, text != "false", text != "auto" {
-                rows.notes.append(
-                    "the table exists without the option \(name); set it with ALTER TABLE")
-            }
-        }
-        rows.batch = try rows.batch.with(
-            schema: ArrowSchema(rows.batch.schema.fields, metadata: metadata))
-        return rows
-    }
-
     /// Returns the log index.
-    private func write(_ batch: ArrowRecordBatch, to known: TableDescription?) async throws
-        -> UInt64
-    {
-        try checkSize(of: batch)
-        guard let key else {
-            return try await batch.columns.isEmpty ? engine.node.appliedIndex : stream(batch)
+    private func write(
+        _ batch: ArrowRecordBatch, _ rejections: [JSONEvents.Rejection], to known: TableDescription?
+    ) async throws -> UInt64 {
+        let rejected = try RejectedRows.batch(
+            rejections, table: table, microseconds: engine.node.runtime.wallTime.microseconds)
+        try checkSize(of: batch, and: rejected)
+        guard key != nil || !rejections.isEmpty else {
+            return try await batch.columns.isEmpty
+                ? engine.node.appliedIndex : stream(batch, to: table)
         }
         // Only a stream creates a table, adds columns, and gives a type to a column of nulls.
         let typed = Set((known?.schema.fields ?? []).filter { $0.type != .null }.map(\.name))
         if !batch.schema.fields.allSatisfy({ typed.contains($0.name) }) {
-            _ = try await stream(.empty(batch.schema))
+            _ = try await stream(.empty(batch.schema), to: table)
             try await engine.node.barrier.linearize()
         }
-        return try await key.commit(
-            TableWrite(
-                table: table, operation: .upsert, rows: batch, memory: memory.forExpansion()),
-            in: engine)
+        var writes = [
+            TableWrite(table: table, operation: .upsert, rows: batch, memory: memory.forExpansion())
+        ]
+        if let errorTable, !rejections.isEmpty {
+            if !engine.node.database.catalog.hasTable(named: errorTable) {
+                _ = try await stream(.empty(rejected.schema), to: errorTable)
+            }
+            writes.append(TableWrite(table: errorTable, operation: .insert, rows: rejected))
+        }
+        if let key {
+            writes.insert(try await key.write(rowCount: batch.rowCount, in: engine), at: 0)
+        }
+        return try await engine.catalog.apply(
+            .write(
+                writes.filter { $0.rows.rowCount > 0 }, unchangedSince: nil, tables: nil,
+                extras: WriteExtras())
+        ).index
     }
 
     /// The engine's own refusal would have the status 429, which senders retry forever.
-    private func checkSize(of batch: ArrowRecordBatch) throws {
+    private func checkSize(of batch: ArrowRecordBatch, and rejected: ArrowRecordBatch) throws {
+        let isTransaction = key != nil || rejected.rowCount > 0
         var byteCountMax = engine.node.messageByteCountMax
-        // A follower forwards a write with a key in Base64.
-        if key != nil { byteCountMax = byteCountMax / 4 * 3 }
-        if key != nil || batch.rowCount == 1 {
+        // A follower forwards a write to several tables in Base64.
+        if isTransaction { byteCountMax = byteCountMax / 4 * 3 }
+        if isTransaction || batch.rowCount == 1 {
             byteCountMax = min(byteCountMax, engine.node.database.commitByteCountMax)
         }
         let metadataByteCount = 4096 + 256 * batch.schema.nestedColumnCount
-        guard batch.byteCount + metadataByteCount > byteCountMax else { return }
+        guard batch.byteCount + rejected.byteCount + metadataByteCount > byteCountMax else {
+            return
+        }
         throw UploadRefusal.tooLarge(
             "the converted rows exceed the limit of \(byteText(byteCountMax))")
     }
 
-    private func stream(_ batch: ArrowRecordBatch) async throws -> UInt64 {
+    private func stream(_ batch: ArrowRecordBatch, to table: String) async throws -> UInt64 {
         let message = try await resources.run {
             StreamMessage(batch: batch, appMetadata: ByteBuffer())
         }
@@ -157,18 +171,23 @@ struct Upload: Sendable {
             rowCount: rowCount, index: engine.node.appliedIndex, isDuplicate: true, notes: [])
     }
 
-    private func response(rowCount: Int, index: UInt64, isDuplicate: Bool, notes: [String])
+    private func response(
+        rowCount: Int, rejectedCount: Int? = nil, index: UInt64, isDuplicate: Bool, notes: [String]
+    )
         -> ByteBuffer
     {
         JSONWriter.object {
             $0.member("table", table)
             $0.member("rows", rowCount)
+            if let rejectedCount { $0.member("rejected", rejectedCount) }
             $0.member("index", index)
             $0.member("duplicate", isDuplicate)
             // A response that exceeds its limit would report a committed write as failed.
             $0.member(
                 "notes",
-                strings: notes.prefix(20).map { String($0.unicodeScalars.prefix(400)) })
+                strings: notes.prefix(notes.count > 20 ? 19 : 20).map {
+                    String($0.unicodeScalars.prefix(400))
+                } + (notes.count > 20 ? ["\(notes.count - 19) further notes are omitted"] : []))
         }
     }
 }

@@ -29,6 +29,7 @@ struct UploadRequest: Sendable {
     private static let textParameters: [String] = [
         "csv", "encoding", "date_format", "timezone", "epoch", "round_floats",
     ]
+    private static let eventParameters: [String] = ["rows", "error_table", "ignore_unknown_fields"]
     private static let keyParameters: [String] = ["key", "partition_by"]
     private static let optionParameters: [String] = [
         "add_columns", "retention", "retention_column", "keep_changes", "keep_changes_bytes",
@@ -36,7 +37,7 @@ struct UploadRequest: Sendable {
     ]
     private static let allParameters: [String] =
         ["format", "headers", "idempotency_header"] + keyParameters + textParameters
-        + optionParameters
+        + eventParameters + optionParameters
     /// A header whose name contains one of these is taken for a credential.
     private static let credentialWords: [String] = [
         "auth", "cookie", "credential", "jwt", "key", "oidc", "passw", "secret", "session", "token",
@@ -50,6 +51,16 @@ struct UploadRequest: Sendable {
 
     /// Whether the body is stored as it is.
     var isRaw: Bool { parameters["format"] == "raw" }
+
+    /// Whether the body must be JSON, whose records are treated individually.
+    var readsEvents: Bool {
+        parameters["rows"] != nil || errorTable != nil
+            || parameters["ignore_unknown_fields"] ?? "false" != "false"
+    }
+    var errorTable: String? { parameters["error_table"] }
+    var ignoresUnknownFields: Bool {
+        get throws { try choice("ignore_unknown_fields", ["true": true, "false": false]) ?? false }
+    }
 
     /// The options of a new table.
     var tableOptions: [(name: String, text: String)] {
@@ -67,9 +78,11 @@ struct UploadRequest: Sendable {
         table = try Self.decoded(name)
         parameters = try Self.parameters(of: parts.count > 1 ? parts[1] : "")
         self.metadata = metadata
-        if let name = (isRaw ? Self.textParameters : ["headers"]).first(where: {
-            parameters[$0] != nil
-        }) {
+        if let name = (isRaw ? Self.textParameters + Self.eventParameters : ["headers"]).first(
+            where: {
+                parameters[$0] != nil
+            })
+        {
             throw Self.invalid(
                 "the parameter \(name) \(isRaw ? "doesn't apply to" : "requires") format=raw")
         }

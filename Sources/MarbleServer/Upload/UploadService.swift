@@ -18,10 +18,16 @@ struct UploadService: Sendable {
     private let engine: Engine
     private let router: LeaderRouter
     private let callLog: CallLog
+    private let widener: TableWidener
+    private let refusals: UploadRefusals
     private let spellings: UploadSpellings = UploadSpellings()
 
-    init(engine: Engine, router: LeaderRouter, callLog: CallLog) {
+    init(
+        engine: Engine, router: LeaderRouter, callLog: CallLog, widener: TableWidener,
+        refusals: UploadRefusals
+    ) {
         (self.engine, self.router, self.callLog) = (engine, router, callLog)
+        (self.widener, self.refusals) = (widener, refusals)
     }
 
     var route: HTTPUploadRoute {
@@ -42,6 +48,7 @@ struct UploadService: Sendable {
             let target = context.metadata.first(HTTPUploadRoute.targetHeader)
         else { return nil }
         let memory = UploadMemory(context.requestMemory)
+        var permitted: String?
         defer { memory.release() }
         do {
             let request = try UploadRequest(target: target, metadata: context.metadata)
@@ -50,13 +57,29 @@ struct UploadService: Sendable {
             // The log gets the table's name instead of the rows.
             let logged = JSONWriter.object { $0.member("table", request.table) }
             return try await callLog.timing(logged, action: action.type, context) {
-                FlightResult(
+                guard !router.isWitness else {
+                    throw await WitnessProxy(router: router).needsTables("a write over HTTP")
+                }
+                try memory.admit(bodyByteCount: action.body.readableBytes)
+                try await engine.node.barrier.linearize()
+                let access = TableAccess(context.identity, engine.node.database)
+                let table = try writableName(of: request.table, newName: newName, access)
+                permitted = table
+                let errorTable = try request.errorTable.map {
+                    try writableName(of: $0, newName: Self.newName(for: $0), access)
+                }
+                guard errorTable?.lowercased() != table.lowercased() else {
+                    throw FlightError(.invalidArgument, "error_table must differ from the table")
+                }
+                return FlightResult(
                     body: try await upload(
-                        request, action.body, newName: newName, by: context.identity, memory
-                    ).run()
-                )
+                        request, action.body, to: (table, errorTable), by: context.identity, memory
+                    ).run())
             }
         } catch {
+            if let permitted, let reason = Self.lastingCause(of: memory.refusal ?? error) {
+                refusals.note(permitted, rowCount: nil, reason: reason)
+            }
             if let refusal = memory.refusal ?? error as? UploadRefusal {
                 context.addResponseTrailer(HTTPUploadRoute.statusTrailer, "\(refusal.status)")
                 throw refusal.error
@@ -70,27 +93,41 @@ struct UploadService: Sendable {
         }
     }
 
-    private func upload(
-        _ request: UploadRequest, _ sent: ByteBuffer, newName: String, by caller: FlightIdentity?,
-        _ memory: UploadMemory
-    ) async throws -> Upload {
-        guard !router.isWitness else {
-            throw await WitnessProxy(router: router).needsTables("a write over HTTP")
+    /// Nil for an error after which senders repeat the request.
+    private static func lastingCause(of error: any Error) -> String? {
+        if let flaw = error as? FileError { return flaw.message }
+        if let refusal = error as? UploadRefusal {
+            return refusal.status < 429 ? refusal.error.message : nil
         }
-        try memory.admit(bodyByteCount: sent.readableBytes)
-        try await engine.node.barrier.linearize()
-        let access = TableAccess(caller, engine.node.database)
+        let failure = FlightError(answering: error)
+        return Upload.refusalCodes.contains(failure.code) || failure.reason == .outOfMemory
+            ? failure.message : nil
+    }
+
+    /// The stored name of a table that the caller may write.
+    private func writableName(of text: String, newName: String, _ access: TableAccess) throws
+        -> String
+    {
         let permitted: String =
-            access.allows(.writer, table: newName) ? newName : Self.newName(for: request.table)
-        let table = try storedName(of: request.table, access) ?? permitted
+            access.allows(.writer, table: newName) ? newName : Self.newName(for: text)
+        let table = try storedName(of: text, access) ?? permitted
         guard !StagingTable.isName(table) else { throw TableAccess.denial(ofStagingTable: table) }
-        try access.require(.writer, table: table, writtenAs: request.table, for: "a write")
+        try access.require(.writer, table: table, writtenAs: text, for: "a write")
         guard table.lowercased() != TableAccess.idempotencyTable else {
             throw FlightError(
                 .permissionDenied,
                 "the name \(JSONValue.quoted(table)) is reserved for idempotency keys; choose another"
             )
         }
+        return table
+    }
+
+    private func upload(
+        _ request: UploadRequest, _ sent: ByteBuffer,
+        to target: (table: String, errorTable: String?),
+        by caller: FlightIdentity?, _ memory: UploadMemory
+    ) async throws -> Upload {
+        let (table, errorTable) = target
         let resources = ReadingResources(executor: ParsingThreads.shared) { memory.reserve($0) }
         return try await resources.run {
             guard
@@ -107,9 +144,10 @@ struct UploadService: Sendable {
                     body: body)
             }
             return Upload(
-                request: request, caller: caller, table: table, body: body, key: key,
+                request: request, caller: caller, table: table, errorTable: errorTable, body: body,
+                key: key,
                 resources: resources,
-                memory: memory, engine: engine)
+                memory: memory, engine: engine, widener: widener, refusals: refusals)
         }
     }
 

@@ -108,10 +108,31 @@ struct ImportCommand: AsyncParsableCommand {
             let target = ImportTarget(table: stored, client: client)
             var progress = TerminalProgress()
             defer { progress.end() }
-            let plan = try await ImportPlan(
-                paths: files, options: options, table: target.definition(), readers: FileReaders()
-            ) { name in progress.show("checking \(name)") }
-            progress.end()
+            var options = options
+            func examine() async throws -> ImportPlan {
+                defer { progress.end() }
+                return try await ImportPlan(
+                    paths: files, options: options, table: target.definition(),
+                    readers: FileReaders()
+                ) { name in progress.show("checking \(name)") }
+            }
+            var plan = try await examine()
+            for field in plan.widened {
+                StandardOutput.error("column \"\(field.name)\" needs the type \(field.type)")
+            }
+            if !plan.widened.isEmpty, !preview {
+                var notes: [String] = []
+                do { notes = try await client.widen(plan.widened, of: stored) } catch let error
+                    as FlightError where error.code == .unimplemented
+                {
+                    options.widensColumns = false
+                }
+                plan = try await examine()
+                guard plan.widened.isEmpty else {
+                    throw FileError(notes.first ?? "the table was altered; repeat the import")
+                }
+                for note in notes { StandardOutput.error(note) }
+            }
             for file in plan.files {
                 let schema = ArrowSchema(file.schema.fields)
                 for note in ["\(schema)"] + file.notes {

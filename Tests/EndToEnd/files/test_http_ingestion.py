@@ -12,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 import pyarrow as pa
 import pytest
+from http_posts import post
 from rig.client import act, read
 from rig.commands import at, marble
 from rig.grants import DENIED, SharedCluster
@@ -24,16 +25,6 @@ ROWS = [(1, "a"), (2, "b")]
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 KEY = {"Idempotency-Key": "first"}
 KEYS = "marble_idempotency_keys"
-
-
-def post(node, name, body, sent=None, status=200, **parameters):
-    """Returns the response, or the message of an error."""
-    with closing(http.client.HTTPConnection(node.endpoint, timeout=60)) as connection:
-        connection.request("POST", f"/api/tables/{quote(name)}?{urlencode(parameters, doseq=True)}", body, sent or {})
-        response = connection.getresponse()
-        answer = json.load(response)
-    assert response.status == status, answer
-    return answer if status == 200 else answer["error"]["message"]
 
 
 def stored(node, table):
