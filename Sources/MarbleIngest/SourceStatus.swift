@@ -11,7 +11,7 @@ package struct SourceStatus: Codable, Sendable, Equatable {
         package enum Kind: String, Codable, Sendable, CaseIterable {
             /// A table is not followed, or its views and sinks read the table that it has replaced.
             case stoppedTable = "stopped_table"
-            /// A lock or an open transaction upstream delays a copy.
+            /// A lock or an open transaction upstream delays a copy, or a topic's messages.
             case waiting
             /// Nearly all recent messages were rejected.
             case rejecting
@@ -19,6 +19,8 @@ package struct SourceStatus: Codable, Sendable, Equatable {
             case conflict
             /// An appending sink of a table may lack or repeat rows that are beyond its retention.
             case inexactSinks = "inexact_sinks"
+            /// Compaction may have removed tombstones before a Kafka source read them.
+            case missedDeletes = "missed_deletes"
         }
 
         package var kind: Kind

@@ -26,6 +26,7 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
     var replays: UInt64?
     /// The messages that `--stop-on-rejections` has rejected since the last stored one.
     var provisional: [MessagePlace]?
+    var notes: TopicNotes?
 
     /// A replay may store provisional rejections, so they must not be read again.
     mutating func countReplay() { (replays, provisional) = ((replays ?? 0) &+ 1, nil) }
@@ -138,7 +139,7 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
         for (index, end) in batch.ends { partitions[index].next = max(partitions[index].next, end) }
     }
 
-    private func diverged(_ evidence: String) -> IngestError {
+    func diverged(_ evidence: String) -> IngestError {
         IngestError(
             "topic \"\(topic)\" was recreated or truncated, or is another one: \(evidence). Check the brokers' address, or start over with --remove"
         )

@@ -107,9 +107,16 @@ package final class KafkaSource: IngestSource {
         let writer: BatchWriter = BatchWriter(
             tables, payloads: payloads, position: position,
             checkpoint: checkpoint, progress: progress)
+        let probe = TopicProbe(partitionCount: topic.ends.count) { [options] in
+            try KafkaConsumer(
+                brokers: options.brokers, topic: options.topic, properties: properties,
+                readsUncommitted: true)
+        }
         do {
             try await pump(
-                consumer, TopicMonitor(consumer, ends: topic.ends), writer, target, progress,
+                consumer, TopicMonitor(consumer, first: .init(ends: topic.ends, time: topic.time)),
+                TopicWatch(checkpoint, consumer, probe, tables: tables, progress: progress), writer,
+                target, progress,
                 resuming: stored, conflicts: conflicts)
         } catch let stop as RejectionStop {
             try await stop.finish(tables, consumer, progress)
@@ -202,7 +209,8 @@ package final class KafkaSource: IngestSource {
 
     /// Returns if the number of partitions changes.
     private func pump(
-        _ consumer: KafkaConsumer, _ monitor: TopicMonitor, _ writer: BatchWriter,
+        _ consumer: KafkaConsumer, _ monitor: TopicMonitor, _ watch: TopicWatch,
+        _ writer: BatchWriter,
         _ target: IngestTarget, _ progress: SourceProgress, resuming stored: KafkaCheckpoint?,
         conflicts: ConnectorConflicts
     ) async throws {
@@ -211,7 +219,7 @@ package final class KafkaSource: IngestSource {
         var linker = TombstoneLinker()
         var verification = TopicVerification(resuming: stored)
         var conflicts = conflicts
-        while let ends = try monitor.ends() {
+        while let survey = try monitor.survey() {
             // Once its queue is full, librdkafka pauses for up to a second, unless a request wakes its threads.
             if batch.isFull { monitor.refresh() }
             if verification.becomesImpossible(with: batch) {
@@ -221,7 +229,13 @@ package final class KafkaSource: IngestSource {
             }
             if options.envelope == .debezium { linker.link(&batch) }
             try read.removeRepeats(from: &batch)
+            let before = read
             read.advance(over: batch)
+            try await watch.inspect(
+                batch,
+                hasGaps: before.backlog(ends: read.partitions.map(\.next)) > batch.messages.count,
+                hasTable: writer.checkpoint.hasTable)
+            writer.notes = watch.notes
             // Without a backlog, polling early would only make the next batch smaller.
             let isBehind: Bool = batch.isFull
             async let early: MessageBatch? = isBehind ? blocking { try consumer.poll() } : nil
@@ -230,18 +244,14 @@ package final class KafkaSource: IngestSource {
                 surveyed = .now
                 monitor.refresh()
                 try await writer.settle()
+                watch.refresh(writer.checkpoint)
                 guard try await target.position(options.positionName).value == writer.position.value
                 else { throw Overtaken() }
                 try await conflicts.checkAgain(in: target, progress: progress)
             }
-            let backlog: UInt64 = writer.checkpoint.backlog(ends: ends)
-            let age: Double? = (writer.lastTimestamp ?? batch.messages.first?.timestamp).map {
-                max(Date().timeIntervalSince1970 - Double($0) / 1000, 0)
-            }
-            progress.update {
-                ($0.state, $0.position) = (.following, writer.checkpoint.summary)
-                ($0.backlog, $0.lagSeconds) = (backlog, backlog == 0 ? 0 : age)
-            }
+            try watch.update(
+                writer.checkpoint, survey,
+                timestamp: writer.lastTimestamp ?? batch.messages.first?.timestamp)
             batch =
                 if let next = try await early { next } else {
                     try await blocking { try consumer.poll() }

@@ -32,7 +32,7 @@ struct SourceProblemTests {
         #expect(
             stored.problemCounts == [
                 "stopped_table": 5000, "waiting": 5000, "rejecting": 5000, "conflict": 5000,
-                "inexact_sinks": 5000,
+                "inexact_sinks": 5000, "missed_deletes": 5000,
             ])
         #expect(Set(stored.problems?.map(\.kind) ?? []) == Set(Problem.Kind.allCases))
     }

@@ -284,7 +284,7 @@ groups:
       - alert: MarbleSourceInexact
         expr: |
           max by (job, source) (
-            source_problems{kind=~"conflict|inexact_sinks"} and on (job, instance) raft_has_leader{group="1"} == 1
+            source_problems{kind=~"conflict|inexact_sinks|missed_deletes"} and on (job, instance) raft_has_leader{group="1"} == 1
           ) > 0
         labels: {severity: warning}
         annotations:

@@ -29,9 +29,14 @@ struct BatchPlanner {
     let table: TableDefinition?
     /// False once an attempt to change the table has had no effect.
     let addsColumns: Bool
+    /// False if the node can't give an untyped field its type.
+    let typesByValues: Bool
     /// Returns why a column can't get a type.
     let refusal: (ArrowField) -> String?
 
+    private var converter: JSONRowConverter {
+        options.converter.typingByValues(typesByValues && table?.addsColumns != false)
+    }
     private var known: [ArrowField] { table?.schema.fields ?? [] }
 
     func step(for changes: ChangeSet, messageCount: Int) throws -> Step {
@@ -73,7 +78,7 @@ struct BatchPlanner {
     private func widenedFields(_ set: ChangeSet, flawed: [Int], key: [Int]) throws -> [ArrowField] {
         func fields(_ declared: [ArrowField]) throws -> [ArrowField] {
             try set.withRows {
-                try options.converter.widenedFields(
+                try converter.widenedFields(
                     in: $0, flawed: flawed, declared: declared, known: known, key: key)
             }
         }
@@ -96,12 +101,12 @@ struct BatchPlanner {
     }
 
     private func convert(_ set: ChangeSet) throws -> JSONRowConverter.Conversion {
-        try set.withRows { try options.converter.convert($0, to: known, key: table?.key ?? []) }
+        try set.withRows { try converter.convert($0, to: known, key: table?.key ?? []) }
     }
 
     private func newFields(_ set: ChangeSet, infers: Bool) -> [ArrowField] {
         set.withRows {
-            options.converter.newFields(in: infers ? $0 : [], declared: set.declared, known: known)
+            converter.newFields(in: infers ? $0 : [], declared: set.declared, known: known)
         }
     }
 }

@@ -27,6 +27,8 @@ final class BatchWriter {
     private(set) var position: StoredPosition
     private(set) var checkpoint: KafkaCheckpoint
     private(set) var lastTimestamp: Int64?
+    /// What the next commit stores.
+    var notes: TopicNotes?
     private let tables: TargetTables
     private let options: KafkaOptions
     private let payloads: PayloadDecoder
@@ -48,7 +50,7 @@ final class BatchWriter {
         (self.tables, options, self.payloads, self.progress) = (
             tables, tables.options, payloads, progress
         )
-        (self.position, self.checkpoint) = (position, checkpoint)
+        (self.position, self.checkpoint, notes) = (position, checkpoint, checkpoint.notes)
         widener = ColumnWidener(tables, progress: progress)
     }
 
@@ -177,7 +179,8 @@ final class BatchWriter {
                 )
             }
             let planner = BatchPlanner(
-                options: options, table: table, addsColumns: addsColumns, refusal: widener.refusal)
+                options: options, table: table, addsColumns: addsColumns,
+                typesByValues: widener.typesByValues, refusal: widener.refusal)
             switch try planner.step(for: set, messageCount: count) {
             case .commit(let plan): return plan
             case .divide: return nil
@@ -243,6 +246,7 @@ final class BatchWriter {
             return try await deferMessages(from: max(start - heldCount, 0), of: batch)
         }
         next.advance(over: all)
+        next.notes = notes
         next.hasTable = next.hasTable || plan.table != nil
         guard next != checkpoint else { return }
         if batch.isFull { nextTable = try await tables.definition(mustExist: next.hasTable) }

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleClient
 internal import MarbleFiles
 internal import MarbleFlight
 internal import MarbleIngest
@@ -13,6 +14,8 @@ final class ColumnWidener {
     private let progress: SourceProgress
     private var refusals:
         [String: (type: ArrowType, reason: String, expiry: ContinuousClock.Instant)] = [:]
+    /// False once the node has turned out to lack the action for untyped fields.
+    private(set) var typesByValues: Bool = true
     private var target: IngestTarget { tables.target }
     private var name: String { tables.options.table.identifier }
 
@@ -37,10 +40,19 @@ final class ColumnWidener {
         let subject = "column \"\(old.name)\" of table \"\(tables.options.table)\""
         var reason = "\(subject) can't be widened to \(wanted.type)"
         do {
-            let type = try await exactType(for: old, becoming: wanted)
-            if try await alter(old, to: type, in: table, at: position) {
-                progress.log("widened \(subject) to \(type)")
+            // SQL's types can't mark an untyped field.
+            if typesByValues, old.hasUntypedParts || wanted.hasUntypedParts {
+                let notes = try await target.client.widen([wanted], of: tables.options.table)
+                progress.log(notes.first ?? "widened \(subject) to \(wanted.type)")
+                reason = notes.first ?? reason
+            } else {
+                let type = try await exactType(for: old, becoming: wanted)
+                if try await alter(old, to: type, in: table, at: position) {
+                    progress.log("widened \(subject) to \(type)")
+                }
             }
+        } catch let error as FlightError where error.code == .unimplemented && typesByValues {
+            return typesByValues = false
         } catch {
             let failure = IngestError(classifying: error)
             guard !failure.isTransient, !Task.isCancelled else { throw error }

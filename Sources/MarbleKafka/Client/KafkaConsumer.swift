@@ -73,6 +73,8 @@ final class KafkaConsumer: @unchecked Sendable {
         return found.topics[0].partition_count > 0 ? Int(found.topics[0].partition_count) : nil
     }
 
+    var admin: AdminCalls { AdminCalls(name: name, client: client, topic: topic, check: check) }
+
     func clusterID() -> String? {
         KafkaHandle.clusterID(of: client, timeoutMilliseconds: Self.timeoutMilliseconds)
     }

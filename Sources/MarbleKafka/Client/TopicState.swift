@@ -5,6 +5,8 @@ struct TopicState: Sendable {
     let cluster: String?
     let starts: [Int64]
     let ends: [Int64]
+    /// Before the query, in milliseconds since 1970.
+    let time: Int64 = TopicWatch.now
 
     /// Blocks. Nil if the topic doesn't exist.
     init?(_ consumer: KafkaConsumer) throws {

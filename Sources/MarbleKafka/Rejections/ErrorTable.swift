@@ -1,14 +1,13 @@
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleFiles
 internal import MarbleFlight
 internal import MarbleIngest
 
 /// The rows that record a source's rejected messages (`docs/formats/kafka.md`).
 struct ErrorTable: Sendable {
     static let requiredFields: [ArrowField] =
-        [ArrowField("source", .utf8), ArrowField("topic", .utf8)]
-        + MetadataColumn.allCases.map { ArrowField($0.name, $0.type) }
-        + [ArrowField("value", .binary), ArrowField("reason", .utf8)]
+        RejectedRows.fields
     /// The tables of release 0.4.0 lack these columns.
     static let headerFields: [ArrowField] = [
         ArrowField("key_schema_id", .binary), ArrowField("value_schema_id", .binary),
@@ -16,8 +15,6 @@ struct ErrorTable: Sendable {
     static let schema: ArrowSchema = ArrowSchema(requiredFields + headerFields)
     /// By the table's format, this prefix of `reason` excludes a row from replays.
     static let superseded: String = "superseded: "
-
-    private static let reasonLengthMax: Int = 500
 
     let target: IngestTarget
     let options: KafkaOptions
@@ -49,7 +46,7 @@ struct ErrorTable: Sendable {
             values += MetadataColumn.allCases.map { $0.value(of: message, in: batch) }
             values += [
                 bytes(message.value),
-                .text(String(reason.unicodeScalars.prefix(Self.reasonLengthMax))),
+                .text(String(reason.unicodeScalars.prefix(RejectedRows.reasonLengthMax))),
             ]
             values += [bytes(message.keySchema), bytes(message.valueSchema)]
             for (column, value) in zip(builder.columns, values) { column.append(value) }

@@ -52,11 +52,11 @@ struct Replay {
             order.expire(before: zip(topic.starts, checkpoint.partitions).map { min($0, $1.next) })
         }
         var unread = try await start(at: order.rejected.values.filter { $0.failure == nil })
-        let monitor = TopicMonitor(consumer, ends: topic.ends)
+        let monitor = TopicMonitor(consumer, first: .init(ends: topic.ends, time: topic.time))
         var linker = TombstoneLinker()
         while !unread.isEmpty {
             monitor.refresh()
-            _ = try monitor.ends()
+            _ = try monitor.survey()
             var batch = try await blocking { [consumer] in try consumer.poll() }
             for (partition, next) in batch.messages.map({ ($0.partition, $0.offset &+ 1) })
                 + batch.ends.map({ ($0, $1) })

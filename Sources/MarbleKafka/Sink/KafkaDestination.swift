@@ -16,7 +16,12 @@ package final class KafkaDestination: SinkDestination {
     package var needsPrevious: Bool { options.envelope == .debezium || options.envelope == .append }
 
     package func connect(progress: SourceProgress) async throws -> any SinkWriter {
-        let writer = try KafkaWriter(options, overruns: overruns, notice: progress.notice)
+        var writer = try KafkaWriter(options, overruns: overruns, notice: progress.notice)
+        // A producer's properties are fixed when it is created.
+        if let count = try await writer.smallerBatchByteCount() {
+            writer = try KafkaWriter(
+                options, batchByteCount: count, overruns: overruns, notice: progress.notice)
+        }
         try await writer.connect()
         return writer
     }

@@ -23,6 +23,7 @@ final class KafkaProducer: @unchecked Sendable {
 
     /// The most that brokers allow by default.
     private static let defaultTransactionMilliseconds: Int = 900_000
+    private static let defaultBatchByteCount: Int = 1_000_000
     private static let callMilliseconds: Int32 = 15_000
     private static let abortMilliseconds: Int32 = 3000
     private static let pollMilliseconds: Int32 = 100
@@ -32,18 +33,26 @@ final class KafkaProducer: @unchecked Sendable {
     let properties: KafkaProperties
     let reports: DeliveryReports
     let transactionMilliseconds: Int
+    let batchByteCount: Int
     private let options: KafkaSinkOptions
     private let isCancelled: Atomic<Bool> = Atomic(false)
     private var topics: [String: OpaquePointer] = [:]
     private var queuedKeyByteCount: Int = 0
 
-    init(_ options: KafkaSinkOptions) throws {
-        let fixed = [
+    /// - Parameter batchByteCount: a limit that overrides the user's.
+    init(_ options: KafkaSinkOptions, batchByteCount: Int?) throws {
+        var fixed = [
             "transactional.id": options.progressTopic, "enable.idempotence": "true", "acks": "all",
             "partitioner": "murmur2_random", "delivery.report.only.error": "false",
             "allow.auto.create.topics": "false",
         ]
         let properties = try KafkaProperties(path: options.propertiesPath, controlled: fixed)
+        self.batchByteCount =
+            batchByteCount ?? properties.client.last { $0.name == "batch.size" }.flatMap {
+                Int($0.value)
+            }
+            ?? Self.defaultBatchByteCount
+        fixed["batch.size"] = batchByteCount.map { "\($0)" }
         let timeout =
             properties.client.last { $0.name == "transaction.timeout.ms" }.flatMap { Int($0.value) }
             ?? Self.defaultTransactionMilliseconds
@@ -202,7 +211,7 @@ final class KafkaProducer: @unchecked Sendable {
     private func remedy(for code: Int32) -> String? {
         switch code {
         case _ where Code.tooLarge.contains(code):
-            "raise message.max.bytes in --properties, and the topic's max.message.bytes"
+            "for a large row, raise message.max.bytes in --properties, and the topic's max.message.bytes; for small rows, grant DescribeConfigs on the topic, or lower batch.size"
         case _ where Code.denied.contains(code):
             "the user needs Read and Write on it, Read, Write and DescribeConfigs on topic \"\(options.progressTopic)\", and Write on the transactional ID of that name"
         case _ where Code.unsupported.contains(code): "the brokers must support transactions"

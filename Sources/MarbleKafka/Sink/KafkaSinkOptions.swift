@@ -12,6 +12,8 @@ package struct KafkaSinkOptions: Sendable {
     /// Nil to choose by whether the table has a key.
     package var envelope: Envelope?
     package var propertiesPath: String?
+    /// For a topic that the sink creates. Nil for the brokers' default.
+    package var partitionCount: Int32?
     /// Whether a new sink may append its snapshot to a topic that has messages.
     package var appendsToExisting: Bool = false
     /// Whether appends pass over deletes, as they do over expiry.

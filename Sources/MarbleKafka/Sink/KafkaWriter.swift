@@ -17,8 +17,8 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     private let buffer: MessageBuffer = MessageBuffer()
     private var record: ProgressRecord?
     private var prepared: MessageEncoder?
-    /// Whether the next transaction begins with tombstones for the topic's keys.
-    private var deletesKeys: Bool = false
+    /// Set if the next transaction is a snapshot that replaces the topic's messages.
+    private var staleKeys: StaleKeys?
     private var backfill: Backfill?
     private var transactionStart: ContinuousClock.Instant?
     private var hasTimedOut: Bool = false
@@ -26,13 +26,13 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     private var nextRemovalWarning: ContinuousClock.Instant = .now
 
     init(
-        _ options: KafkaSinkOptions, overruns: TransactionOverruns,
+        _ options: KafkaSinkOptions, batchByteCount: Int? = nil, overruns: TransactionOverruns,
         notice: @escaping (String) -> Void
     ) throws {
         try NativeLibrary.kafka.require()
         if options.registry != nil { try NativeLibrary.curl.require() }
         (self.options, self.overruns, self.notice) = (options, overruns, notice)
-        producer = try KafkaProducer(options)
+        producer = try KafkaProducer(options, batchByteCount: batchByteCount)
         progress = ProgressTopic(options: options, producer: producer)
         target = try TargetTopic(options, producer: producer)
     }
@@ -45,6 +45,11 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     private var encoder: MessageEncoder {
         guard let prepared else { preconditionFailure("the writer is not prepared") }
         return prepared
+    }
+
+    /// See `TargetTopic.smallerBatchByteCount`.
+    func smallerBatchByteCount() async throws -> Int? {
+        try await run { [self] in try target.smallerBatchByteCount() }
     }
 
     func connect() async throws {
@@ -86,20 +91,21 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
                 throw IngestError("--ignore-deletes requires --envelope append")
             }
             // A refused topic may be another application's, whose subjects must not receive a schema.
-            deletesKeys =
+            let replaces =
                 try resumed == nil && replacesMessages(envelope, recopies: start == .recopy)
+            staleKeys = replaces ? StaleKeys(in: try target.retainedOffsets()) : nil
             backfill = nil
             prepared = try MessageEncoder(layout, envelope, options, register: registry?.register)
             if let resumed {
-                try resume(resumed, layout)
+                try resume(resumed, layout, after: start.index ?? resumed.checkpoint.index)
             } else {
                 try prepareSnapshot()
             }
-            try target.admin.locate()
+            try target.admin.calls.locate()
             producer.reports.topic = try producer.topic(options.topic)
             for warning in encoder.appendRules?.warnings(for: layout) ?? [] { notice(warning) }
             guard envelope == .upsert else { return .ready }
-            if let policy = try? target.admin.cleanupPolicy(), policy != "compact" {
+            if let policy = try? target.admin.calls.settings()?.cleanupPolicy, policy != "compact" {
                 notice(
                     "topic \"\(options.topic)\" has cleanup.policy=\(policy), so rows that don't change can expire from it; set cleanup.policy=compact to keep them"
                 )
@@ -110,7 +116,8 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         }
     }
 
-    private func resume(_ record: ProgressRecord, _ layout: SinkLayout) throws {
+    private func resume(_ record: ProgressRecord, _ layout: SinkLayout, after index: UInt64) throws
+    {
         let (old, fields) = (record.form, layout.schema.fields)
         try encoder.form.check(follows: old)
         producer.reports.marks = record.marks
@@ -119,13 +126,17 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         guard old.envelope == .append, old.columnCount < fields.count, old.isExtended(by: fields)
         else { return }
         backfill = Backfill(
-            index: record.checkpoint.index + 1,
+            index: index + 1,
             earlierColumns: Array(encoder.value.fields.prefix(old.columnCount)),
             hasKey: layout.key != nil)
     }
 
     private func prepareSnapshot() throws {
-        if deletesKeys, let record { try encoder.form.check(follows: record.form) }
+        if let staleKeys {
+            if let record { try encoder.form.check(follows: record.form) }
+            // Some consumers read aborted messages, so a refusal must precede the snapshot.
+            try target.checkKeys(in: staleKeys.earlier, prefix: encoder.keyPrefix)
+        }
         let count = try target.require(isCompacted: encoder.form.envelope == .upsert)
         producer.reports.marks = TopicMarks(ends: Array(repeating: 0, count: count))
     }
@@ -162,8 +173,6 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
             if .now - lastCheck > Self.checkInterval { try checkTopic() }
             try producer.begin()
             transactionStart = .now
-            guard exchange(&deletesKeys, with: false) else { return }
-            try target.deleteKeys(prefix: encoder.keyPrefix, partitionCount: partitionCount)
         }
     }
 
@@ -186,12 +195,14 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     }
 
     private func send() throws {
+        staleKeys?.noteKeys(of: buffer)
         try producer.send(buffer, to: options.topic, partitionCount: partitionCount)
     }
 
     func commit(_ checkpoint: SinkCheckpoint) async throws {
         try await run { [self] in
             try backfill.take()?.check()
+            if var stale = staleKeys.take() { try target.delete(&stale, prefix: encoder.keyPrefix) }
             try producer.flush()
             guard !producer.reports.hasRewound else { throw target.lostMessages }
             let next = ProgressRecord(

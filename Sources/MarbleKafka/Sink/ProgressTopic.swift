@@ -22,7 +22,7 @@ struct ProgressTopic {
             guard creates else { return nil }
             try admin.create(partitionCount: 1, settings: Self.settings, for: consumer)
         }
-        if let policy = try admin.cleanupPolicy(), policy != "compact", creates {
+        if let policy = try admin.calls.settings()?.cleanupPolicy, policy != "compact", creates {
             throw IngestError(
                 "topic \"\(name)\" has cleanup.policy=\(policy), so the sink's progress could expire; set cleanup.policy=compact"
             )

@@ -32,14 +32,34 @@ struct TargetTopic {
 
     /// Creates the topic if it is missing, and returns its number of partitions.
     func require(isCompacted: Bool) throws -> Int {
-        if let count = try consumer.partitionCount() { return count }
+        if let count = try consumer.partitionCount() {
+            guard let wanted = options.partitionCount, wanted != count else { return count }
+            throw IngestError(
+                "topic \"\(options.topic)\" exists with \(count) partitions instead of \(wanted); omit --partitions, or specify another --topic"
+            )
+        }
         try admin.create(
-            partitionCount: nil, settings: isCompacted ? ["cleanup.policy": "compact"] : [:],
-            for: consumer)
+            partitionCount: options.partitionCount,
+            settings: isCompacted ? ["cleanup.policy": "compact"] : [:], for: consumer)
+        guard try smallerBatchByteCount() == nil else {
+            throw IngestError(
+                "topic \"\(options.topic)\" was created, and requires smaller batches",
+                isTransient: true)
+        }
         guard let count = try consumer.partitionCount() else {
             throw IngestError("topic \"\(options.topic)\" is not yet available", isTransient: true)
         }
         return count
+    }
+
+    /// Nil unless the producer's batches can exceed the topic's limit. A margin covers their headers.
+    func smallerBatchByteCount() throws -> Int? {
+        guard try consumer.partitionCount() != nil,
+            let limit = try consumer.admin.permittedSettings()?.batchByteCountMax,
+            case let fitting = max(limit - min(limit / 10, 1024), 1),
+            fitting < producer.batchByteCount
+        else { return nil }
+        return fitting
     }
 
     /// Throws unless the topic still reaches the marks, and extends them to new partitions.
@@ -53,7 +73,7 @@ struct TargetTopic {
                 "topic \"\(options.topic)\" has grown from \(marks.ends.count) to \(count) partitions, so new messages would not replace the old ones of their keys; \(Self.remedy)"
             )
         }
-        try admin.locate()
+        try admin.calls.locate()
         marks.ends += repeatElement(0, count: count - marks.ends.count)
     }
 
@@ -77,52 +97,76 @@ struct TargetTopic {
     }
 
     /// Whether the topic has no committed messages.
-    func isEmpty() throws -> Bool {
-        guard let partitionCount = try consumer.partitionCount() else { return true }
-        return try scan(partitionCount: partitionCount) { $0.messages.isEmpty }
+    func isEmpty() throws -> Bool { try scan(retainedOffsets()) { $0.messages.isEmpty } }
+
+    /// By partition.
+    func retainedOffsets() throws -> [Range<Int64>] {
+        guard let count = try consumer.partitionCount() else { return [] }
+        return try zip(
+            consumer.offsets(at: KafkaConsumer.earliest, partitionCount: count),
+            consumer.offsets(at: KafkaConsumer.latest, partitionCount: count)
+        ).map { min($0, $1)..<$1 }
     }
 
-    /// Adds a tombstone for every key to the open transaction.
+    /// Throws unless the sink's messages can replace all those of the topic.
     ///
     /// - Parameter prefix: what the sink's own keys begin with.
-    func deleteKeys(prefix: [UInt8], partitionCount: Int) throws {
-        let buffer = MessageBuffer()
-        // Forgetting a key only repeats its tombstone.
-        var (deleted, byteCount) = (Set<[UInt8]>(), 0)
-        _ = try scan(partitionCount: partitionCount) { batch in
-            for message in batch.messages where message.value != nil {
-                let key = Array(batch.bytes[message.key ?? 0..<0])
-                // Otherwise a consumer could apply the tombstone after the row's new message.
-                guard key.starts(with: prefix), key.count < MessageBatch.partByteCountMax,
-                    key.withUnsafeBytes({
-                        KafkaProducer.partition(ofKey: $0, count: partitionCount)
-                    }) == message.partition
-                else {
-                    throw IngestError(
-                        "topic \"\(options.topic)\" has messages with another kind of key or another partitioning; \(Self.remedy)"
-                    )
-                }
-                guard deleted.insert(key).inserted else { continue }
-                byteCount += key.count + 64
-                buffer.add(key: buffer.part { buffer.append(key) }, value: nil)
-            }
-            if byteCount > Self.rememberedByteCountMax { (deleted, byteCount) = ([], 0) }
-            try producer.send(buffer, to: options.topic, partitionCount: partitionCount)
+    func checkKeys(in offsets: [Range<Int64>], prefix: [UInt8]) throws {
+        _ = try scan(offsets) { batch in
+            _ = try keys(in: batch, prefix: prefix, partitionCount: offsets.count)
             return true
         }
     }
 
+    /// Adds a tombstone for every stale key to the open transaction.
+    func delete(_ stale: inout StaleKeys, prefix: [UInt8]) throws {
+        let (buffer, offsets) = (MessageBuffer(), stale.earlier)
+        // Forgetting a key only repeats its tombstone.
+        var (deleted, byteCount) = (Set<[UInt8]>(), 0)
+        _ = try scan(offsets) { batch in
+            for key in try keys(in: batch, prefix: prefix, partitionCount: offsets.count)
+            where key.withUnsafeBytes({ stale.isStale($0) }) && deleted.insert(key).inserted {
+                byteCount += key.count + 64
+                buffer.add(key: buffer.part { buffer.append(key) }, value: nil)
+            }
+            if byteCount > Self.rememberedByteCountMax { (deleted, byteCount) = ([], 0) }
+            try producer.send(buffer, to: options.topic, partitionCount: offsets.count)
+            return true
+        }
+    }
+
+    /// The keys of the messages that have a value.
+    private func keys(in batch: MessageBatch, prefix: [UInt8], partitionCount: Int) throws
+        -> [[UInt8]]
+    {
+        try batch.messages.filter { $0.value != nil }.map { message in
+            let key = Array(batch.bytes[message.key ?? 0..<0])
+            // Otherwise a consumer could apply the old message after the row's new one.
+            guard key.starts(with: prefix), key.count < MessageBatch.partByteCountMax,
+                key.withUnsafeBytes({
+                    KafkaProducer.partition(ofKey: $0, count: partitionCount)
+                }) == message.partition
+            else {
+                throw IngestError(
+                    "topic \"\(options.topic)\" has messages with another kind of key or another partitioning; \(Self.remedy)"
+                )
+            }
+            return key
+        }
+    }
+
     /// Reads the committed messages while `body` returns true, and returns whether it always did.
-    private func scan(partitionCount: Int, _ body: (MessageBatch) throws -> Bool) throws -> Bool {
-        let starts = try consumer.offsets(
-            at: KafkaConsumer.earliest, partitionCount: partitionCount)
-        let ends = try consumer.offsets(at: KafkaConsumer.latest, partitionCount: partitionCount)
-        guard starts != ends else { return true }
+    private func scan(_ offsets: [Range<Int64>], _ body: (MessageBatch) throws -> Bool) throws
+        -> Bool
+    {
+        guard !offsets.allSatisfy(\.isEmpty) else { return true }
         let reader = try KafkaConsumer(sink: options, topic: options.topic, producer.properties)
         _ = try reader.partitionCount()
         var continues = true
-        for partition in 0..<partitionCount where continues && starts[partition] < ends[partition] {
-            try reader.read(partition: partition, starts[partition]..<ends[partition]) {
+        // Retention may have removed some since.
+        for (partition, (range, retained)) in zip(offsets, try retainedOffsets()).enumerated()
+        where continues {
+            try reader.read(partition: partition, range.clamped(to: retained)) {
                 try producer.checkHealth()
                 continues = try body($0)
                 return continues

@@ -133,6 +133,11 @@ struct ConnectorExamination {
             return .problem(
                 subject, "\(name) conflicts with another source or sink: \(message)",
                 "apply the remedy in this message; until then, rows can be repeated or overwritten")
+        case .missedDeletes:
+            return .problem(
+                subject, "\(name) may have missed deletes of \(table ?? "a table"): \(message)",
+                "apply the remedy in this message; until then, the table and its views can have deleted rows"
+            )
         case .inexactSinks:
             return .warning(
                 subject, "\(name) reports for the sinks of \(table ?? "a table"): \(message)",

@@ -62,7 +62,9 @@ struct KafkaCommand: AsyncParsableCommand {
     @Flag(help: "Drop fields that the table has no column for.")
     var ignoreUnknownFields: Bool = false
 
-    @Flag(help: "Continue after messages that Kafka deleted before they were read.")
+    @Flag(
+        help: "Accept the loss of messages and tombstones that Kafka deleted before they were read."
+    )
     var skipExpired: Bool = false
 
     @Flag(

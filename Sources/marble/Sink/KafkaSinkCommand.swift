@@ -47,6 +47,12 @@ struct KafkaSinkCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "The number of partitions, if the sink creates the topic (default: the brokers' num.partitions).",
+            valueName: "count"))
+    var partitions: Int32?
+
+    @Option(
+        help: ArgumentHelp(
             "A file of librdkafka properties, such as those for TLS and SASL.", valueName: "file"))
     var properties: String?
 
@@ -67,6 +73,9 @@ struct KafkaSinkCommand: AsyncParsableCommand {
         guard ignoreDeletes || !appendRewrites else {
             throw ValidationError("--append-rewrites requires --ignore-deletes")
         }
+        guard (1...1000).contains(partitions ?? 1) else {
+            throw ValidationError("--partitions must be between 1 and 1000")
+        }
         guard progressTopic != topic else {
             throw ValidationError("--progress-topic must differ from --topic")
         }
@@ -80,7 +89,7 @@ struct KafkaSinkCommand: AsyncParsableCommand {
     private var options: KafkaSinkOptions {
         var options = KafkaSinkOptions(name: sink.name, brokers: brokers, topic: topic)
         (options.registry, options.envelope) = (schemaRegistry, envelope)
-        options.propertiesPath = properties
+        (options.propertiesPath, options.partitionCount) = (properties, partitions)
         options.appendsToExisting = appendToExisting
         options.ignoresDeletes = ignoreDeletes
         options.appendsRewrites = appendRewrites

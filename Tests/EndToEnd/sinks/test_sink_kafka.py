@@ -263,3 +263,24 @@ def test_a_refused_topic_receives_no_schema(out):
     out.kafka.produce(out.topic, [(b"key", b"value")])
     assert "has messages" in out.once(code=1)
     assert not out.registry.paths
+
+
+def test_a_new_copy_deletes_only_the_keys_that_have_vanished(out):
+    def tombstones():
+        return [out.decode(each.key()) for each in out.kafka.consume(out.topic) if each.value() is None]
+
+    out.sql(*KEYED)
+    out.once()
+    out.sql("alter table $t drop column n")
+    out.once()
+    assert out.is_equal() and tombstones() == []
+    out.sql("delete from $t where id = 2")
+    out.once("--recopy")
+    assert out.is_equal() and tombstones() == [{"id": 2}]
+
+
+def test_an_existing_topic_must_have_the_requested_partitions(out):
+    out.sql(*KEYED)
+    assert "3 partitions instead of 5" in out.once("--partitions", 5, code=1)
+    out.once("--partitions", 3)
+    assert out.is_equal()

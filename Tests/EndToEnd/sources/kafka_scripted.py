@@ -1,6 +1,6 @@
 """A read-only Kafka broker with one topic, whose log a test edits.
 
-It has what librdkafka's mock cluster lacks: transaction markers, lookups by time, new partitions, recreation, TLS and SASL.
+It has what librdkafka's mock cluster lacks: transaction markers, lookups by time, new partitions, recreation, compaction, TLS and SASL.
 """
 
 import contextlib
@@ -12,10 +12,10 @@ import threading
 import time
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, API_VERSIONS = 0, 1, 2, 3, 18
-JOIN_GROUP, SASL_HANDSHAKE, SASL_AUTHENTICATE = 11, 17, 36
+JOIN_GROUP, SASL_HANDSHAKE, DESCRIBE_CONFIGS, SASL_AUTHENTICATE = 11, 17, 32, 36
 # librdkafka uses record batches only if Produce supports them too.
 VERSIONS = {PRODUCE: 3, FETCH: 4, LIST_OFFSETS: 2, METADATA: 2, API_VERSIONS: 0}
-VERSIONS |= {JOIN_GROUP: 0, SASL_HANDSHAKE: 1, SASL_AUTHENTICATE: 0}
+VERSIONS |= {JOIN_GROUP: 0, SASL_HANDSHAKE: 1, DESCRIBE_CONFIGS: 0, SASL_AUTHENTICATE: 0}
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 1, 3, 35, 58
 TRANSACTIONAL, CONTROL = 0x10, 0x20
 PRODUCER_ID = 7
@@ -81,6 +81,7 @@ class ScriptedKafka(socketserver.ThreadingTCPServer):
         self.brokers, self.cluster_id, self.logs = f"127.0.0.1:{self.server_address[1]}", "first", []
         self.lock, self.fetch_count = threading.Lock(), 0
         self.tls, self.password = None, None
+        self.settings = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def __exit__(self, *_):
@@ -118,6 +119,7 @@ class ScriptedKafka(socketserver.ThreadingTCPServer):
             METADATA: self.metadata,
             API_VERSIONS: self.versions,
             SASL_HANDSHAKE: self.mechanisms,
+            DESCRIBE_CONFIGS: self.describe,
             SASL_AUTHENTICATE: self.authenticate,
         }
         with contextlib.suppress(OSError), connection.makefile("rb") as stream:
@@ -133,6 +135,10 @@ class ScriptedKafka(socketserver.ThreadingTCPServer):
 
     def versions(self, _):
         return pack("h", 0) + array([pack("hhh", key, 0, version) for key, version in VERSIONS.items()])
+
+    def describe(self, _):
+        entries = [string(name) + string(value) + bytes(3) for name, value in self.settings.items()]
+        return pack("i", 0) + array([pack("hhb", 0, -1, 2) + string(TOPIC) + array(entries)])
 
     def mechanisms(self, _):
         return pack("h", 0) + array([string("PLAIN")])

@@ -213,3 +213,44 @@ def test_a_large_backlog_and_large_messages_need_bounded_memory(single):
         assert pipe.rows("count(*)") == [(pipe.count - 1,)]
         assert pipe.sql("select _partition, octet_length(value) from $t_errors") == [(99, 8 << 20)]
         assert command.process.peak_resident_bytes() < 256 << 20
+
+
+def test_a_topic_that_is_recreated_and_refilled_under_a_running_source_stops_it(scripted):
+    scripted.start()
+    scripted.load({"n": 0}, {"n": 1})
+    refilled = Log()
+    for n in range(10, 15):
+        refilled.append(b'{"n": %d}' % n)
+    scripted.kafka.logs = [refilled]
+    assert "has another message at offset" in scripted.command.wait_exit(1)
+
+
+def test_an_open_transaction_counts_as_backlog_and_lag(scripted):
+    command = scripted.start()
+    scripted.load({"n": 0})
+    with scripted.kafka.transaction(True):
+        scripted.send({"n": 1}, {"n": 2})
+        command.wait_until(lambda: (status := command.status()).get("backlog") == 2 and status.get("lagSeconds"), "a backlog")
+    command.wait_until(lambda: command.status().get("backlog") == 0, "no backlog")
+
+
+@pytest.mark.parametrize(("milliseconds", "is_reported"), [(1, True), (86_400_000, False)])
+def test_compaction_that_may_have_removed_unread_tombstones_is_reported(scripted, milliseconds, is_reported):
+    def problems():
+        scripted.command.wait_state("following")
+        return [each["kind"] for each in scripted.command.status().get("problems", [])]
+
+    scripted.kafka.settings = {"cleanup.policy": "compact", "delete.retention.ms": str(milliseconds)}
+    command = scripted.start("--key", "n")
+    scripted.load({"n": 0}, {"n": 1})
+    command.stop()
+    scripted.send({"n": "a tombstone"}, {"n": 2})
+    scripted.kafka.logs[0].batches[2] = b""
+    for _ in range(2):
+        command.start()
+        scripted.load()
+        command.wait_until(lambda: problems() == ["missed_deletes"] * is_reported, "the report is current")
+        command.stop()
+    scripted.start("--key", "n", "--skip-expired")
+    scripted.load({"n": 3})
+    scripted.command.wait_until(lambda: problems() == [], "the problem is accepted")

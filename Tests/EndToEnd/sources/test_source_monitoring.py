@@ -110,7 +110,7 @@ def test_a_problem_reaches_every_output(cluster, follower, problem, state, line,
     row, message = rows(follower)["shop"], problem["message"].replace("\x1b", " ")
     assert (row["state"], row["stopped_tables"], row["problems"]) == (state, problem is STOPPED, f"{line}: {message}")
     assert act(follower, "sources")["sources"][0]["problems"] == [problem]
-    none = dict.fromkeys(("stopped_table", "waiting", "rejecting", "conflict", "inexact_sinks"), 0)
+    none = dict.fromkeys(("stopped_table", "waiting", "rejecting", "conflict", "inexact_sinks", "missed_deletes"), 0)
     assert series(follower, "source_problems", "kind") == none | {problem["kind"]: 1}
     assert [(each["severity"], each["text"]) for each in diagnose(cluster)] == [(severity, f'source "shop" {text}: {message}')]
 
