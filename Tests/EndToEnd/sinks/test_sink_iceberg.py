@@ -499,3 +499,46 @@ def test_only_the_run_that_passes_a_netted_expiry_fails(deliver, db, lake, table
         deliver(ignores_deletes=True)
     assert values(lake, table) == [(1,)]
     deliver(ignores_deletes=True)
+
+
+def test_a_commit_writes_one_file_for_each_partition(deliver, lake, table, monkeypatch):
+    monkeypatch.setattr("marbledb.iceberg._target._BUFFER_BYTES", 1)
+    create(lake, table, id=pa.int64(), part=pa.int64()).update_spec().add_identity("part").commit()
+    deliver("create table $t (id bigint primary key, part bigint)")
+    deliver("insert into $t select range, range % 5 from range(200000)")
+    scan = lake.load(table).scan()
+    assert (len(scan.plan_files()), sorted(scan.to_arrow()["id"].to_pylist())) == (5, list(range(200000)))
+
+
+@pytest.mark.parametrize(
+    "properties, seconds, count",
+    [
+        ({}, None, 5),
+        ({}, 0, 3),
+        ({"history.expire.max-snapshot-age-ms": "0"}, None, 3),
+        ({"history.expire.max-snapshot-age-ms": "0", "history.expire.min-snapshots-to-keep": "2"}, None, 4),
+        ({"history.expire.max-snapshot-age-ms": "0", "gc.enabled": "false"}, None, 5),
+    ],
+)
+def test_snapshots_expire_only_on_request(deliver, lake, table, properties, seconds, count):
+    create(lake, table, id=pa.int64()).transaction().set_properties(properties).commit_transaction()
+    deliver("create table $t (id bigint primary key)", "insert into $t values (0)", snapshot_seconds=seconds)
+    target = lake.load(table)
+    target.manage_snapshots().create_tag(target.current_snapshot().snapshot_id, "first").commit()
+    for number in range(1, 5):
+        deliver(f"insert into $t values ({number})", snapshot_seconds=seconds)
+    target = lake.load(table)
+    assert values(lake, table, "id") == [(number,) for number in range(5)]
+    assert len(target.snapshots()) == count
+    assert all(len(target.scan(snapshot_id=each.snapshot_id).to_arrow()) for each in target.snapshots())
+
+
+def test_expiry_deletes_the_files_that_no_snapshot_uses(deliver, lake, table):
+    deliver("create table $t (id bigint primary key)", mode="upsert")
+    for number in range(6):
+        deliver(f"insert into $t values ({number})", mode="upsert", snapshot_seconds=0)
+    target = lake.load(table)
+    used = {task.file.file_path for each in target.snapshots() for task in target.scan(snapshot_id=each.snapshot_id).plan_files()}
+    assert all(target.io.new_input(path).exists() for path in used)
+    if not isinstance(lake, SeaweedLake):
+        assert len(list(lake.directory.glob(f"**/{table}/data/*.parquet"))) <= len(used) + 1

@@ -60,6 +60,12 @@ def _parse() -> argparse.Namespace:
     )
     add("--key", metavar="COLUMNS", help="The columns that identify a row (default: the table's or view's key).")
     add("--commit-interval", metavar="SECONDS", type=float, default=60, help="The time between commits (default: 60).")
+    add(
+        "--expire-snapshots-after",
+        metavar="SECONDS",
+        type=float,
+        help="Expire the target's snapshots at this age (default: only if it has history.expire.* properties).",
+    )
     add("--recopy", action="store_true", help="Continue from a new snapshot. Only upsert deletes the target's rows.")
     add("--append-to-existing", action="store_true", help="Let a new sink append all rows to a target that has rows.")
     add("--ignore-deletes", action="store_true", help="With --mode append, skip deletes instead of stopping.")
@@ -86,6 +92,8 @@ def _parse() -> argparse.Namespace:
         parser.error("--table TABLE and --target NAMESPACE.TABLE are required")
     if not 0 <= options.commit_interval <= 86400:
         parser.error("--commit-interval must be between 0 and 86400 seconds")
+    if not 0 <= (options.expire_snapshots_after or 0) <= 1e10:
+        parser.error("--expire-snapshots-after must be between 0 and 10000000000 seconds")
     options.mode = options.mode or ("append" if options.key is None else "upsert")
     if options.append_to_existing and options.mode == "upsert":
         parser.error("--append-to-existing requires --mode append or --mode changes")
@@ -147,6 +155,7 @@ def _run(options: argparse.Namespace) -> None:
         appends_to_existing=options.append_to_existing,
         ignores_deletes=options.ignore_deletes,
         appends_rewrites=options.append_rewrites,
+        snapshot_seconds=options.expire_snapshots_after,
     )
     # Reports and signals must not wait for a slow destination.
     work = ThreadPoolExecutor(1).submit(Sink(request, cluster, progress).run)

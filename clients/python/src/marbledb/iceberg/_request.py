@@ -25,6 +25,8 @@ class Request:
     ignores_deletes: bool = False
     #: Whether appends accept the rows that a migration, copy or rebuild has changed as new ones.
     appends_rewrites: bool = False
+    #: The age at which the target's snapshots expire; None to follow its properties.
+    snapshot_seconds: float | None = None
 
 
 class SinkError(Exception):

@@ -1,5 +1,6 @@
 """An Iceberg table, whose commits compare and set the sink's checkpoint."""
 
+import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -14,10 +15,13 @@ from pyiceberg.manifest import DataFile
 from pyiceberg.serializers import FromInputFile
 from pyiceberg.table import Table, Transaction
 from pyiceberg.table.metadata import TableMetadata
+from pyiceberg.table.snapshots import Snapshot
+from pyiceberg.table.update import RemoveSnapshotsUpdate
 
 from ._checkpoint import PREFIX, Checkpoint
 from ._columns import converted, evolve
 from ._files import DataFiles
+from ._history import age_limit, delete_files, due_snapshots, without_history
 from ._progress import log
 from ._request import REMEDY, Outdated, Request, SinkError, Superseded
 
@@ -26,6 +30,8 @@ _BUFFER_BYTES = 6 << 20
 #: Small batches are joined in groups of this size, because pyiceberg's cost depends on their number.
 _LOOSE_COUNT_MAX = 256
 _COMMIT_ATTEMPTS = 8
+#: From so many snapshots on, reading and writing the table's metadata is most of a commit's cost.
+_SLOW_SNAPSHOT_COUNT = 2000
 _NEW_PROPERTIES = {"commit.manifest-merge.enabled": "true", "write.metadata.delete-after-commit.enabled": "true"}
 
 
@@ -56,6 +62,7 @@ class Target:
         self._byte_count = 0
         self._files: DataFiles | None = None
         self._exists = False
+        self._has_warned = False
         self.checkpoint: Checkpoint | None = None
         self.is_rolled_back = False
         self.has_committed = False
@@ -123,6 +130,7 @@ class Target:
         required = {each.name for each in self._table.schema().fields if each.required}
         self._schema = pa.schema(each.with_nullable(each.name not in required) for each in schema)
         self._staged = self._begin().table_metadata
+        age_limit(self._table.metadata, self._request.snapshot_seconds)
 
     def refresh(self) -> None:
         """Accepts the commits of others, such as compactions, unless they affect the checkpoint."""
@@ -144,7 +152,7 @@ class Target:
             other = Checkpoint.read(self._table.metadata, key) if key.startswith(PREFIX) else None
             if other and key != self._key and (is_upsert or other.mode != self._request.mode):
                 raise SinkError(f"another sink writes to the target; use another, or remove its property {key}")
-        transaction = self._table.transaction()
+        transaction = without_history(self._table).transaction()
         evolve(transaction, self._schema, self.checkpoint.columns if self.checkpoint and is_upsert else ())
         return transaction
 
@@ -182,13 +190,37 @@ class Target:
             self.refresh()
             checkpoint = replace(checkpoint, sequence=self._table.metadata.next_sequence_number())
             transaction = self._stage(files, checkpoint, replaces)
+            before, expired = self._table.metadata, self._due_snapshots()
+            if expired:
+                transaction._stage((RemoveSnapshotsUpdate(snapshot_ids=[each.snapshot_id for each in expired]),))
+            transaction._table = self._table
             # From here on, the table may refer to the files whatever the catalog responds.
             self._files, self.attempted = None, checkpoint
-            with suppress(CommitFailedException):
+            try:
                 transaction.commit_transaction()
-                self.checkpoint, self.is_rolled_back, self.has_committed = checkpoint, False, True
-                return
+            except CommitFailedException:
+                continue
+            except ValueError:
+                # pyiceberg raises this if another process has just expired one of the snapshots.
+                if expired:
+                    continue
+                raise
+            self.checkpoint, self.is_rolled_back, self.has_committed = checkpoint, False, True
+            delete_files(before, expired, self._table)
+            return
         raise Outdated("other writers keep changing the target")
+
+    def _due_snapshots(self) -> list[Snapshot]:
+        metadata = self._table.metadata
+        if (limit := age_limit(metadata, self._request.snapshot_seconds)) is not None:
+            return due_snapshots(metadata, limit, int(time.time() * 1000))
+        if len(metadata.snapshots) >= _SLOW_SNAPSHOT_COUNT and not self._has_warned:
+            self._has_warned = True
+            log(
+                f"warning: the target has {len(metadata.snapshots)} snapshots, which slow each commit; expire them, set "
+                "its property history.expire.max-snapshot-age-ms, or specify --expire-snapshots-after"
+            )
+        return []
 
     def _stage(self, files: list[DataFile], checkpoint: Checkpoint, replaces: bool) -> Transaction:
         transaction = self._begin()
