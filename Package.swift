@@ -274,7 +274,7 @@ let package = Package(
             name: "MarblePostgresWire",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEngine",
-                "MarbleEnvironment", "MarblePostgresValues",
+                "MarbleEnvironment", "MarbleFiles", "MarblePostgresValues",
                 "MarbleFlight", "MarbleJSON", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
                 "MarbleSQLSyntax", auth, collections, coreMetrics, locks, logging, nioCore,
             ],

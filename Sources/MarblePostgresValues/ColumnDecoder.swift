@@ -6,10 +6,14 @@ package struct ColumnDecoder {
     private let format: ValueFormat
     private let values: ValueDecoder
 
-    package init(_ field: ArrowField, format: ValueFormat, style: TextStyle) throws {
+    /// - Parameter checksJSON: whether it refuses the JSON that only DuckDB accepts.
+    package init(
+        _ field: ArrowField, format: ValueFormat, style: TextStyle, checksJSON: Bool = false
+    ) throws {
         let plain = field.plain
         (type, self.format) = (field.type, format)
-        values = ValueDecoder(plain, ArrowColumnBuilder(plain.type), style: style)
+        values = ValueDecoder(
+            plain, ArrowColumnBuilder(plain.type), style: style, checksJSON: checksJSON)
     }
 
     @inline(__always)

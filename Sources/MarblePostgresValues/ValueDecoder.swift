@@ -7,6 +7,7 @@ package final class ValueDecoder {
     package let kind: ValueKind
     let builder: ArrowColumnBuilder
     let children: [ValueDecoder]
+    private let checksJSON: Bool
     private let limits: ClosedRange<Int64>
     /// The type of a list's innermost items; nil for other values.
     private let elementOID: UInt32?
@@ -18,10 +19,15 @@ package final class ValueDecoder {
         "f": false, "false": false, "n": false, "no": false, "off": false, "0": false,
     ]
 
-    package init(_ field: ArrowField, _ builder: ArrowColumnBuilder, style: TextStyle) {
-        (self.field, self.builder, kind) = (field, builder, ValueKind(field))
+    package init(
+        _ field: ArrowField, _ builder: ArrowColumnBuilder, style: TextStyle,
+        checksJSON: Bool = false
+    ) {
+        (self.field, self.builder, kind, self.checksJSON) = (
+            field, builder, ValueKind(field), checksJSON
+        )
         children = zip(field.type.children, builder.children).map {
-            ValueDecoder($0, $1, style: style)
+            ValueDecoder($0, $1, style: style, checksJSON: checksJSON)
         }
         limits = field.type.integerLimits ?? 0...0
         elementOID = field.item.map { PostgresType($0.leaf).oid }
@@ -34,6 +40,7 @@ package final class ValueDecoder {
     package func append(text: UnsafeRawBufferPointer) throws(ValueFlaw) {
         var reader = ValueReader(trimming: text)
         switch kind {
+        case .json where checksJSON && !StrictJSON.isValid(text): throw .malformed
         case .text, .json: return try append(string: text)
         case .bool where text.count == 1 && (text[0] == 0x74 || text[0] == 0x66):
             return builder.append(text[0] == 0x74)

@@ -4,12 +4,10 @@ package import MarbleArrow
 package struct TextExport {
     private let schema: ArrowSchema
     private let compression: FileCompression?
-    private let guardsFormulas: Bool
+    private var formulas: FormulaGuard
     /// Nil for JSON.
     private var csv: ArrowCSVWriter?
     private var json = ValueWriter()
-    private var formulaCount = 0
-    private var firstFormula: String?
     private var rowCount = 0
 
     /// - Parameters:
@@ -19,14 +17,15 @@ package struct TextExport {
         schema: ArrowSchema, format: FileFormat, path: String, guardsFormulas: Bool
     ) throws {
         self.schema = schema
-        self.guardsFormulas = guardsFormulas
+        formulas = FormulaGuard(isActive: guardsFormulas)
         compression = FileFormat.suffixes(of: path).compression
         guard format != .json else { return }
         let fields = schema.fields.map { field in
-            let isFormula = field.name.withBytes(Self.isFormula)
-            if isFormula { noteFormula("the name of column \(field.name.quoted)") }
+            let isGuarded = field.name.withBytes {
+                formulas.guards($0, at: "the name of column \(field.name.quoted)")
+            }
             return ArrowField(
-                (isFormula && guardsFormulas ? "'" : "") + field.name,
+                (isGuarded ? "'" : "") + field.name,
                 Self.isNative(field.type) ? field.type : .largeUtf8)
         }
         csv = try ArrowCSVWriter(
@@ -62,15 +61,7 @@ package struct TextExport {
     }
 
     /// What the user should know about the file.
-    package var notes: [String] {
-        guard let firstFormula else { return [] }
-        let cells = "\(formulaCount.counting("cell")) (first: \(firstFormula))"
-        return [
-            guardsFormulas
-                ? "inserted an apostrophe before \(cells), so that a spreadsheet doesn't run a formula"
-                : "warning: a spreadsheet would run \(cells) as a formula; --guard-formulas prevents that"
-        ]
-    }
+    package var notes: [String] { formulas.notes }
 
     private mutating func appendJSON(_ batch: ArrowRecordBatch) {
         // An object can't have a key twice, but a join's result may have two columns of one name.
@@ -97,7 +88,7 @@ package struct TextExport {
         let isNative = Self.isNative(array.type)
         let hasFormulas = {
             (0..<array.length).contains {
-                !array.isNull($0) && array.withBytes(at: $0, Self.isFormula)
+                !array.isNull($0) && array.withBytes(at: $0, FormulaGuard.isFormula)
             }
         }
         guard !isNative || array.type.isText && hasFormulas() else { return array }
@@ -113,9 +104,13 @@ package struct TextExport {
             }
             writer.bytes.removeAll(keepingCapacity: true)
             writer.append(value, array.type)
-            if mayBeFormula, writer.bytes.withUnsafeBytes(Self.isFormula) {
-                noteFormula("row \(rowCount + row + 1), column \(name.quoted)")
-                if guardsFormulas { writer.bytes.insert(0x27, at: 0) }
+            let number = rowCount + row + 1
+            if mayBeFormula,
+                writer.bytes.withUnsafeBytes({
+                    formulas.guards($0, at: "row \(number), column \(name.quoted)")
+                })
+            {
+                writer.bytes.insert(0x27, at: 0)
             }
             builder.append(writer.bytes)
         }
@@ -124,19 +119,5 @@ package struct TextExport {
 
     private func isBinary(_ type: ArrowType) -> Bool {
         if case .fixedSizeBinary = type { true } else { false }
-    }
-
-    private mutating func noteFormula(_ place: String) {
-        formulaCount += 1
-        if firstFormula == nil { firstFormula = place }
-    }
-
-    /// Source: OWASP, "CSV Injection". A signed number is harmless.
-    private static func isFormula(_ text: Bytes) -> Bool {
-        switch text.first {
-        case 0x3D, 0x40, 0x09, 0x0D: true
-        case 0x2B, 0x2D: text.count > 1 && WrittenNumber(text, mark: .point) == nil
-        default: false
-        }
     }
 }

@@ -119,7 +119,7 @@ struct EncodingEvidence {
     }
 }
 
-private final class Transcoder: ByteConverter {
+final class Transcoder: ByteConverter {
     private let handle: iconv_t
     private let name: String
     private var producedCount = 0

@@ -102,7 +102,7 @@ struct WrittenDate {
     }
 
     @inline(__always)
-    private func monthAndDay(_ order: DateOrder) -> (Int, Int) {
+    func monthAndDay(_ order: DateOrder) -> (Int, Int) {
         ambiguousSeparator != 0 && order == .monthFirst ? (day, month) : (month, day)
     }
 }

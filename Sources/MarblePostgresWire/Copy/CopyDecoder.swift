@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleFiles
 internal import MarblePostgresValues
 internal import NIOCore
 
@@ -12,10 +13,13 @@ struct CopyDecoder {
     private let table: String
     private var splitter: any CopySplitter
     private var rows: CopyRows
+    /// Nil for UTF-8.
+    private var text: TextDecoder?
     private var pending: ByteBuffer = ByteBuffer()
 
     init(table: String, _ schema: ArrowSchema, _ options: CopyOptions, style: TextStyle) throws {
         self.table = table
+        text = options.encoding.flatMap(TextDecoder.init)
         rows = try CopyRows(schema, format: options.valueFormat, style: style)
         splitter =
             options.format == .binary ? CopyBinarySplitter() : try CopyTextSplitter(options, schema)
@@ -27,11 +31,16 @@ struct CopyDecoder {
     /// Consumes data until a batch is full; nil once it has consumed all.
     mutating func read(_ data: inout ByteBuffer) throws -> CopyRows.Batch? {
         while data.readableBytes > 0 {
+            var isValid = true
             data.readWithUnsafeReadableBytes { bytes -> Int in
-                pending.writeBytes(
-                    UnsafeRawBufferPointer(rebasing: bytes.prefix(Self.stepByteCount)))
+                let piece = UnsafeRawBufferPointer(rebasing: bytes.prefix(Self.stepByteCount))
+                guard let decoded = text?.decode(piece) else { return pending.writeBytes(piece) }
+                pending.writeBytes(decoded.text)
+                isValid = decoded.isValid
+                return piece.count
             }
             try split(isLast: false)
+            guard isValid else { throw invalidText }
             if rows.byteCount >= Self.batchByteCount { return try rows.takeBatch() }
         }
         return nil
@@ -39,6 +48,7 @@ struct CopyDecoder {
 
     /// Returns the remaining rows, which may be none.
     mutating func finish() throws -> CopyRows.Batch {
+        guard text?.isComplete != false else { throw invalidText }
         try split(isLast: true)
         return try rows.takeBatch()
     }
@@ -47,6 +57,13 @@ struct CopyDecoder {
         var located = WireError(error)
         located.context = "COPY \(table), line \(line)" + (column.map { ", column \($0)" } ?? "")
         return located
+    }
+
+    private var invalidText: WireError {
+        locating(
+            WireError(
+                .characterNotInRepertoire, "invalid byte sequence for the encoding of this COPY"),
+            line: splitter.line)
     }
 
     private mutating func split(isLast: Bool) throws {

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleFiles
 internal import MarblePostgresValues
 internal import MarbleSQLSyntax
 
@@ -29,6 +30,8 @@ struct CopyOptions: Sendable {
     private(set) var null: [UInt8] = Array("\\N".utf8)
     private(set) var quote: UInt8 = UInt8(ascii: "\"")
     private(set) var escape: UInt8 = 0
+    /// The name in iconv; nil for UTF-8.
+    private(set) var encoding: String?
     private(set) var forceQuote: Columns = .named([])
     private(set) var forceNotNull: Columns = .named([])
     private(set) var forceNull: Columns = .named([])
@@ -66,7 +69,7 @@ struct CopyOptions: Sendable {
         // No row ever needs to be frozen.
         case "freeze": _ = try option.isOn()
         case "encoding":
-            try Self.require(option, in: ["utf8", "utf-8", "utf_8", "unicode"], "use UTF8")
+            encoding = try Self.encoding(option)
         case "on_error": try Self.require(option, in: ["stop"], "remove the invalid rows first")
         case "log_verbosity":
             try Self.require(option, in: ["default", "verbose", "silent"], "omit the option")
@@ -78,8 +81,11 @@ struct CopyOptions: Sendable {
 
     private func checkApplies(_ name: String, isInput: Bool) throws {
         let needsCSV = name == "quote" || name == "escape" || name.hasPrefix("force_")
-        let needsText = name == "delimiter" || name == "null" || header != .absent
-        let needsInput = name == "force_null" || name == "force_not_null" || header == .matching
+        let needsText =
+            name == "delimiter" || name == "null" || header != .absent || encoding != nil
+        let needsInput =
+            name == "force_null" || name == "force_not_null" || header == .matching
+            || encoding != nil
         let requirements = [
             (needsCSV && format != .csv, "the format csv"),
             (needsText && format == .binary, "the format text or csv"),
@@ -103,6 +109,23 @@ struct CopyOptions: Sendable {
         if null.contains(delimiter) || format == .csv && null.contains(quote) {
             throw Self.invalid("can't have the delimiter or the quote in its null string")
         }
+    }
+
+    /// Accepts PostgreSQL's names, and those of iconv.
+    private static func encoding(_ option: SQLStreamOption) throws -> String? {
+        let written = try option.text()
+        let plain = written.uppercased().filter { $0.isLetter || $0.isNumber }
+        guard !["UTF8", "UNICODE"].contains(plain) else { return nil }
+        // The SJIS of iconv has no backslash.
+        let names = [
+            plain.replacing(/^WIN(DOWS)?/, with: "CP").replacing(
+                /^(SJIS|SHIFTJIS|MSKANJI)$/, with: "CP932"), written.replacing("_", with: "-"),
+        ]
+        guard let name = names.first(where: { TextDecoder(encoding: $0) != nil }) else {
+            throw invalid(
+                "has no encoding \(written.sqlText); use a name such as UTF8, LATIN1 or WIN1252")
+        }
+        return name
     }
 
     private static func character(_ option: SQLStreamOption) throws -> UInt8 {

@@ -5,6 +5,7 @@ import MarbleClient
 import MarbleFiles
 import MarbleFlight
 import MarbleSQLProcess
+import MarbleSQLSyntax
 import NIOConcurrencyHelpers
 
 /// Writes a table, or a query's result, to a file.
@@ -44,7 +45,10 @@ struct ExportCommand: AsyncParsableCommand {
             var table: String = source
             if !isQuery { table = try await TableLookup(client).storedName(for: source) }
             let request: ReadRequest = isQuery ? .sql(source) : .table(table)
-            let info = try await client.getFlightInfo(request.descriptor())
+            var info = try await client.getFlightInfo(request.descriptor())
+            if isQuery, let exact = try await keepingOffsets(of: info.arrowSchema(), client) {
+                info = try await client.getFlightInfo(ReadRequest.sql(exact).descriptor())
+            }
             guard let ticket = info.endpoints.first?.ticket, let schema = try info.arrowSchema()
             else { throw FlightError(.invalidArgument, "the statement has no rows to write") }
             switch format {
@@ -57,6 +61,36 @@ struct ExportCommand: AsyncParsableCommand {
             case .parquet: try await writeParquet(ticket, schema, client)
             }
         }
+    }
+
+    /// The query with strings in place of `TIMETZ`, as a table stores it; nil if it has none. Arrow's times have no offset.
+    private func keepingOffsets(of schema: ArrowSchema?, _ client: FlightClient) async throws
+        -> String?
+    {
+        func hasTimes(_ field: ArrowField) -> Bool {
+            field.type == .time64(.microsecond) || field.type.children.contains(where: hasTimes)
+        }
+        let (zoned, statements) = ("TIME WITH TIME ZONE", SQLScript(source).statements)
+        guard let fields = schema?.fields, fields.contains(where: hasTimes), statements.count == 1
+        else { return nil }
+        let query = "(\(statements[0])\n)"
+        var types: [String] = []
+        for try await rows in try await client.doGet(
+            ReadRequest.sql("DESCRIBE SELECT * FROM \(query)").ticket()
+        ).batches {
+            for case .text(let type) in (0..<rows.rowCount).map(rows.columns[1].value) {
+                types.append(type)
+            }
+        }
+        guard types.count == fields.count, types.contains(where: { $0.contains(zoned) }) else {
+            return nil
+        }
+        let items = zip(fields, types).enumerated().map { position, column in
+            let cast =
+                column.1.contains(zoned) ? "::" + column.1.replacing(zoned, with: "VARCHAR") : ""
+            return "#\(position + 1)\(cast) AS \(column.0.name.sqlName)"
+        }
+        return "SELECT \(items.joined(separator: ", ")) FROM \(query)"
     }
 
     /// The table's schema names its primary key only if the table was created by that metadata. An import needs the key,

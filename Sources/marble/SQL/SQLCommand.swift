@@ -35,9 +35,15 @@ struct SQLCommand: AsyncParsableCommand {
     )
     var format = Format.table
 
+    @Flag(help: "Put an apostrophe before CSV cells that a spreadsheet would run as formulas.")
+    var guardFormulas: Bool = false
+
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
     func validate() throws {
+        guard !guardFormulas || format == .csv else {
+            throw ValidationError("--guard-formulas requires --format csv")
+        }
         guard statement == nil || file == nil else {
             throw ValidationError("a statement and --file can't be used together")
         }
@@ -46,7 +52,7 @@ struct SQLCommand: AsyncParsableCommand {
     func run() async throws {
         // Without cookies, a new connection would silently continue in UTC and in the schema main.
         try await access.call(cluster, middleware: [FlightCookies().middleware]) { client in
-            let session = SQLSession(client, format: format)
+            let session = SQLSession(client, format: format, guardsFormulas: guardFormulas)
             do {
                 if let statement {
                     let statements = SQLScript(statement).statements

@@ -1,5 +1,6 @@
 import Foundation
 import MarbleArrow
+import MarbleFiles
 import MarbleSQLProcess
 internal import MarbleSQLSyntax
 
@@ -10,12 +11,14 @@ struct SQLOutput {
     private var table: ArrowTableFormatter?
     private var stream: ArrowStreamWriter
     private var rowCount = 0
+    private var formulas: FormulaGuard
 
     /// A longer value is shortened, however wide the terminal is.
     private static let valueWidthMax = 200
     private static let valueWidthMin = 8
 
-    init(schema: ArrowSchema, format: SQLCommand.Format) {
+    init(schema: ArrowSchema, format: SQLCommand.Format, guardsFormulas: Bool) {
+        formulas = FormulaGuard(isActive: guardsFormulas)
         self.schema = schema
         self.format = format
         stream = ArrowStreamWriter(schema: schema)
@@ -35,6 +38,7 @@ struct SQLOutput {
             try StandardOutput.write(Data(stream.takeBytes()))
         case .json: break
         }
+        for note in formulas.notes { StandardOutput.error(note) }
     }
 
     private mutating func print(_ batch: ArrowRecordBatch) throws {
@@ -76,8 +80,13 @@ struct SQLOutput {
     }
 
     /// RFC 4180's lines, the names ahead of the first rows; null is nothing, and an empty text has quotes.
-    private func csv(_ batch: ArrowRecordBatch) -> String {
-        func cell(_ text: String) -> String {
+    private mutating func csv(_ batch: ArrowRecordBatch) -> String {
+        func cell(_ plain: String, isText: Bool = true, at place: @autoclosure () -> String)
+            -> String
+        {
+            let isGuarded =
+                isText && Array(plain.utf8).withUnsafeBytes { formulas.guards($0, at: place()) }
+            let text = isGuarded ? "'" + plain : plain
             let isPlain =
                 !text.isEmpty
                 && !text.unicodeScalars.contains { "\",\r\n".unicodeScalars.contains($0) }
@@ -86,12 +95,20 @@ struct SQLOutput {
         }
         var text = ""
         if rowCount == batch.rowCount {
-            text += schema.fields.map { cell($0.name) }.joined(separator: ",") + "\n"
+            text +=
+                schema.fields.map { field in
+                    cell(field.name, at: "the name of column \(field.name.sqlName)")
+                }.joined(separator: ",") + "\n"
         }
         for row in 0..<batch.rowCount {
-            let cells = batch.columns.map { column in
+            let number = rowCount - batch.rowCount + row + 1
+            let cells = zip(batch.columns, schema.fields).map { column, field in
                 column.isNull(row)
-                    ? "" : cell(ArrowValueText.text(column.value(at: row), column.type))
+                    ? ""
+                    : cell(
+                        ArrowValueText.text(column.value(at: row), column.type),
+                        isText: column.type.valueType.isVariableLength,
+                        at: "row \(number), column \(field.name.sqlName)")
             }
             text += cells.joined(separator: ",") + "\n"
         }

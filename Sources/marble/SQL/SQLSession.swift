@@ -9,11 +9,13 @@ internal import MarbleSQLSyntax
 final class SQLSession {
     private let client: FlightClient
     private let format: SQLCommand.Format
+    private let guardsFormulas: Bool
     private(set) var transaction: String?
     /// Shows a person how long a statement takes, until there is a result.
     private var clock: StatementClock?
 
-    init(_ client: FlightClient, format: SQLCommand.Format) {
+    init(_ client: FlightClient, format: SQLCommand.Format, guardsFormulas: Bool) {
+        self.guardsFormulas = guardsFormulas
         self.client = client
         self.format = format
     }
@@ -56,7 +58,7 @@ final class SQLSession {
             return transaction = name
         }
         for notice in ResultNotices.all(in: schema) { StandardOutput.error("notice: \(notice)") }
-        var output = SQLOutput(schema: schema, format: format)
+        var output = SQLOutput(schema: schema, format: format, guardsFormulas: guardsFormulas)
         while let batch = next {
             try output.write(batch)
             next = try await batches.next()

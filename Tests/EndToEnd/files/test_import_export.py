@@ -15,6 +15,7 @@ from import_files import Files, slow
 from pyarrow import flight
 from rig.client import act, connected, create_table, read_system, write
 from rig.cluster import Cluster
+from rig.commands import at, marble
 from rig.sql import sql
 
 UTC = dt.UTC
@@ -560,3 +561,15 @@ def test_formulas_are_reported_or_guarded(files):
     assert (files.folder / "a.csv").read_text() == "x\n-5\n=1+1\n@a\n"
     assert files.run("export", files.table, "a.csv", "--guard-formulas")[0] == 0
     assert (files.folder / "a.csv").read_text() == "x\n-5\n'=1+1\n'@a\n"
+
+
+def test_the_csv_of_marble_sql_treats_formulas_like_an_export(files):
+    query = ["sql", "--format", "csv", "select unnest(['-5', '=1+1']) as x, -1 as n", *at(files.node)]
+    plain, guarded = marble(*query), marble(*query, "--guard-formulas")
+    assert (plain.stdout, guarded.stdout) == ("x,n\n-5,-1\n=1+1,-1\n", "x,n\n-5,-1\n'=1+1,-1\n")
+    assert '1 cell (first: row 2, column "x")' in plain.stderr
+
+
+def test_the_export_of_a_query_keeps_the_offset_of_a_time(files):
+    assert files.run("export", "select '09:00:00+05'::timetz as opens, time '10:00' as closes;", "a.csv")[0] == 0
+    assert (files.folder / "a.csv").read_text() == "opens,closes\n09:00:00+05,10:00:00\n"

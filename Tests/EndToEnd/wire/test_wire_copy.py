@@ -128,9 +128,9 @@ def test_output_has_the_messages_of_postgresql_and_can_be_loaded(db, real, table
 
 def test_invalid_statements_are_refused(db, table):
     db.execute(f"create table {table} (a int, b int generated always as (a + 1) stored)")
-    unsupported = ["(on_error ignore)", "(default 'x')", "(encoding 'latin1')", "where a > 1", "(quote 'x')", "binary header"]
+    unsupported = ["(on_error ignore)", "(default 'x')", "where a > 1", "(quote 'x')", "binary header"]
     refusals = {
-        "0A000": ["from 'rows.csv'", "to program 'true'", *(f"from stdin {each}" for each in unsupported)],
+        "0A000": ["from 'rows.csv'", "to program 'true'", "to stdout (encoding 'latin1')", *(f"from stdin {each}" for each in unsupported)],
         "42601": ["", "from", "from stdin (", "from stdin (new)", "from stdin csv csv", "from stdin null", "from stdin (header 7)"],
         "22023": ["to stdout (format json)", "to stdout (delimiter 'n')", "to stdout (null E'\\n')", "to stdout csv quote ','"],
         "42703": ["(c) from stdin", "(c) to stdout", "to stdout csv force quote c"],
@@ -265,3 +265,34 @@ def test_other_clients_copy(db, address, table):
     script += f"\\copy public.{table} to stdout csv\n"
     output = subprocess.check_output([program("psql"), "-qX", address], input=script, text=True, timeout=60)
     assert sorted(output.split()) == ["1,", "2,b", "3,c", "4,d", "5,e"]
+
+
+@pytest.mark.parametrize(
+    "kind, options, data",
+    [
+        *(("json", "", each) for each in (b'{"a": [1, {}], "b": null}', b'{"a": 2,}', b"[NaN]", b"[1] 2", b"01", b' "a" ')),
+        *(("date", "", each) for each in (b"February 2, 1973", b"31 Jan 2024", b"2024.01.31", b"01/31/2024", b"30 Feb 2024")),
+        *(("timestamp", "", each) for each in (b"2024-01-31 1:05:00 PM", b"2024-01-31 12:05:00 AM", b"Jan 31 2024 13:05")),
+        ("text", "(encoding 'LATIN1')", b"caf\xe9"),
+        ("text", "(format csv, encoding 'WIN1252')", b'"\x80,5"'),
+        ("text", "(encoding 'WIN1252')", b"\x81"),
+        # The second byte of this character is a backslash.
+        ("text", "(encoding 'SJIS')", b"\x95\x5cn"),
+    ],
+)
+def test_json_dates_and_encodings_are_read_as_by_postgresql(db, real, table, kind, options, data):
+    def result(connection):
+        connection.execute(f"create table {table} (v {kind})")
+        try:
+            load(connection, table, data + b"\n", options, step=1)
+        except psycopg.DataError:
+            return None
+        return connection.execute(f"select v from {table}").fetchall()
+
+    assert result(db) == result(real)
+
+
+def test_a_date_whose_day_and_month_could_be_exchanged_is_refused(db, table):
+    db.execute(f"create table {table} (v date)")
+    with pytest.raises(psycopg.DataError):
+        load(db, table, b"03/04/2024\n")
