@@ -8,6 +8,7 @@ import pytest
 
 from . import events
 from .checks import check
+from .events import routine
 from .events.passage import advance_clock
 from .events.pauses import pause_view, resume_view
 from .model.design import Design
@@ -28,6 +29,7 @@ def run_seed(seed, size, directory, server, until=None):
             pipeline = Pipeline(design, record, directory, size, server, cleanup)
             _build(pipeline, Random(f"{seed} build"))
             for number in range(ROUND_COUNT):
+                routine.run_one(pipeline, Random(f"{seed} {number} routine"))
                 _run_round(pipeline, Random(f"{seed} {number}"), Random(f"{seed} {number} pauses"))
                 if until and until <= record.situations:
                     break

@@ -63,7 +63,8 @@ class PostgresSource(Source):
         super().__init__(pipeline, "upstream", "postgres", database.url, "--publication", "everything")
         self.database = database
         self._marks = itertools.count()
-        database.sql("create table marks (n int primary key)", "create publication everything for all tables")
+        database.sql("create table marks (n int primary key)")
+        database.sql("create publication everything for all tables with (publish_via_partition_root)")
 
     def run_upstream(self, statement):
         self.pipeline.record.log(f"in PostgreSQL: {statement}")
