@@ -1,13 +1,15 @@
 """A table with add_columns follows JSON events whose shape drifts, and a feed's bad events need not stop it."""
 
+import base64
 import json
 import random
 from concurrent.futures import ThreadPoolExecutor
 
+import pyarrow as pa
 import pytest
 from http_posts import post
 from import_files import Files
-from rig.client import read
+from rig.client import act, read
 from rig.grants import SharedCluster
 from rig.monitoring import lines, metrics_of, value
 from rig.sql import sql
@@ -181,3 +183,36 @@ def test_a_writer_widens_only_its_tables_and_sees_only_their_refusals(tmp_path):
         send(node, "secrets", {"id": 1}, sent=bob)
         send(node, "secrets", {"id": "x"}, sent=bob, status=400)
         assert ["secrets" in str(cluster.caller(name, node).http("/api/flight/do_action", {"type": "metrics"})) for name in ("ann", "bob")] == [False, True]
+
+
+def test_a_field_gets_its_type_beside_values_that_need_a_guess(node, table):
+    sql(node, f"create table {table} (id int, taken timestamp) with (add_columns = true)")
+    for number, text in enumerate([None, "a"]):
+        send(node, table, {"id": number, "taken": 1_700_000_000, "text": text})
+    assert sql(node, f"select id, text from {table}") == [(0, None), (1, "a")]
+
+
+def test_a_nested_field_without_a_usable_type_becomes_a_string(node, table):
+    for number, inner in enumerate([None, {"": 1}]):
+        send(node, table, {"id": number, "o": {"m": inner}})
+    assert json.loads(events_of(node, table)[1]["o"]["m"]) == {"": 1}
+
+
+@pytest.mark.parametrize(
+    "bad", ['{"id": 9, "extra": {"m": "\\ud83d"}}', '{\n  "id": 9 "list": [\n    {"id": 8}\n  ]\n}', '{"id": 9, "extra": {"a": 1, "a": 2}}']
+)
+def test_one_bad_event_is_one_rejection(node, table, bad):
+    sql(node, f"create table {table} (id int, extra json)")
+    answer = post(node, table, f'{{"id": 1}}\n{bad}\n{{"ID": 2}}', error_table=f"{table}_errors")
+    assert (events_of(node, table), answer["rejected"]) == ([{"id": 1}, {"id": 2}], 1)
+    assert sql(node, f"select value from {table}_errors") == [(bad.encode(),)]
+
+
+def test_the_action_takes_no_metadata_and_converts_no_strings(node, table):
+    send(node, table, {"id": 1, "text": "a", "o": {"a": 1}})
+    new = pa.field("b", pa.int64(), nullable=False, metadata={"marble.default": "5"})
+    schema = pa.schema({"text": pa.binary(), "o": pa.struct([new])})
+    act(node, "widen_columns", {"table": table, "schema": base64.b64encode(schema.serialize()).decode()})
+    stored = read(node, table).schema
+    assert (stored.field("text").type, stored.field("o").type) == (pa.string(), pa.struct({"a": pa.int64(), "b": pa.int64()}))
+    assert not stored.field("o").type.field("b").metadata

@@ -150,3 +150,30 @@ def test_only_a_failover_that_loses_rows_needs_a_recopy(cluster, tmp_path, loses
                 assert "--recopy" in mirror.once(code=1)
             else:
                 mirror.deliver("insert into @ values (9)")
+
+
+@pytest.mark.parametrize("key", ["", "primary key"])
+def test_a_wider_scale_does_not_hide_a_row(mirror, key):
+    mirror.postgres("create table @ (price numeric(12, 4), v int, note text)")
+    mirror.marble(f"create table @ (price decimal(10, 2) {key}, v int)", "insert into @ values (1.5, 1), (2, 2)")
+    mirror.once()
+    mirror.postgres("update @ set note = 'mine'")
+    mirror.marble("delete from @ where price = 2", "alter table @ drop v" if key else "select 1")
+    mirror.once()
+    assert mirror.postgres("select price::text, note from @") == [("1.5000", "mine")]
+
+
+def test_exchanged_values_do_not_bypass_a_cascading_update(mirror):
+    mirror.postgres("create table @ (id int primary key, mail text unique)")
+    mirror.deliver("create table @ (id int primary key, mail text)", "insert into @ values (1, 'a'), (2, 'b')")
+    mirror.postgres("create table orders (mail text references @ (mail) on update cascade)", "insert into orders values ('a')")
+    mirror.deliver(*(f"update @ set mail = '{mail}' where id = {key}" for key, mail in [(1, "c"), (2, "a"), (1, "b")]))
+    assert mirror.postgres("table orders") == [("b",)]
+
+
+def test_a_converted_column_keeps_the_targets_own_values(mirror):
+    mirror.deliver("create table @ (id int primary key, v text)", "insert into @ values (1, 'abc')")
+    mirror.postgres("alter table @ add note text", "update @ set note = 'mine'")
+    mirror.marble("alter table @ alter v type bigint using length(v)")
+    mirror.once()
+    assert mirror.postgres("table @") == [(1, 3, "mine")]

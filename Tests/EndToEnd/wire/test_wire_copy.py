@@ -278,6 +278,7 @@ def test_other_clients_copy(db, address, table):
         ("text", "(encoding 'WIN1252')", b"\x81"),
         # The second byte of this character is a backslash.
         ("text", "(encoding 'SJIS')", b"\x95\x5cn"),
+        ("text", "(encoding 'SJIS')", b"\\N"),
     ],
 )
 def test_json_dates_and_encodings_are_read_as_by_postgresql(db, real, table, kind, options, data):
