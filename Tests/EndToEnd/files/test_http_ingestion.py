@@ -2,13 +2,10 @@
 
 import datetime
 import gzip
-import http.client
 import json
 import subprocess
 import zlib
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from urllib.parse import quote, urlencode
 
 import pyarrow as pa
 import pytest

@@ -192,7 +192,8 @@ class Target:
             transaction = self._stage(files, checkpoint, replaces)
             before, expired = self._table.metadata, self._due_snapshots()
             if expired:
-                transaction._stage((RemoveSnapshotsUpdate(snapshot_ids=[each.snapshot_id for each in expired]),))
+                ids = [each.snapshot_id for each in expired]
+                transaction._stage((RemoveSnapshotsUpdate.model_validate({"snapshot-ids": ids}),))
             transaction._table = self._table
             # From here on, the table may refer to the files whatever the catalog responds.
             self._files, self.attempted = None, checkpoint
