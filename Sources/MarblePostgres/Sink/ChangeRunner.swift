@@ -115,10 +115,11 @@ struct ChangeRunner {
     private func rejection(of row: String, _ error: PostgresError) -> any Error {
         let text = "\(row): \(error)" + (error.context.map { " (\($0))" } ?? "")
         guard error.isDangling, error.constraint.map(rules.externalKeys.contains) == true else {
-            let hint =
+            let remedy =
                 error.isDuplicate && !rules.allowsReinsertion
-                ? "; if rows exchange their values, make the constraint DEFERRABLE" : ""
-            return IngestError(text + hint + SinkPlan.rowRemedy)
+                ? "; if rows exchange or shift their values, make the constraint DEFERRABLE, and otherwise change the target"
+                : SinkPlan.rowRemedy
+            return IngestError(text + remedy)
         }
         return SinkConflict(
             IngestError(

@@ -29,6 +29,10 @@ struct ColumnMigration {
         if !keepsKey { needsSnapshot = true }
         var others = Dictionary(table?.columns.map { ($0.name.exact, $0) } ?? []) { $1 }
         var delivered = Dictionary(old?.columns.map { ($0.name.exact, $0.type) } ?? []) { $1 }
+        // A delivered column that both sides have lost may be in the target under its new name.
+        let mayBeRenamed = delivered.keys.contains { name in
+            others[name] == nil && !fields.contains { $0.name.exact == name }
+        }
         for field in fields {
             let (name, type) = (field.name.identifier, SinkColumn.typeName(of: field))
             let earlier = delivered.removeValue(forKey: field.name.exact)
@@ -45,6 +49,11 @@ struct ColumnMigration {
             guard !found.isGenerated else {
                 throw IngestError(
                     "column \(name) of \(target.sql) is generated; make it an ordinary column")
+            }
+            guard earlier != nil || found.hasValues != true || mayBeRenamed else {
+                throw IngestError(
+                    "the source has a new column \(name), which would overwrite the values that \(target.sql) has under that name; rename one of these columns, or \(SinkPlan.remedy)"
+                )
             }
             // A column that the sink has created follows the source's type, and another is only checked.
             let follows = earlier != type && earlier == found.typeName

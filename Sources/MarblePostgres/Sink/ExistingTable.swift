@@ -22,6 +22,8 @@ struct ExistingTable: Decodable {
         var isGenerated: Bool
         /// Whether dropping it would drop a privilege, or an index or constraint that the sink didn't create.
         var hasDependents: Bool
+        /// Whether it has a value other than null. Nil unless `findValues` has examined it.
+        var hasValues: Bool?
     }
 
     struct Index: Decodable {
@@ -42,6 +44,11 @@ struct ExistingTable: Decodable {
         var action: String
         /// The columns whose updates it passes on.
         var cascading: [String]
+
+        /// Whether it changes the rows that refer to a deleted row.
+        var passesDeletes: Bool { ["c", "n", "d"].contains(action) }
+        /// Whether it changes the rows that refer to a deleted or updated row.
+        var hasAction: Bool { passesDeletes || !cascading.isEmpty }
     }
 
     var oid: UInt32
@@ -59,12 +66,14 @@ struct ExistingTable: Decodable {
     /// The columns of all indexes that can reject a row, with nil for an expression or an exclusion constraint.
     var uniqueKeys: [[String?]]
     var foreignKeys: [ForeignKey]
+    /// The file of each partition or child table, by its OID. Truncating or rewriting it creates another file.
+    var partitionFiles: [String: UInt32]
     var fingerprint: String
     var isEmpty: Bool
 
     /// Whether a foreign key passes its deletes on to another table.
     var cascades: Bool {
-        foreignKeys.contains { !$0.isOutgoing && ["c", "n", "d"].contains($0.action) }
+        foreignKeys.contains { !$0.isOutgoing && $0.passesDeletes }
     }
 
     static func read(_ name: RelationName, from connection: PostgresConnection) async throws
@@ -78,6 +87,7 @@ struct ExistingTable: Decodable {
                   EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ANY (tree) AND NOT tgisinternal) AS "hasTriggers",
                   EXISTS (SELECT FROM pg_constraint WHERE conrelid = ANY (tree) AND contype = 't') AS "hasConstraintTriggers",
                   ARRAY(\(columnsQuery)) AS columns,
+                  (SELECT coalesce(json_object_agg(oid, relfilenode::int8), '{}') FROM pg_class WHERE oid = ANY (tree[2:])) AS "partitionFiles",
                   ARRAY(SELECT json_build_object('name', i.relname, 'isPrimary', indisprimary, 'isSelective', indisunique OR amname = 'hash',
                       'columns', \(indexColumns))
                     FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_am m ON m.oid = i.relam
@@ -93,6 +103,25 @@ struct ExistingTable: Decodable {
         guard var table = found.first, table.isDurable else { return found.first }
         table.isEmpty = try await connection.run("SELECT 1 FROM \(name.sql) LIMIT 1").isEmpty
         return table
+    }
+
+    /// Sets `hasValues` of some columns. It can read the whole table.
+    mutating func findValues(
+        in names: Set<String>, of name: RelationName, on connection: PostgresConnection
+    ) async throws {
+        for place in columns.indices where names.contains(columns[place].name) {
+            columns[place].hasValues = try await !connection.run(
+                "SELECT 1 FROM \(name.sql) WHERE num_nonnulls(\(columns[place].name.identifier)) > 0 LIMIT 1"
+            ).isEmpty
+        }
+    }
+
+    /// A query for a number that grows with each row of the table that this transaction updates or deletes.
+    static func changeCount(of name: RelationName) -> String {
+        """
+        SELECT sum(pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id))
+        FROM \(tree(of: name)), unnest(tree) AS id
+        """
     }
 
     /// A query whose result changes if the table is replaced or truncated, or if its columns, indexes, partitions or triggers change.

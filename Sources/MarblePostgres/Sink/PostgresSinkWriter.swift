@@ -60,7 +60,16 @@ final class PostgresSinkWriter: SinkWriter {
         try await Self.classifying {
             if checkpoint == nil { try await ledger.createIfMissing() }
             let record = try await beginAtCheckpoint()
-            let existing = try await ExistingTable.read(ledger.target, from: connection)
+            var existing = try await ExistingTable.read(ledger.target, from: connection)
+            if let record, record.relation == existing?.oid {
+                if start.index != nil { try await checkPartitions(of: existing, against: record) }
+                // Only --recopy may replace values that the sink has not delivered.
+                if start != .recopy || needsSnapshot {
+                    let new = Set(layout.schema.fields.map(\.name)).subtracting(
+                        record.shape.columns.map(\.name))
+                    try await existing?.findValues(in: new, of: ledger.target, on: connection)
+                }
+            }
             try await connection.run("COMMIT")
             let plan = try SinkPlan(
                 layout, from: start, isMigration: needsSnapshot, target: ledger.target,
@@ -83,7 +92,16 @@ final class PostgresSinkWriter: SinkWriter {
                     "\(ledger.target.sql) was altered in PostgreSQL", isTransient: true)
             }
             let setup = prepared.isFirst ? prepared.plan.setup : []
-            try await connection.run((setup + [ChangeRunner.savepoint]).joined(separator: "; "))
+            do {
+                try await connection.run((setup + [ChangeRunner.savepoint]).joined(separator: "; "))
+            } catch let error as PostgresError
+                where ["0A000", "2BP01", "42P16"].contains(error.state)
+            {
+                // A view or a partition key depends on a column.
+                throw IngestError(
+                    "\(ledger.target.sql) cannot follow the source's columns: \(error); remove that dependency, or change the column in PostgreSQL"
+                )
+            }
             applier = RowApplier(
                 prepared.plan, isFirst: prepared.isFirst, lacksIndex: prepared.lacksIndex,
                 connection: connection)
@@ -145,6 +163,22 @@ final class PostgresSinkWriter: SinkWriter {
         }
         guard record?.checkpoint == checkpoint else { throw SinkSuperseded() }
         return record
+    }
+
+    /// Throws if a partition was truncated. `VACUUM FULL` also gives it another file, so the number of rows decides.
+    private func checkPartitions(of table: ExistingTable?, against record: SinkRecord) async throws
+    {
+        let known = record.shape.partitionFiles ?? [:]
+        guard
+            table?.partitionFiles.contains(where: { known[$0.key, default: $0.value] != $0.value })
+                == true,
+            try await connection.run("SELECT count(*) FROM \(ledger.target.sql)") != [
+                ["\(record.rowCount)"]
+            ]
+        else { return }
+        throw IngestError(
+            "a partition of \(ledger.target.sql) was truncated or changed by another writer; \(SinkPlan.remedy)"
+        )
     }
 
     private func lockedFingerprint() async throws -> String? {

@@ -196,12 +196,15 @@ final class RowApplier {
         var statement = statement
         statement.reinserts = reinserts
         let parts = stage.parts.sorted { $0.key < $1.key }
+        let guardian = CascadeGuard(
+            rules: plan.rules, target: table.name, connection: connection, isOneCommit: isOneCommit)
         // The stage has no statistics, and those of the target may be missing too.
         try await connection.run("SET LOCAL enable_seqscan = off")
-        let counts = try await connection.run(
-            statement.text(parts: parts.map(\.key), stage: stage.query),
-            parameters: stage.parameters
-        ).joined().flatMap { $0.split(separator: " ") }.compactMap { Int($0) }
+        let counts = try await guardian.check(stage.parts) {
+            try await connection.run(
+                statement.text(parts: parts.map(\.key), stage: stage.query),
+                parameters: stage.parameters)
+        }.joined().flatMap { $0.split(separator: " ") }.compactMap { Int($0) }
         guard counts.count == parts.count else { throw ReplicationMessage.malformed }
         var growth = 0
         for ((part, expected), count) in zip(parts, counts) {

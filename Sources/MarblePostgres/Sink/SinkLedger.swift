@@ -3,7 +3,7 @@ internal import MarbleSink
 
 /// A target's row in the table `marble_sinks` of its schema.
 struct SinkRecord: Decodable {
-    /// The source's columns and key at the stored index.
+    /// The source's columns and key, and the target's partitions, at the stored index.
     struct Shape: Codable, Equatable {
         struct Column: Codable, Equatable {
             var name: String
@@ -12,6 +12,8 @@ struct SinkRecord: Decodable {
 
         var columns: [Column]
         var key: [String]?
+        /// The target's `partitionFiles`. Earlier releases have not recorded them.
+        var partitionFiles: [String: UInt32]?
     }
 
     var sink: String

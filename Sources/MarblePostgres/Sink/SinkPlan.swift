@@ -34,7 +34,7 @@ struct SinkPlan {
         try Self.check(found, record: record, from: start, name: target.sql)
         shape = SinkRecord.Shape(
             columns: fields.map { .init(name: $0.name, type: SinkColumn.typeName(of: $0)) },
-            key: layout.key?.map { fields[$0].name })
+            key: layout.key?.map { fields[$0].name }, partitionFiles: found?.partitionFiles)
         let migration = try ColumnMigration(
             from: record?.shape, to: shape, fields: fields, in: found, named: target,
             addsMissing: start == .recopy)

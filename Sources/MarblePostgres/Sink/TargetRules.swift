@@ -12,6 +12,11 @@ struct TargetRules {
     /// The foreign keys that the writer of another table may satisfy later.
     private(set) var externalKeys: Set<String> = []
 
+    /// A foreign key whose action may change delivered rows in response to the sink's changes.
+    private(set) var cyclicKey: String?
+    /// Whether a foreign key would take the update of a row without a key for a delete, and pass that on.
+    private(set) var cascadesUpdatesAsDeletes: Bool = false
+
     /// - Parameter key: the names of the key's columns in `table`.
     init(_ table: ExistingTable?, key: [String]?) {
         guard let table else { return }
@@ -26,6 +31,11 @@ struct TargetRules {
             && table.foreignKeys.allSatisfy {
                 !$0.isIncoming || $0.action == "a" && Set($0.cascading).isSubset(of: key ?? [])
             }
+        if table.foreignKeys.contains(where: { $0.isIncoming && $0.hasAction }) {
+            let own = table.foreignKeys.filter { $0.isOutgoing && $0.hasAction }
+            cyclicKey = (own.first(where: \.isIncoming) ?? own.first)?.name
+        }
+        cascadesUpdatesAsDeletes = key == nil && table.cascades
         (hasTriggers, redirectsRows) = (table.hasTriggers, table.isInherited)
         externalKeys = Set(table.foreignKeys.filter { $0.isIncoming != $0.isOutgoing }.map(\.name))
     }

@@ -177,3 +177,68 @@ def test_a_converted_column_keeps_the_targets_own_values(mirror):
     mirror.marble("alter table @ alter v type bigint using length(v)")
     mirror.once()
     assert mirror.postgres("table @") == [(1, 3, "mine")]
+
+
+@pytest.mark.parametrize("change", ["add note text", "rename v to note"])
+@pytest.mark.parametrize("note", ["'mine'", "null"])
+def test_a_new_column_overwrites_no_value_of_the_target(mirror, change, note):
+    mirror.deliver("create table @ (id int primary key, v text)", "insert into @ values (1, 'a')")
+    mirror.postgres("alter table @ add note text", f"update @ set note = {note}")
+    mirror.marble(f"alter table @ {change}")
+    if note != "null":
+        assert "would overwrite" in mirror.once(code=1)
+        assert mirror.postgres("table @") == [(1, "a", "mine")]
+    mirror.once(*["--recopy"] * (note != "null"))
+    assert mirror.is_equal()
+
+
+@pytest.mark.parametrize(
+    "action, valid, invalid",
+    [
+        ("on delete cascade", "delete from @ where id in (3, 4)", "delete from @ where id = 1"),
+        ("on delete set null", "delete from @ where id in (3, 4)", "delete from @ where id = 1"),
+        ("on update cascade", "update @ set code = code + 1, boss = boss + 1 where id > 2", "update @ set code = 11 where id = 1"),
+    ],
+)
+def test_the_action_of_a_foreign_key_changes_no_delivered_row(mirror, action, valid, invalid):
+    mirror.postgres(f"create table @ (id int primary key, code int unique, boss int references @ (code) {action})")
+    mirror.deliver(
+        "create table @ (id int primary key, code int, boss int)",
+        "insert into @ values (1, 10, null), (2, 20, 10), (3, 30, null), (4, 40, 30)",
+    )
+    mirror.deliver(valid)
+    before = mirror.postgres("table @ order by id")
+    mirror.marble(invalid)
+    assert "that the source has kept" in mirror.once(code=1)
+    assert mirror.postgres("table @ order by id") == before
+
+
+def test_an_update_without_a_key_deletes_no_row_of_another_table(mirror):
+    mirror.postgres("create table @ (id int primary key, v int)")
+    mirror.deliver("create table @ (id int, v int)", "insert into @ values (1, 1), (2, 2)")
+    mirror.postgres("create table child (id int references @ on delete cascade)", "insert into child values (1), (2)")
+    mirror.marble("delete from @ where id = 2")
+    mirror.deliver("insert into @ values (3, 3)")
+    mirror.marble("update @ set v = 5 where id = 1")
+    assert "has no key" in mirror.once(code=1)
+    assert mirror.postgres("table child") == [(1,)]
+
+
+def test_a_truncated_partition_stops_the_sink_and_a_rewritten_one_does_not(mirror):
+    mirror.postgres(TARGETS["partitioned"].replace(" references @", ""))
+    mirror.deliver("create table @ (id int primary key, seat int, boss int)", "insert into @ (id) from range(20)")
+    mirror.postgres("vacuum full even")
+    mirror.deliver("insert into @ (id) values (20)")
+    mirror.postgres("truncate odd")
+    assert "a partition of" in mirror.once(code=1)
+    mirror.once("--recopy")
+    mirror.deliver("insert into @ (id) values (21)")
+
+
+def test_a_view_that_prevents_a_new_type_is_named_with_a_remedy(mirror):
+    mirror.deliver("create table @ (id int primary key, v int)", "insert into @ values (1, 1)")
+    mirror.postgres("create view report as select v from @")
+    mirror.marble("alter table @ alter v type bigint")
+    assert "remove that dependency" in mirror.once(code=1)
+    mirror.postgres("drop view report")
+    mirror.deliver("select 1")
