@@ -98,6 +98,15 @@ struct TableColumns {
                     + "which can generate them again; restart it after them with ALTER TABLE or ALTER SEQUENCE"
             )
         }
+        let twins = Dictionary(grouping: columns, by: { $0.field.name.lowercased() }).values
+            .filter { $0.count > 1 && $0.contains { !$0.isInTable } }.flatMap {
+                $0.map(\.field.name)
+            }
+        if !twins.isEmpty {
+            notes.append(
+                "warning: the names of the columns \(Self.list(twins.sorted())) differ only in case, so SQL shows some of them with a suffix such as _1"
+            )
+        }
         if table == nil, !rules.subjects.isEmpty {
             for name in rules.keys { metadata[name] = rules.metadata[name] }
             notes.append(

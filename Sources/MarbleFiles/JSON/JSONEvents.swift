@@ -21,10 +21,6 @@ package struct JSONEvents {
     private let bytes: ArrowBuffer
     private var records: [Range<Int>] = []
 
-    /// Limits the memory of a conversion, in which absent members take space too.
-    private static let valueCountMax: Int = 2_000_000
-    private static let rowCountMax: Int = 1000
-
     /// - Parameter member: the member of each top-level value that has its records.
     package init(_ bytes: ArrowBuffer, member: String?) throws {
         self.bytes = bytes
@@ -52,63 +48,36 @@ package struct JSONEvents {
         by converter: JSONRowConverter, for table: [ArrowField], key: [String], evolves: Bool
     ) throws -> Screening {
         try bytes.withUnsafeBytes { text in
-            var result = Screening(fields: table)
             let rows = records.map { JSONRowConverter.Row(text.part($0), isKey: false) }
-            if evolves {
-                for start in stride(from: 0, to: rows.count, by: Self.rowCountMax) {
-                    let part = Array(rows[start...].prefix(Self.rowCountMax))
-                    result.fields = try converter.evolved(
-                        result.fields, key: key, for: part, isSelective: true)
-                }
-            }
-            let positions = key.compactMap { result.fields.position(matching: $0) }
-            let step = max(
-                Self.valueCountMax / max(ArrowSchema(result.fields).nestedColumnCount, 1), 1)
-            let names = Dictionary(result.fields.map { ($0.name.lowercased(), $0.name) }) {
-                first, _ in first
-            }
-            for start in stride(from: 0, to: rows.count, by: min(step, Self.rowCountMax)) {
-                let part = Array(rows[start...].prefix(min(step, Self.rowCountMax)))
-                let flaws = try converter.convert(part, to: result.fields, key: positions).flaws
-                let reasons = Dictionary(flaws.map { ($0.row, $0.reason) }) { $1 }
-                for (place, row) in part.enumerated() {
-                    if let reason = reasons[place] ?? Self.flaw(in: row.text, keeping: names) {
-                        try ReadingResources.reserve(2 * row.text.count + 3 * reason.utf8.count)
-                        result.rejections.append(
-                            Rejection(
-                                number: start + place + 1, text: ArrowBuffer(Array(row.text)),
-                                reason: reason))
-                    } else {
-                        try Self.append(row.text, keeping: names, to: &result.lines)
-                    }
+            let sieve = JSONSieve(converter: converter, key: key)
+            let (fields, reasons) =
+                try evolves
+                ? sieve.evolving(table, for: rows) : (table, sieve.flaws(in: rows, for: table))
+            var result = Screening(fields: fields)
+            let names = ColumnNames(fields)
+            let filler = fields.first { !$0.hasDefault && $0.metadata["marble.default"] == nil }?
+                .name
+            for (place, row) in rows.enumerated() {
+                if let reason = reasons[place] {
+                    try ReadingResources.reserve(2 * row.text.count)
+                    result.rejections.append(
+                        Rejection(
+                            number: place + 1, text: ArrowBuffer(Array(row.text)), reason: reason))
+                } else {
+                    try Self.append(row.text, keeping: names, or: filler, to: &result.lines)
                 }
             }
             return result
         }
     }
 
-    /// What an import refuses even in a value that is stored as text, such as half of a surrogate pair.
-    private static func flaw(in object: Bytes, keeping names: [String: String]) -> String? {
-        for member in (try? JSONMessage.members(of: object)) ?? []
-        where names[member.name.lowercased()] != nil {
-            do {
-                try ValueProfile().add(json: member.value, at: Place(file: 0, offset: 0), [])
-            } catch {
-                return "column \(member.name.quoted) \(error.message)"
-            }
-        }
-        return nil
-    }
-
-    /// - Parameter names: the columns, by their names in lowercase.
+    /// - Parameter filler: the column that is null in an object without other columns, which an import would skip.
     private static func append(
-        _ object: Bytes, keeping names: [String: String], to lines: inout [UInt8]
-    )
-        throws
-    {
+        _ object: Bytes, keeping names: ColumnNames, or filler: String?, to lines: inout [UInt8]
+    ) throws {
         try ReadingResources.reserve(2 * object.count)
         let members = try JSONMessage.members(of: object).compactMap { member in
-            names[member.name.lowercased()].map { (name: $0, value: member.value) }
+            names[member.name].map { (name: $0, value: member.value) }
         }
         lines.append(UInt8(ascii: "{"))
         for (number, member) in members.enumerated() {
@@ -116,6 +85,10 @@ package struct JSONEvents {
             JSONMessage.append(.text(member.name), .utf8, to: &lines)
             lines.append(UInt8(ascii: ":"))
             lines += member.value
+        }
+        if members.isEmpty, let filler {
+            JSONMessage.append(.text(filler), .utf8, to: &lines)
+            lines += ":null".utf8
         }
         lines += "}\n".utf8
     }

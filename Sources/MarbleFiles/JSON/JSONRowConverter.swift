@@ -99,7 +99,7 @@ package struct JSONRowConverter: Sendable {
         return (found + declared)
             .filter { Self.isUsable($0.name) && names.insert($0.name.lowercased()).inserted }
             .prefix(max(Self.columnCountMax - known.count, 0))
-            .map { Self.isUsable($0.type, depth: 0) ? $0 : ArrowField($0.name, .utf8) }
+            .map { Self.isUsable($0.type, after: nil) ? $0 : ArrowField($0.name, .utf8) }
     }
 
     /// The columns that need a wider type, because a schema declares one, or because it lets a flawed row be stored.
@@ -126,7 +126,7 @@ package struct JSONRowConverter: Sendable {
                 let itemCount = values.map { $0.count { $0 == UInt8(ascii: ",") } }.max() ?? 0
                 let fits =
                     width <= Self.columnCountMax && width * itemCount <= Self.trialValueCountMax
-                    && Self.isUsable(field.type, depth: 0)
+                    && Self.isUsable(field.type, after: known[position].type)
                 // Untyped fields can at least become strings.
                 wider[position] =
                     fits
@@ -150,7 +150,8 @@ package struct JSONRowConverter: Sendable {
             }
             fields = widened(for: rows.indices.filter { !hopeless.contains($0) }.map { rows[$0] })
         }
-        return zip(fields, known).filter { $0 != $1 && Self.isUsable($0.type, depth: 0) }.map(\.0)
+        return zip(fields, known).filter { $0 != $1 && Self.isUsable($0.type, after: $1.type) }.map(
+            \.0)
     }
 
     private func infer(_ values: [Bytes]) -> ArrowType {
@@ -175,10 +176,20 @@ package struct JSONRowConverter: Sendable {
         (1...nameByteCountMax).contains(name.utf8.count) && name.utf8.allSatisfy { $0 >= 0x20 }
     }
 
-    static func isUsable(_ type: ArrowType, depth: Int) -> Bool {
+    /// - Parameter old: the type that it widens, whose names may already differ only in case.
+    static func isUsable(_ type: ArrowType, after old: ArrowType?, depth: Int = 0) -> Bool {
+        func twinCount(_ fields: [ArrowField]) -> Int {
+            fields.count - Set(fields.map { $0.name.lowercased() }).count
+        }
         let fields: [ArrowField] = type.children
-        return depth < depthMax && Set(fields.map { $0.name.lowercased() }).count == fields.count
-            && fields.allSatisfy { isUsable($0.name) && isUsable($0.type, depth: depth + 1) }
+        return depth < depthMax && type != .struct([])
+            && twinCount(fields) <= twinCount(old?.children ?? [])
+            && fields.enumerated().allSatisfy { place, field in
+                // A widening appends its new fields.
+                let earlier = old?.children.dropFirst(place).first?.type
+                return isUsable(field.name)
+                    && isUsable(field.type, after: earlier, depth: depth + 1)
+            }
     }
 
     /// - Parameter key: the positions of the primary key's columns.

@@ -27,7 +27,7 @@ package struct ColumnWidening {
         let widthMax = max(
             ArrowSchema(old.type.children).nestedColumnCount, JSONRowConverter.columnCountMax)
         return all.filter {
-            seen.insert($0).inserted && JSONRowConverter.isUsable($0.type, depth: 0)
+            seen.insert($0).inserted && JSONRowConverter.isUsable($0.type, after: old.type)
                 && ArrowSchema($0.type.children).nestedColumnCount <= widthMax
         }
     }

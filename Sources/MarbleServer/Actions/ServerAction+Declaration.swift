@@ -79,7 +79,7 @@ extension ServerAction {
                 details:
                     "Each column takes only those parts of the given type that [lose nothing](../usage/json-feeds.md#schema-changes), and keeps its others",
                 result:
-                    #"`{"notes": [string]}`, with a note for each column that has not got its type"#
+                    #"`{"notes": [string]}`, with a note for each column whose widening was refused"#
             )
         case .holdChanges:
             Declaration(

@@ -52,6 +52,15 @@ struct Upload: Sendable {
                     throw FileError(([flaw.message] + notes).joined(separator: "; also, "))
                 }
                 wideningNotes += notes
+                let types = definition?.schema.fields ?? []
+                for field in types
+                where fields.contains(where: { $0.name == field.name })
+                    && known?.schema.fields.contains(field) == false
+                {
+                    wideningNotes.append(
+                        "column \(JSONValue.quoted(field.name)) has got another type for the new values"
+                    )
+                }
                 mayWiden = hasChanged && attemptCount < Self.attemptCountMax
             case .rows(let rows, let rejections):
                 try memory.useForRows(byteCount: rows.batch.byteCount, after: bodyByteCount)

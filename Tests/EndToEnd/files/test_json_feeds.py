@@ -216,3 +216,34 @@ def test_the_action_takes_no_metadata_and_converts_no_strings(node, table):
     stored = read(node, table).schema
     assert (stored.field("text").type, stored.field("o").type) == (pa.string(), pa.struct({"a": pa.int64(), "b": pa.int64()}))
     assert not stored.field("o").type.field("b").metadata
+
+
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(each, marks=pytest.mark.slow) for each in range(3, 40))])
+def test_a_rejected_event_affects_no_other_event_and_no_column(node, table, exists, seed):
+    generator = random.Random(seed)
+    shapes = {name: shape for name in "uvwxyz" if not is_mixed(shape := draw_shape(generator))}
+    good = [{"id": number} | {name: draw_value(generator, shape) for name, shape in shapes.items()} for number in range(1, 6)]
+    bad = [{"id": None, "only": 1} | {name: draw_value(generator, draw_shape(generator)) for name in shapes} for _ in range(3)]
+    answers = {}
+    for name, events in ("clean", good), ("mixed", generator.sample(good + bad, 8)):
+        if exists:
+            send(node, f"{table}_{name}", {"id": 0}, key="id")
+        answers[name] = send(node, f"{table}_{name}", *events, key="id", error_table=f"{table}_errors")
+    assert (answers["mixed"]["rows"], answers["mixed"]["rejected"]) == (5, 3)
+    assert events_of(node, f"{table}_mixed") == events_of(node, f"{table}_clean")
+    assert types(node, f"{table}_mixed").keys() == types(node, f"{table}_clean").keys()
+    assert all('"id"' in reason for (reason,) in sql(node, f"select reason from {table}_errors"))
+
+
+def test_names_that_differ_only_in_case_are_reported_and_keep_their_values(node, table):
+    events = [{"id": 1, "Host": "a", "host": "b", "o": {"A": 1, "a": 2}}, {"id": 2, "host": "c", "o": {"a": 2.5, "b": 3}}]
+    assert "differ only in case" in str(send(node, table, events[0])["notes"])
+    assert 'column "o" has got another type' in " ".join(send(node, table, events[1], error_table=f"{table}_errors")["notes"])
+    assert events_of(node, table) == events
+
+
+def test_an_event_with_only_unknown_fields_is_a_row(node, table):
+    sql(node, f"create table {table} (id int)")
+    assert post(node, table, '{"other": 1}', ignore_unknown_fields="true")["rows"] == 1
+    assert sql(node, f"from {table}") == [(None,)]
