@@ -523,6 +523,35 @@ let package = Package(
     ]
 )
 
+/// The targets in each folder of `Sources`; see docs/internals/modules.md.
+let folders: [String: [String]] = [
+    "Support": [
+        "CMarbleCRC", "MarbleEnvironment", "MarbleJSON", "MarbleMetrics", "MarbleProtobuf",
+    ],
+    "Arrow": [
+        "CMarbleArrowData", "CMarbleLZ4", "CMarbleZlib", "CMarbleZstd", "MarbleArrow",
+        "MarbleArrowNIO", "MarbleFiles", "MarbleQuery",
+    ],
+    "Transport": ["CMarbleRDMA", "MarbleAuth", "MarbleClient", "MarbleFlight", "MarbleNetwork"],
+    "Consensus": ["MarbleCluster", "MarbleLog", "MarbleRaft", "MarbleReplication"],
+    "Storage": ["MarbleBackup", "MarbleDB", "MarbleEngine", "MarbleStore"],
+    "SQL": [
+        "CMarbleDuckDB", "MarbleFlightSQL", "MarblePostgresValues", "MarblePostgresWire",
+        "MarbleSQLProcess", "MarbleSQLService", "MarbleSQLSyntax", "MarbleViews",
+    ],
+    "Connectors": [
+        "CMarbleKafka", "CMarblePostgres", "MarbleIngest", "MarbleKafka", "MarblePostgres",
+        "MarbleSink",
+    ],
+    "Server": ["MarbleEmbedded", "MarbleServer", "marble"],
+    "Tools": ["MarbleSimulator", "marble-bench", "marble-sim"],
+]
+for (folder, names) in folders {
+    for target in package.targets where names.contains(target.name) {
+        target.path = "Sources/\(folder)/\(target.name)"
+    }
+}
+
 // The fuzz targets: functions that take bytes from outside. `Scripts/fuzz.sh` builds them with a
 // fuzzer's instrumentation; every other build, as tests that feed them what was found.
 let fuzzed: [Target.Dependency] =

@@ -13,7 +13,7 @@ from grpc_tools import protoc
 
 PROJECT = Path(__file__).resolve().parent.parent
 PROTOS = PROJECT / "Protos"
-TARGET = PROJECT / "Sources/MarbleFlight/Services/ProtoFile+Known.swift"
+TARGET = PROJECT / "Sources/Transport/MarbleFlight/Services/ProtoFile+Known.swift"
 LINE = 76
 
 

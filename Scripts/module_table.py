@@ -19,10 +19,11 @@ IMPORT = re.compile(
 
 def module_imports(sources: Path) -> dict[str, set[str]]:
     """Maps each Swift module to the modules in `sources` that it imports, including conditional imports."""
-    modules = {path.name for path in sources.iterdir() if path.is_dir()}
+    folders = {path.name: path for path in sources.glob("*/*") if path.is_dir()}
+    modules = set(folders)
     imports = {}
-    for module in modules:
-        texts = [path.read_text(encoding="utf-8") for path in (sources / module).rglob("*.swift")]
+    for module, folder in folders.items():
+        texts = [path.read_text(encoding="utf-8") for path in folder.rglob("*.swift")]
         if texts:
             imports[module] = {name for text in texts for name in IMPORT.findall(text)} & (modules - {module})
     return imports

@@ -56,7 +56,7 @@ let settings: [SwiftSetting] = [
 let package = Package(
     name: "mutant", platforms: [.macOS(.v15)],
     targets: [
-        .target(name: "MarbleRaft", swiftSettings: settings),
+        .target(name: "MarbleRaft", path: "Sources/Consensus/MarbleRaft", swiftSettings: settings),
         .target(name: "TestTier", path: "Tests/TestTier", swiftSettings: settings),
         .testTarget(
             name: "MarbleRaftTests", dependencies: ["MarbleRaft", "TestTier"], exclude: ["Scenarios"],
@@ -115,8 +115,9 @@ class Mutant:
         return first + "".join(word.capitalize() for word in others)
 
     @property
-    def modules(self) -> set[str]:
-        return {edit.path.parts[1] for edit in self.edits}
+    def modules(self) -> set[Path]:
+        """The folders of the patched modules."""
+        return {Path(*edit.path.parts[:3]) for edit in self.edits}
 
     @property
     def mode(self) -> Mode:
@@ -184,12 +185,12 @@ def schemata(root: Path, mutants: Sequence[Mutant]) -> dict[Path, bytes]:
         if edit.path not in files:
             files[edit.path] = (root / edit.path).read_text("utf-8").split("\n")
         files[edit.path][edit.start : edit.end] = edit.lines
-    switches: dict[str, list[str]] = defaultdict(list)
+    switches: dict[Path, list[str]] = defaultdict(list)
     for mutant in mutants:
         for module in mutant.modules:
             switches[module].append(f'    static let {mutant.switch}: Bool = active == "{mutant.name}"')
     for module, lines in switches.items():
-        files[Path("Sources", module, "Mutant.swift")] = [SWITCHES.format(variable=VARIABLE, switches="\n".join(lines))]
+        files[module / "Mutant.swift"] = [SWITCHES.format(variable=VARIABLE, switches="\n".join(lines))]
     return {path: "\n".join(lines).encode() for path, lines in files.items()}
 
 
@@ -350,7 +351,7 @@ def run_simulator(mutant: Mutant) -> str | None:
 
 def check(mutant: Mutant) -> bool:
     """Prints what detects a bug, and returns whether anything does."""
-    tests = raft_tests() if "MarbleRaft" in mutant.modules else None
+    tests = raft_tests() if any(module.name == "MarbleRaft" for module in mutant.modules) else None
     found: list[str | None] = []
     errors: list[str] = []
     began = time.monotonic()

@@ -15,7 +15,7 @@ clang -fsyntax-only -Wall -Werror Tests/RDMA/abi_check.c
 
 echo "== the shim on simulated libraries"
 shim_check=$(mktemp)
-clang -Wall -Werror -pthread -I Sources/CMarbleRDMA/include Tests/RDMA/shim_check.c -o "$shim_check"
+clang -Wall -Werror -pthread -I Sources/Transport/CMarbleRDMA/include Tests/RDMA/shim_check.c -o "$shim_check"
 "$shim_check"
 rm "$shim_check"
 

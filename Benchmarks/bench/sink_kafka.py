@@ -45,7 +45,7 @@ def capture(node: Node, table: str, file: Path) -> int:
 
 
 def bare_seconds(kafka: Kafka, topic: str, file: Path) -> float:
-    program, loader = file.with_name("kafka-producer"), ROOT / "Sources/CMarbleKafka"
+    program, loader = file.with_name("kafka-producer"), ROOT / "Sources/Connectors/CMarbleKafka"
     sources = [ROOT / "Benchmarks/peers/kafka/producer.c", loader / "CMarbleKafka.c"]
     subprocess.run(["clang", "-O2", f"-I{loader}/include", *sources, "-ldl", "-o", program], check=True)
     settings = {**SETTINGS, "bootstrap.servers": kafka.brokers, "transactional.id": topic}

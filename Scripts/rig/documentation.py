@@ -51,7 +51,7 @@ def module_flags():
     maps = [
         *build.glob("*.build/module.modulemap"),
         *build.parent.parent.glob("checkouts/*/Sources/*/include/module.modulemap"),
-        *ROOT.glob("Sources/*/module.modulemap"),
+        *ROOT.glob("Sources/*/*/module.modulemap"),
     ]
     flags = ["-I", str(build / "Modules")]
     return flags + [part for each in maps for part in ("-Xcc", f"-fmodule-map-file={each}")]
@@ -72,7 +72,7 @@ def symbols(library, directory):
 def convert(library, graphs, output, *options):
     """Makes the pages of a library from its symbols and its catalog. Any warning is an error."""
     run(
-        ["docc", "convert", str(ROOT / f"Sources/{library}/{library}.docc"),
+        ["docc", "convert", str(next(ROOT.glob(f"Sources/*/{library}/{library}.docc"))),
          "--additional-symbol-graph-dir", str(graphs), "--fallback-display-name", library,
          "--fallback-bundle-identifier", library, "--warnings-as-errors",
          "--output-path", str(output), *options]

@@ -51,7 +51,7 @@ def test_the_tutorial_shows_the_example_as_it_is():
     """The functions in the tutorial on serving a table are those of Examples/ServeTable."""
     root = Path(__file__).resolve().parents[2]
     program = (root / "Examples/ServeTable/ServeTable.swift").read_text().split()
-    article = (root / "Sources/MarbleFlight/MarbleFlight.docc/ServeATable.md").read_text()
+    article = (root / "Sources/Transport/MarbleFlight/MarbleFlight.docc/ServeATable.md").read_text()
     service = article[: article.index("FlightServerMiddleware")]
     functions = re.findall(r"^ *func .*?^ *}$", service, re.DOTALL | re.MULTILINE)
     assert len(functions) == 2

@@ -113,9 +113,9 @@ def test_nodes_have_the_metrics_in_the_tables(cluster):
 
 def test_the_table_of_errors_has_what_nodes_answer_with():
     modules = ("MarbleServer", "MarbleAuth", "MarbleCluster/Transport", "MarbleFlight", "MarbleDB")
-    paths = [path for each in modules for path in (ROOT / "Sources" / each).rglob("*.swift")]
+    paths = [path for each in modules for path in ROOT.glob(f"Sources/*/{each}/**/*.swift")]
     text = "\n".join(path.read_text() for path in paths if path.name != "StatusMeaning.swift")
-    codes = (ROOT / "Sources/MarbleDB/DatabaseError.swift").read_text()
+    codes = (ROOT / "Sources/Storage/MarbleDB/DatabaseError.swift").read_text()
     thrown = re.findall(r"FlightError\(\s*\.(\w+)", text) + re.findall(r"case (\w+) = \d+", codes)
     names = {re.sub(r"(?<!^)(?=[A-Z])", "_", code).upper() for code in thrown}
     table = re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/reference/errors.md").read_text(), re.MULTILINE)

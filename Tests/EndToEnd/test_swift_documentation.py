@@ -18,7 +18,7 @@ IMPORT = re.compile(r"^import \w+$", re.MULTILINE)
 
 ARTICLES = sorted(
     path.relative_to(ROOT)
-    for pattern in ("README.md", "docs/**/*.md", "Sources/*/*.docc/*.md")
+    for pattern in ("README.md", "docs/**/*.md", "Sources/*/*/*.docc/*.md")
     for path in ROOT.glob(pattern)
     if BLOCK.search(path.read_text())
 )

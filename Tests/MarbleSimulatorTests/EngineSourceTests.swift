@@ -39,7 +39,8 @@ import Testing
             "MarbleRaft", "MarbleReplication", "MarbleStore", "NIOConcurrencyHelpers", "NIOCore",
             "Synchronization",
         ]
-        let imports: [String] = try lines(in: ["MarbleEngine"], matching: #"^[@\w ]*\bimport "#)
+        let imports: [String] = try lines(
+            in: ["Storage/MarbleEngine"], matching: #"^[@\w ]*\bimport "#)
         #expect(!imports.isEmpty)
         #expect(imports.filter { !allowed.contains($0.split(separator: " ").last ?? "") } == [])
     }
@@ -50,12 +51,15 @@ import Testing
                 #"\bTask( \{|\(|\.detached|\.immediate|\.sleep)"#,
                 #"\b(Thread|BlockingThread|SerialWorker|Dispatch\w+|EventLoop\w*|SystemRandomNumberGenerator|MainActor|actor)\b"#,
             ]
-        #expect(try lines(in: ["MarbleEngine"], matching: forbidden.joined(separator: "|")) == [])
+        #expect(
+            try lines(in: ["Storage/MarbleEngine"], matching: forbidden.joined(separator: "|"))
+                == [])
     }
 
     @Test func `replicated code uses no system clock or randomness`() throws {
         let uses = try lines(
-            in: ["MarbleDB/Replicated"], matching: Self.clocksAndRandomness.joined(separator: "|"))
+            in: ["Storage/MarbleDB/Replicated"],
+            matching: Self.clocksAndRandomness.joined(separator: "|"))
         // These define the clock for a node's own holds on changes, and the time that the leader writes into commands.
         #expect(
             uses.map { $0.prefix { $0 != ":" } }.sorted() == [
@@ -65,7 +69,8 @@ import Testing
 
     @Test func `only the Proposer proposes to the root`() throws {
         let calls: [String] = try lines(
-            in: ["MarbleEngine", "MarbleServer"], matching: #"(?<!shards|self)\.propose\("#)
+            in: ["Storage/MarbleEngine", "Server/MarbleServer"],
+            matching: #"(?<!shards|self)\.propose\("#)
         // The second one implements the port.
         #expect(
             Set(calls.map { $0.prefix { $0 != ":" } }) == ["Proposer.swift", "ServerRaft.swift"])

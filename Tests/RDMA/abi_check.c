@@ -1,8 +1,8 @@
-// Compiles only if the declarations in Sources/CMarbleRDMA/abi.h match rdma-core's headers.
+// Compiles only if the declarations in Sources/Transport/CMarbleRDMA/abi.h match rdma-core's headers.
 #include <infiniband/verbs.h>
 #include <rdma/rdma_cma.h>
 
-#include "../../Sources/CMarbleRDMA/abi.h"
+#include "../../Sources/Transport/CMarbleRDMA/abi.h"
 
 #define CONSTANT(name) _Static_assert((int)abi_##name == (int)name, #name);
 CONSTANT(IBV_ACCESS_LOCAL_WRITE)

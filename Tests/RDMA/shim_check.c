@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "../../Sources/CMarbleRDMA/marble_rdma.c"
+#include "../../Sources/Transport/CMarbleRDMA/marble_rdma.c"
 
 /// One device. librdmacm may close its context as soon as it has no ID.
 static struct abi_ibv_context context;

@@ -18,8 +18,8 @@ def test_a_stale_table_is_replaced_in_dependency_order(tmp_path):
         "CSum/sum.c": "",
     }
     for name, text in files.items():
-        (tmp_path / name).parent.mkdir(parents=True)
-        (tmp_path / name).write_text(text)
+        (tmp_path / "Folder" / name).parent.mkdir(parents=True)
+        (tmp_path / "Folder" / name).write_text(text)
     rows = "| Module | Imports |\n|---|---|\n| `Log` | `CSum` |\n| `Store` | `Log` |\n| `App` | `Log`, `Store` |"
     assert regenerated(f"a\n{BEGIN}\nstale\n{END}\nb\n", tmp_path) == f"a\n{BEGIN}\n\n{rows}\n\n{END}\nb\n"
 

@@ -77,7 +77,7 @@ def test_exactly_the_modules_that_test_the_condition_security_have_it(package):
     defined = {each["name"] for each in package["targets"] if "Security" in json.dumps(each["settings"])}
     sources = (ROOT / "Sources").rglob("*.swift")
     users = [path for path in sources if re.search(r"#(else)?if .*\bSecurity\b", path.read_text())]
-    assert defined == {path.relative_to(ROOT).parts[1] for path in users}
+    assert defined == {path.relative_to(ROOT).parts[2] for path in users}
 
 
 def targets_with(trait, package):

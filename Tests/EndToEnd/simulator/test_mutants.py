@@ -9,7 +9,7 @@ import pytest
 from mutants import Failure, NoVerdict, Outcome
 from rig.processes import ROOT
 
-SOURCE = Path("Sources/Core/Core.swift")
+SOURCE = Path("Sources/Folder/Core/Core.swift")
 
 
 def plant(root, hunks):

@@ -54,7 +54,7 @@ def test_a_statement_that_quotes_a_fatal_error_does_not_restart_sql(cluster):
 
 
 def test_every_reason_is_in_the_manual():
-    source = (ROOT / "Sources/MarbleEnvironment/ErrorReason.swift").read_text()
+    source = (ROOT / "Sources/Support/MarbleEnvironment/ErrorReason.swift").read_text()
     declared = re.findall(r'static let \w+(?:: ErrorReason)? = ErrorReason\("(\w+)"\)', source)
     page = (ROOT / "docs/reference/errors.md").read_text()
     assert "conflict" in declared
