@@ -190,7 +190,7 @@ let package = Package(
             swiftSettings: settings,
             linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
         .target(
-            name: "MarbleIngest",
+            name: "MarbleConnector",
             dependencies: [
                 "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFlight", "MarbleJSON",
                 "MarbleProtobuf", nioCore,
@@ -198,7 +198,8 @@ let package = Package(
         .target(
             name: "MarbleSink",
             dependencies: [
-                "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFlight", "MarbleIngest",
+                "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFlight",
+                "MarbleConnector",
                 nioCore,
             ], swiftSettings: settings),
         .target(
@@ -209,7 +210,7 @@ let package = Package(
             name: "MarblePostgres",
             dependencies: [
                 "CMarblePostgres", "MarbleArrow", "MarbleEnvironment", "MarbleFlight",
-                "MarbleIngest", "MarblePostgresValues", "MarbleQuery", "MarbleSink", nioCore,
+                "MarbleConnector", "MarblePostgresValues", "MarbleQuery", "MarbleSink", nioCore,
             ],
             swiftSettings: settings),
         .target(name: "CMarbleKafka"),
@@ -217,7 +218,8 @@ let package = Package(
             name: "MarbleKafka",
             dependencies: [
                 "CMarbleKafka", "MarbleArrow", "MarbleClient", "MarbleEnvironment", "MarbleFiles",
-                "MarbleFlight", "MarbleIngest", "MarbleJSON", "MarbleQuery", "MarbleSink", nioCore,
+                "MarbleFlight", "MarbleConnector", "MarbleJSON", "MarbleQuery", "MarbleSink",
+                nioCore,
             ], swiftSettings: settings),
         .target(name: "CMarbleDuckDB"),
         .target(
@@ -293,7 +295,7 @@ let package = Package(
                 "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB", "MarbleEngine",
                 "MarbleEnvironment", "MarbleFiles", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON",
                 "MarbleMetrics", "MarblePostgresWire", "MarbleRaft",
-                "MarbleIngest", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleConnector", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
                 "MarbleSQLSyntax",
                 "MarbleStore",
                 configuration,
@@ -354,7 +356,7 @@ let package = Package(
                 "MarbleArrow", auth, "MarbleBackup", "MarbleClient", "MarbleCluster", "MarbleDB",
                 "MarbleFiles", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
                 "MarbleSQLProcess", "MarbleSQLSyntax", "MarbleSink",
-                "MarbleIngest", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
+                "MarbleConnector", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
                 argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,
                 nioPosix, signals,
@@ -403,10 +405,13 @@ let package = Package(
             swiftSettings: testSettings),
         .testTarget(
             name: "MarblePostgresTests",
-            dependencies: ["MarbleArrow", "MarbleEnvironment", "MarbleIngest", "MarblePostgres"],
+            dependencies: [
+                "MarbleArrow", "MarbleEnvironment", "MarbleConnector", "MarblePostgres",
+            ],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleSinkTests", dependencies: ["MarbleArrow", "MarbleIngest", "MarbleSink"],
+            name: "MarbleSinkTests",
+            dependencies: ["MarbleArrow", "MarbleConnector", "MarbleSink"],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleJSONTests", dependencies: ["MarbleJSON", nioCore],
@@ -540,7 +545,7 @@ let folders: [String: [String]] = [
         "MarbleSQLProcess", "MarbleSQLService", "MarbleSQLSyntax", "MarbleViews",
     ],
     "Connectors": [
-        "CMarbleKafka", "CMarblePostgres", "MarbleIngest", "MarbleKafka", "MarblePostgres",
+        "CMarbleKafka", "CMarblePostgres", "MarbleConnector", "MarbleKafka", "MarblePostgres",
         "MarbleSink",
     ],
     "Server": ["MarbleEmbedded", "MarbleServer", "marble"],

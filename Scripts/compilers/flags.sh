@@ -5,7 +5,7 @@
 export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration Crypto \
 CryptoBoringWrapper CryptoExtras Histogram InMemoryTracing JWTKit NIOEmbedded NIOHTTP1 NIOHTTP2 NIOSSL NIOTLS OrderedCollections \
 ServiceLifecycle SwiftASN1 SystemPackage X509 \
-MarbleAuth MarbleBackup MarbleClient MarbleEmbedded MarbleEngine MarbleIngest MarbleKafka MarbleNetwork MarblePostgres MarbleSink \
+MarbleAuth MarbleBackup MarbleClient MarbleEmbedded MarbleEngine MarbleConnector MarbleKafka MarbleNetwork MarblePostgres MarbleSink \
 MarbleFlightSQL MarbleServer MarbleSQLService \
 marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
 # The demo also spends little time in these, but the tests' many requests and simulations would cost more than optimizing does.

@@ -1,9 +1,9 @@
 import Testing
 
-@testable import MarbleIngest
+@testable import MarbleConnector
 
 struct SourceProblemTests {
-    private typealias Problem = SourceStatus.Problem
+    private typealias Problem = ConnectorStatus.Problem
 
     @Test func aProblemIsLoggedWhenItBeginsChangesAndEnds() {
         let first = Problem(.stoppedTable, table: "t", "a\nb")
@@ -22,7 +22,7 @@ struct SourceProblemTests {
     @Test(arguments: [0, 100, 5000], ["\u{1}", "\"", "😀"])
     func thousandsOfProblemsFitInAPosition(length: Int, character: String) throws {
         let text = String(repeating: character, count: length)
-        var status = SourceStatus(kind: "postgres", state: .retrying)
+        var status = ConnectorStatus(kind: "postgres", state: .retrying)
         (status.error, status.position) = (text, text)
         status.problems = Problem.Kind.allCases.flatMap {
             Array(repeating: Problem($0, table: text, text), count: 5000)
@@ -38,7 +38,7 @@ struct SourceProblemTests {
     }
 
     @Test func aProblemIsTheErrorUnlessTheSourceHasFailed() {
-        var status = SourceStatus(kind: "kafka", state: .following)
+        var status = ConnectorStatus(kind: "kafka", state: .following)
         (status.error, status.problems) = ("refused", [Problem(.rejecting, "a")])
         #expect(StoredStatus.of(status).error == "rejecting: a")
         status.state = .failed
@@ -46,7 +46,7 @@ struct SourceProblemTests {
     }
 
     @Test func aWaitCountsAsLag() {
-        let progress = SourceProgress(name: "s", kind: "postgres") { _ in }
+        let progress = ConnectorProgress(name: "s", kind: "postgres") { _ in }
         progress.update { ($0.lagSeconds, $0.problems) = (0, [Problem(.waiting, "a")]) }
         #expect(progress.stored(at: .now + .seconds(90)).lagSeconds ?? 0 >= 90)
         progress.update { $0.problems = [] }

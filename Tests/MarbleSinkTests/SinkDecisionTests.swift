@@ -1,5 +1,5 @@
 import MarbleArrow
-import MarbleIngest
+import MarbleConnector
 import Testing
 
 @testable import MarbleSink
@@ -19,7 +19,7 @@ struct SinkDecisionTests {
         SinkCheckpoint(id: "b", index: 7),
     ])
     func aRestoreOfEitherSideRequiresARecopy(stored: SinkCheckpoint?) throws {
-        #expect(throws: IngestError.self) {
+        #expect(throws: ConnectorError.self) {
             try SinkStart(stored: stored, hold: hold, recopies: false)
         }
         let fresh = SinkHold(id: "c", table: "t", delivered: 0, offered: 0)
@@ -47,7 +47,7 @@ struct SinkDecisionTests {
 
     @Test func aStandbyWaitsUntilTheReportsCeaseOrSaySo() {
         var standby = Standby()
-        let reports: [(UInt64, SourceStatus.State, Int)] = [
+        let reports: [(UInt64, ConnectorStatus.State, Int)] = [
             (1, .stopped, 0), (2, .following, 10), (2, .following, 20), (2, .following, 30),
             (3, .stopped, 31),
         ]

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Finds the other sources and sinks with which a Kafka source would lose or repeat rows.
 struct ConnectorConflicts {
@@ -13,15 +13,15 @@ struct ConnectorConflicts {
     /// How long a source counts as new, because a sink that starts at the same time has not reported yet. Later checks have this interval.
     private static let watchTime: Duration = .seconds(30)
 
-    func check(in target: IngestTarget, progress: SourceProgress) async throws {
+    func check(in target: ConnectorClient, progress: ConnectorProgress) async throws {
         let message = try await conflict(in: ConnectorMap(in: target))
-        if let message, isNew { throw IngestError(message) }
-        let problem = message.map { SourceStatus.Problem(.conflict, table: options.table, $0) }
+        if let message, isNew { throw ConnectorError(message) }
+        let problem = message.map { ConnectorStatus.Problem(.conflict, table: options.table, $0) }
         progress.update { $0.replaceProblems(of: .conflict, with: problem) }
     }
 
     /// Repeats the check if that is due.
-    mutating func checkAgain(in target: IngestTarget, progress: SourceProgress) async throws {
+    mutating func checkAgain(in target: ConnectorClient, progress: ConnectorProgress) async throws {
         let hasElapsed = .now - periodStart >= Self.watchTime
         if hasElapsed {
             isNew = false

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The position of a Kafka source (`docs/formats/kafka.md`), and the checks that it belongs to a topic. It does no I/O.
 struct KafkaCheckpoint: Codable, Sendable, Equatable {
@@ -65,11 +65,11 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
 
     func check(_ options: KafkaOptions) throws {
         guard version == Self.currentVersion else {
-            throw IngestError(
+            throw ConnectorError(
                 "the source \"\(options.name)\" was written by a later release; upgrade marble")
         }
         guard topic == options.topic, table == options.table else {
-            throw IngestError(
+            throw ConnectorError(
                 "the source \"\(options.name)\" loads topic \"\(topic)\" into table \"\(table)\"; choose another --name, or start over with --remove"
             )
         }
@@ -95,7 +95,7 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
             let loss: String =
                 "offsets \(partition.next) to \(found.starts[index] - 1) of partition \(index) of topic \"\(topic)\" are no longer retained"
             guard skipsExpired else {
-                throw IngestError(
+                throw ConnectorError(
                     "\(loss); to accept their loss and continue, run the command once with --skip-expired"
                 )
             }
@@ -139,8 +139,8 @@ struct KafkaCheckpoint: Codable, Sendable, Equatable {
         for (index, end) in batch.ends { partitions[index].next = max(partitions[index].next, end) }
     }
 
-    func diverged(_ evidence: String) -> IngestError {
-        IngestError(
+    func diverged(_ evidence: String) -> ConnectorError {
+        ConnectorError(
             "topic \"\(topic)\" was recreated or truncated, or is another one: \(evidence). Check the brokers' address, or start over with --remove"
         )
     }

@@ -1,18 +1,16 @@
 internal import CMarbleKafka
 internal import Foundation
+package import MarbleConnector
 internal import MarbleEnvironment
 internal import MarbleFlight
-package import MarbleIngest
 internal import Synchronization
 
 /// Loads the messages of one Kafka topic into one table.
-package final class KafkaSource: IngestSource {
+package final class KafkaSource: Connector {
     /// Another process has changed the position.
     private struct Overtaken: Error {}
 
     private static let surveyInterval: Duration = .seconds(2)
-    /// Longer than two of the active copy's reports.
-    private static let takeoverDelay: Duration = .seconds(12)
 
     package let kind: String = "kafka"
     private let options: KafkaOptions
@@ -23,17 +21,18 @@ package final class KafkaSource: IngestSource {
         marble_kafka_limit_arenas()
     }
 
-    package func remove(from target: IngestTarget) async throws {
+    package func remove(from target: ConnectorClient) async throws {
         var position: StoredPosition = try await target.position(options.positionName)
         let checkpoint: KafkaCheckpoint? = try position.decoded()
-        let status: StoredPosition = try await target.position(options.name + SourceStatus.suffix)
+        let status: StoredPosition = try await target.position(
+            options.name + ConnectorStatus.suffix)
         guard checkpoint != nil || status.value != nil else {
-            throw IngestError("there is no source \"\(options.name)\"; check --name")
+            throw ConnectorError("there is no source \"\(options.name)\"; check --name")
         }
         try await target.set(&position, to: nil)
     }
 
-    package func follow(into target: IngestTarget, progress: SourceProgress) async throws {
+    package func follow(into target: ConnectorClient, progress: ConnectorProgress) async throws {
         let start = ContinuousClock.now
         do { try await attempt(target, progress) } catch
             where error is Overtaken || (error as? FlightError)?.reason == .positionMismatch
@@ -46,7 +45,7 @@ package final class KafkaSource: IngestSource {
         }
     }
 
-    private func attempt(_ target: IngestTarget, _ progress: SourceProgress) async throws {
+    private func attempt(_ target: ConnectorClient, _ progress: ConnectorProgress) async throws {
         for library in options.registry == nil ? [NativeLibrary.kafka] : [.kafka, .avro, .curl] {
             try library.require()
         }
@@ -59,7 +58,7 @@ package final class KafkaSource: IngestSource {
         let stored: KafkaCheckpoint? = try position.decoded()
         try stored?.check(options)
         guard stored != nil || !options.replays else {
-            throw IngestError("there is no source \"\(options.name)\" to replay; check --name")
+            throw ConnectorError("there is no source \"\(options.name)\" to replay; check --name")
         }
         progress.update {
             $0.position = stored?.summary
@@ -74,7 +73,7 @@ package final class KafkaSource: IngestSource {
             brokers: options.brokers, topic: options.topic, properties: properties)
         guard let topic = try await blocking({ try TopicState(consumer) }) else {
             // A broker that has just started may not know the topic yet.
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" doesn't exist; check --topic, or create it",
                 isTransient: stored != nil)
         }
@@ -90,7 +89,7 @@ package final class KafkaSource: IngestSource {
         let checkpoint: KafkaCheckpoint = try await checkpoint(
             from: stored, topic, consumer, progress)
         if checkpoint != stored {
-            let commit = IngestCommit(target)
+            let commit = SourceCommit(target)
             commit.set(&position, to: try PositionJSON.text(of: checkpoint))
             if stored == nil { try await tables.errors.supersedeRows(from: checkpoint, in: commit) }
             try await commit.finish()
@@ -128,7 +127,7 @@ package final class KafkaSource: IngestSource {
 
     private func replay(
         _ tables: TargetTables, _ payloads: PayloadDecoder, _ consumer: KafkaConsumer,
-        _ progress: SourceProgress
+        _ progress: ConnectorProgress
     ) async throws {
         let (position, checkpoint) = try await takeOver(tables.target)
         progress.isActive = true
@@ -152,8 +151,9 @@ package final class KafkaSource: IngestSource {
     }
 
     /// Changes the position, which makes a running copy of the command stand by.
-    private func takeOver(_ target: IngestTarget) async throws -> (StoredPosition, KafkaCheckpoint)
-    {
+    private func takeOver(_ target: ConnectorClient) async throws -> (
+        StoredPosition, KafkaCheckpoint
+    ) {
         while true {
             var position = try await target.position(options.positionName)
             guard var checkpoint: KafkaCheckpoint = try position.decoded() else {
@@ -170,22 +170,23 @@ package final class KafkaSource: IngestSource {
         }
     }
 
-    private func position(in target: IngestTarget, _ progress: SourceProgress) async throws
+    private func position(in target: ConnectorClient, _ progress: ConnectorProgress) async throws
         -> StoredPosition
     {
         let position: StoredPosition = try await target.position(options.positionName)
         guard position.value == nil, hasStarted.withLock({ $0 }) else { return position }
         await progress.endReports()
         // A report may have followed the removal.
-        var status: StoredPosition = try await target.position(options.name + SourceStatus.suffix)
+        var status: StoredPosition = try await target.position(
+            options.name + ConnectorStatus.suffix)
         try? await target.set(&status, to: nil)
-        throw IngestError(
+        throw ConnectorError(
             "the source \"\(options.name)\" was removed; running the command again starts over")
     }
 
     private func checkpoint(
         from stored: KafkaCheckpoint?, _ topic: TopicState, _ consumer: KafkaConsumer,
-        _ progress: SourceProgress
+        _ progress: ConnectorProgress
     ) async throws -> KafkaCheckpoint {
         if var stored {
             for warning in try stored.reconcile(with: topic, skipsExpired: options.skipsExpired) {
@@ -196,7 +197,7 @@ package final class KafkaSource: IngestSource {
         if case .time(let milliseconds) = options.start,
             Double(milliseconds) / 1000 > Date().timeIntervalSince1970
         {
-            throw IngestError(
+            throw ConnectorError(
                 "--start is in the future; add the time's UTC offset, or specify latest")
         }
         let offsets: [Int64] = try await blocking { [options] in
@@ -211,7 +212,7 @@ package final class KafkaSource: IngestSource {
     private func pump(
         _ consumer: KafkaConsumer, _ monitor: TopicMonitor, _ watch: TopicWatch,
         _ writer: BatchWriter,
-        _ target: IngestTarget, _ progress: SourceProgress, resuming stored: KafkaCheckpoint?,
+        _ target: ConnectorClient, _ progress: ConnectorProgress, resuming stored: KafkaCheckpoint?,
         conflicts: ConnectorConflicts
     ) async throws {
         var (read, surveyed): (KafkaCheckpoint, ContinuousClock.Instant) = (writer.checkpoint, .now)
@@ -261,23 +262,20 @@ package final class KafkaSource: IngestSource {
     }
 
     /// Waits while another copy of the command commits or reports. Only efficiency depends on this: commits are conditional.
-    private func standBy(_ target: IngestTarget, _ progress: SourceProgress) async throws {
+    private func standBy(_ target: ConnectorClient, _ progress: ConnectorProgress) async throws {
         progress.isActive = false
-        var (seen, changed): ([String?], ContinuousClock.Instant) = ([], .now)
-        while .now - changed < Self.takeoverDelay {
+        progress.log("standing by: another copy of the command advances the source")
+        var (standby, start): (Standby, ContinuousClock.Instant) = (Standby(), .now)
+        while true {
             try await Task.sleep(for: .milliseconds(500))
             let position: StoredPosition = try await position(in: target, progress)
-            if seen.isEmpty {
-                progress.log("standing by: another copy of the command advances the source")
-            }
+
             let report: StoredPosition = try await target.position(
-                options.name + SourceStatus.suffix)
-            let status: SourceStatus? = try? report.decoded()
+                options.name + ConnectorStatus.suffix)
+            let status: ConnectorStatus? = try? report.decoded()
             if [.stopped, .failed].contains(status?.state) { return }
-            let signs: [String?] = [
-                position.value, status?.state == .following ? report.value : nil,
-            ]
-            if signs != seen { (seen, changed) = (signs, .now) }
+            let index: UInt64 = max(position.index, status?.state == .following ? report.index : 0)
+            if standby.findsSilence(report: index, at: .now - start) { return }
         }
     }
 }

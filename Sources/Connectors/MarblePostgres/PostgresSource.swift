@@ -1,8 +1,8 @@
-package import MarbleIngest
+package import MarbleConnector
 internal import Synchronization
 
 /// Follows a publication of PostgreSQL (`docs/internals/sources.md`).
-package final class PostgresSource: IngestSource {
+package final class PostgresSource: Connector {
     package let kind: String = "postgres"
     private let name: String
     private let address: PostgresAddress
@@ -24,7 +24,7 @@ package final class PostgresSource: IngestSource {
         address = try PostgresAddress(url)
     }
 
-    package func follow(into cluster: IngestTarget, progress: SourceProgress) async throws {
+    package func follow(into cluster: ConnectorClient, progress: ConnectorProgress) async throws {
         address.warnOfPassword(progress)
         let state = try await SourceState(of: name, in: cluster)
         progress.update { $0.position = state.checkpoint?.lsn?.description }
@@ -37,7 +37,7 @@ package final class PostgresSource: IngestSource {
                 state, control: control, cluster: cluster, progress: progress)
             try await session.run()
         } catch {
-            let failure = IngestError(upstream: error)
+            let failure = ConnectorError(upstream: error)
             // A mistyped second command must not report the source as failed.
             if state.checkpoint != nil, failure.isTransient {
                 progress.isActive = true
@@ -46,7 +46,7 @@ package final class PostgresSource: IngestSource {
         }
     }
 
-    package func remove(from cluster: IngestTarget) async throws {
+    package func remove(from cluster: ConnectorClient) async throws {
         let state = try await SourceState(of: name, in: cluster)
         guard let checkpoint = state.checkpoint else { throw unknown }
         let control: PostgresConnection = try await PostgresConnection(
@@ -55,7 +55,7 @@ package final class PostgresSource: IngestSource {
             try await Upstream(control, publication: checkpoint.publication).identity
                 == checkpoint.upstream
         else {
-            throw IngestError(
+            throw ConnectorError(
                 "source \"\(name)\" follows another PostgreSQL server or database, which has its slot \(checkpoint.slot); connect to that one. If it is gone, remove the positions whose names begin with \(name).source"
             )
         }
@@ -67,7 +67,7 @@ package final class PostgresSource: IngestSource {
     }
 
     /// Compares the tables on both sides at one position, and returns whether all are equal. It changes neither side's data.
-    package func verify(in cluster: IngestTarget, print: @escaping (String) throws -> Void)
+    package func verify(in cluster: ConnectorClient, print: @escaping (String) throws -> Void)
         async throws -> Bool
     {
         guard let checkpoint = try await SourceState(of: name, in: cluster).checkpoint else {
@@ -78,17 +78,17 @@ package final class PostgresSource: IngestSource {
         ).run()
     }
 
-    private var unknown: IngestError {
-        IngestError("there is no source \"\(name)\"; the system flight sources lists them")
+    private var unknown: ConnectorError {
+        ConnectorError("there is no source \"\(name)\"; the system flight sources lists them")
     }
-    private var running: IngestError {
-        IngestError("another command is running for source \"\(name)\"; stop it first")
+    private var running: ConnectorError {
+        ConnectorError("another command is running for source \"\(name)\"; stop it first")
     }
 
     /// Registers a new source, and waits until no other copy of the command follows it.
     private func session(
-        _ earlier: SourceState, control: PostgresConnection, cluster: IngestTarget,
-        progress: SourceProgress
+        _ earlier: SourceState, control: PostgresConnection, cluster: ConnectorClient,
+        progress: ConnectorProgress
     ) async throws -> SourceSession {
         let upstream: Upstream = try await Upstream(control, publication: publication)
         let fresh: Checkpoint = Checkpoint(
@@ -102,7 +102,7 @@ package final class PostgresSource: IngestSource {
             if let report = Prerequisites(upstream: upstream, publication: publication).report(
                 for: tables, isNew: earlier.checkpoint == nil)
             {
-                throw IngestError(report)
+                throw ConnectorError(report)
             }
         }
         if earlier.checkpoint == nil { try await earlier.store(fresh) }
@@ -112,7 +112,9 @@ package final class PostgresSource: IngestSource {
             guard !resets else { throw running }
             progress.isActive = false
             progress.notice("another command follows source \"\(name)\"; waiting to take over")
-            let signs = try await cluster.positions([name + ".source", name + SourceStatus.suffix])
+            let signs = try await cluster.positions([
+                name + ".source", name + ConnectorStatus.suffix,
+            ])
             let index = signs.map(\.index).max() ?? 0
             // Two commands that can't store their reports would otherwise evict each other forever.
             guard standby.findsSilence(report: index, at: .now - start),
@@ -145,7 +147,7 @@ package final class PostgresSource: IngestSource {
             )
         }
         guard checkpoint.publication == publication, checkpoint.schema == schema else {
-            throw IngestError(
+            throw ConnectorError(
                 "source \"\(name)\" was created with --publication \(checkpoint.publication) and \(checkpoint.schema.map { "--schema \($0)" } ?? "without --schema"); use the same options, or change them with --recopy"
             )
         }

@@ -1,8 +1,8 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFlight
-internal import MarbleIngest
 
 /// Moves changes from one node to one writer, and keeps the hold around the destination's index.
 final class Delivery: @unchecked Sendable {
@@ -10,7 +10,7 @@ final class Delivery: @unchecked Sendable {
     private let request: SinkRequest
     private let writer: any SinkWriter
     private let holds: HoldCalls
-    private let progress: SourceProgress
+    private let progress: ConnectorProgress
     private var hold: SinkHold {
         didSet { noteHoldWarning(after: oldValue.warning) }
     }
@@ -34,14 +34,16 @@ final class Delivery: @unchecked Sendable {
     /// Each transaction also costs a commit in the cluster, so their rate is limited.
     private static let commitInterval: Duration = .milliseconds(20)
     /// The waits for another table double up to this limit, which makes about five seconds in all.
-    private static let conflictPauseMax: Duration = .seconds(3)
+    /// Its pauses add up to the time for which a transaction waits for another table's rows.
+    private static let conflictBackoff: FlightBackoff = .doubling(
+        from: commitInterval, to: .seconds(3))
     private static let confirmationDelay: Duration = .milliseconds(400)
     /// An empty transaction releases changes that cancelled each other, and notices a damaged destination.
     private static let idleCommitInterval: Duration = .seconds(10)
 
     init(
         _ request: SinkRequest, from start: SinkStart, to writer: any SinkWriter, hold: SinkHold,
-        holds: HoldCalls, progress: SourceProgress
+        holds: HoldCalls, progress: ConnectorProgress
     ) {
         (self.request, self.start, self.writer) = (request, start, writer)
         (self.hold, self.holds, self.progress) = (hold, holds, progress)
@@ -59,7 +61,7 @@ final class Delivery: @unchecked Sendable {
         }
         try await confirm()
         if let viewWarning {
-            throw IngestError(
+            throw ConnectorError(
                 "\(viewWarning). The destination has those rows; run the sink again after the repair"
             )
         }
@@ -95,7 +97,8 @@ final class Delivery: @unchecked Sendable {
             case .idle: try await idle()
             case .end(let end):
                 guard openRowCount == nil else {
-                    throw IngestError("the change stream ended within a commit", isTransient: true)
+                    throw ConnectorError(
+                        "the change stream ended within a commit", isTransient: true)
                 }
                 if let idleIndex { try await commit(at: idleIndex) }
                 return end
@@ -147,7 +150,7 @@ final class Delivery: @unchecked Sendable {
             let (first, rest) = portion.divided(after: last)
             waiting = [rest, first]
         }
-        var pause = Self.commitInterval
+        var waitCount = 0
         while let portion = waiting.popLast(), let index = portion.index {
             let isWhole = openRowCount == nil
             do {
@@ -155,11 +158,12 @@ final class Delivery: @unchecked Sendable {
                     try await write(portion)
                     try await commit(at: index)
                 }
-                pause = Self.commitInterval
+                waitCount = 0
             } catch let conflict as SinkConflict {
                 let discarded = UInt64(openRowCount.take() ?? 0)
                 progress.update { $0.rows -= min($0.rows, discarded) }
-                waiting += try await retries(of: isWhole ? portion : nil, after: conflict, &pause)
+                waiting += try await retries(
+                    of: isWhole ? portion : nil, after: conflict, &waitCount)
             }
         }
         if request.follows { try await Task.sleep(until: next) }
@@ -169,19 +173,21 @@ final class Delivery: @unchecked Sendable {
     ///
     /// - Parameter portion: nil if the transaction had more rows than this delivery has kept.
     private func retries(
-        of portion: CommitBuffer.Portion?, after conflict: SinkConflict, _ pause: inout Duration
+        of portion: CommitBuffer.Portion?, after conflict: SinkConflict, _ waitCount: inout Int
     ) async throws -> [CommitBuffer.Portion] {
         if let portion, start.index != nil, case let commits = portion.commits, commits.count > 1 {
             let (first, rest) = portion.divided(after: commits[commits.count / 2 - 1])
             return [rest, first]
         }
-        guard let portion, conflict.awaitsOtherWriter, pause < Self.conflictPauseMax else {
+        waitCount += 1
+        let pause = Self.conflictBackoff.pause(after: waitCount)
+        guard let portion, conflict.awaitsOtherWriter, pause < Self.conflictBackoff.pauseMax else {
             // The next attempt also has the later commits, which may remove the row.
-            throw IngestError(
+            throw ConnectorError(
                 conflict.cause.description,
                 isTransient: conflict.awaitsOtherWriter && request.follows)
         }
-        try await Task.sleep(for: exchange(&pause, with: pause * 2))
+        try await Task.sleep(for: pause)
         return [portion]
     }
 
@@ -201,7 +207,7 @@ final class Delivery: @unchecked Sendable {
         if openRowCount == nil { try await writer.begin() }
         // A lagging node's snapshot must not take the destination back before the retained changes.
         guard index >= hold.delivered else {
-            throw IngestError("the node is behind the destination", isTransient: true)
+            throw ConnectorError("the node is behind the destination", isTransient: true)
         }
         hold = try await holds.advance(hold.id, delivered: start.index ?? 0, offered: index)
         if let after = start.index, openRowCount ?? 0 == 0 {

@@ -1,10 +1,10 @@
 internal import MarbleClient
+package import MarbleConnector
 internal import MarbleFlight
-package import MarbleIngest
 internal import Synchronization
 
-/// Connects a table's hold with a destination for each attempt of a `SourceRunner`, and yields to another copy of the command.
-package final class Sink: IngestSource {
+/// Connects a table's hold with a destination for each attempt of a `ConnectorRunner`, and yields to another copy of the command.
+package final class Sink: Connector {
     /// What outlasts an attempt.
     private struct Memory {
         var holdID: String?
@@ -38,12 +38,12 @@ package final class Sink: IngestSource {
 
     package var kind: String { destination.kind }
 
-    package func follow(into cluster: IngestTarget, progress: SourceProgress) async throws {
+    package func follow(into cluster: ConnectorClient, progress: ConnectorProgress) async throws {
         let holds = HoldCalls(name: request.name, cluster: cluster)
         do {
             try await attempt(holds, progress: progress)
             if let warning = memory.withLock({ $0.newWarning }) {
-                throw IngestError("\(warning). All other changes were delivered")
+                throw ConnectorError("\(warning). All other changes were delivered")
             }
             progress.finish()
         } catch is SinkSuperseded {
@@ -53,7 +53,7 @@ package final class Sink: IngestSource {
     }
 
     /// The hold goes first, because the destination may no longer exist.
-    package func remove(from cluster: IngestTarget) async throws {
+    package func remove(from cluster: ConnectorClient) async throws {
         let holds = HoldCalls(name: request.name, cluster: cluster)
         if try await holds.exists() {
             try await holds.remove()
@@ -70,18 +70,18 @@ package final class Sink: IngestSource {
         try await removeReport(in: cluster)
     }
 
-    private func attempt(_ holds: HoldCalls, progress: SourceProgress) async throws {
+    private func attempt(_ holds: HoldCalls, progress: ConnectorProgress) async throws {
         let existed = try await holds.exists()
         let writer: any SinkWriter
         do { writer = try await destination.connect(progress: progress) } catch {
             // A mistyped second command must not report the sink as failed.
-            if existed, IngestError(classifying: error).isTransient { progress.isActive = true }
+            if existed, ConnectorError(classifying: error).isTransient { progress.isActive = true }
             throw error
         }
         do { try await deliver(to: writer, holds, isNew: !existed, progress: progress) } catch {
             let isFatal =
                 !(error is SinkSuperseded || Task.isCancelled
-                || IngestError(classifying: error).isTransient)
+                || ConnectorError(classifying: error).isTransient)
             let isSuperseded = isFatal ? await writer.isSuperseded() : false
             await writer.close()
             if isSuperseded { throw SinkSuperseded() }
@@ -92,7 +92,7 @@ package final class Sink: IngestSource {
     }
 
     private func deliver(
-        to writer: any SinkWriter, _ holds: HoldCalls, isNew: Bool, progress: SourceProgress
+        to writer: any SinkWriter, _ holds: HoldCalls, isNew: Bool, progress: ConnectorProgress
     ) async throws {
         let stored = writer.checkpoint
         let hold = try await hold(holds, stored: stored)
@@ -125,7 +125,7 @@ package final class Sink: IngestSource {
         let known = memory.withLock { $0 }
         if let id = known.holdID {
             guard let hold = try await holds.current() else {
-                throw IngestError(
+                throw ConnectorError(
                     "the sink \"\(request.name)\" was removed, or MarbleDB was restored; \(SinkStart.remedy)"
                 )
             }
@@ -134,7 +134,7 @@ package final class Sink: IngestSource {
         let table = try await TableLookup(holds.cluster.client).existingName(for: request.table)
         if known.recopies, known.holdID == nil {
             guard let table else {
-                throw IngestError(
+                throw ConnectorError(
                     "there is no table or materialized view \"\(request.table)\" that this user can read"
                 )
             }
@@ -151,7 +151,7 @@ package final class Sink: IngestSource {
     {
         guard let hold = try await holds.current() else { return }
         guard hold.table == table || stored?.id == hold.id else {
-            throw IngestError(
+            throw ConnectorError(
                 "sink \"\(request.name)\" delivers another table, \"\(hold.table)\", to another destination; choose another --name, or remove that sink with --remove"
             )
         }
@@ -167,7 +167,8 @@ package final class Sink: IngestSource {
     }
 
     /// A sink that was removed, or that fails before its first commit, leaves neither a hold nor a status.
-    private func cleanUp(_ holds: HoldCalls, isNew: Bool, progress: SourceProgress) async throws {
+    private func cleanUp(_ holds: HoldCalls, isNew: Bool, progress: ConnectorProgress) async throws
+    {
         if let hold = try await holds.current() {
             guard isNew, hold.offered == 0, hold.id == memory.withLock({ $0.holdID }) else {
                 return
@@ -179,30 +180,31 @@ package final class Sink: IngestSource {
     }
 
     /// A running command and `--remove` do this at the same time, and a last report may intervene too.
-    private func removeReport(in cluster: IngestTarget) async throws {
+    private func removeReport(in cluster: ConnectorClient) async throws {
         for attempt in 1...Self.removalAttemptCountMax {
             var stored = try await report(in: cluster)
             do { return try await cluster.set(&stored, to: nil) } catch {
                 guard attempt < Self.removalAttemptCountMax,
-                    IngestError(classifying: error).isTransient
+                    ConnectorError(classifying: error).isTransient
                 else { throw error }
             }
         }
     }
 
-    private func standBy(in cluster: IngestTarget) async throws {
+    private func standBy(in cluster: ConnectorClient) async throws {
         let rival = "another command delivers sink \"\(request.name)\""
         guard request.follows, !memory.withLock({ $0.recopies }) else {
             memory.withLock { $0.supersededCount += 1 }
             let persists = memory.withLock { $0.supersededCount < Self.contestCountMax }
-            throw IngestError(persists ? rival : "\(rival); stop it first", isTransient: persists)
+            throw ConnectorError(
+                persists ? rival : "\(rival); stop it first", isTransient: persists)
         }
         log("\(rival); waiting to take over")
         var standby = Standby()
         let start = ContinuousClock.now
         while true {
             let report = try await report(in: cluster)
-            let status: SourceStatus? = report.value.flatMap { PositionJSON.value(of: $0) }
+            let status: ConnectorStatus? = report.value.flatMap { PositionJSON.value(of: $0) }
             if standby.takesOver(report: report.index, state: status?.state, at: .now - start) {
                 return
             }
@@ -210,7 +212,7 @@ package final class Sink: IngestSource {
         }
     }
 
-    private func report(in cluster: IngestTarget) async throws -> StoredPosition {
+    private func report(in cluster: ConnectorClient) async throws -> StoredPosition {
         try await cluster.position(request.name + ConnectorRole.sink.statusSuffix)
     }
 }

@@ -1,16 +1,16 @@
-package import MarbleIngest
+package import MarbleConnector
 
 /// A system that stores a table's changes atomically with their log index.
 ///
-/// Its methods and those of its writers throw `IngestError` or `SinkSuperseded`. After a transient error, the sink connects again.
+/// Its methods and those of its writers throw `ConnectorError` or `SinkSuperseded`. After a transient error, the sink connects again.
 package protocol SinkDestination: Sendable {
-    /// See `SourceStatus.kind`.
+    /// See `ConnectorStatus.kind`.
     var kind: String { get }
     /// Whether `SinkRows.previous` is required.
     var needsPrevious: Bool { get }
 
     /// Awaits or aborts the transaction of an earlier writer, and reads the checkpoint.
-    func connect(progress: SourceProgress) async throws -> any SinkWriter
+    func connect(progress: ConnectorProgress) async throws -> any SinkWriter
 
     /// Removes the checkpoint. The delivered rows remain.
     func remove() async throws
@@ -63,11 +63,11 @@ package enum SinkReadiness: Sendable {
 
 /// A constraint of the destination has rejected a commit, and the writer has rolled its transaction back.
 package struct SinkConflict: Error {
-    let cause: IngestError
+    let cause: ConnectorError
     /// Whether the rows of another table are missing, rather than the transaction having too many commits.
     let awaitsOtherWriter: Bool
 
-    package init(_ cause: IngestError, awaitsOtherWriter: Bool) {
+    package init(_ cause: ConnectorError, awaitsOtherWriter: Bool) {
         (self.cause, self.awaitsOtherWriter) = (cause, awaitsOtherWriter)
     }
 }

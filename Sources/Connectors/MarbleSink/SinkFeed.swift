@@ -1,7 +1,7 @@
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFlight
-internal import MarbleIngest
 internal import NIOCore
 internal import Synchronization
 
@@ -100,7 +100,7 @@ final class SinkFeed: Sendable {
             while state.withLock({ $0.buffer.isFull }) { try await space.wait() }
         }
         guard !request.follows else {
-            throw IngestError("the node has ended the change stream", isTransient: true)
+            throw ConnectorError("the node has ended the change stream", isTransient: true)
         }
         return .complete
     }

@@ -1,6 +1,6 @@
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFlight
-internal import MarbleIngest
 internal import NIOCore
 
 /// The cluster's record of a sink, which retains the changes after `delivered`.
@@ -45,7 +45,7 @@ struct HoldCalls {
     }
 
     let name: String
-    let cluster: IngestTarget
+    let cluster: ConnectorClient
 
     /// Nil if there is none.
     func current() async throws -> SinkHold? {

@@ -1,5 +1,5 @@
 package import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The columns and the key of one stream.
 package struct SinkLayout: Sendable {
@@ -36,7 +36,7 @@ package struct SinkLayout: Sendable {
         self.init(table: table, schema: stream.select(positions), key: key)
     }
 
-    static let malformed: IngestError = IngestError(
+    static let malformed: ConnectorError = ConnectorError(
         "the node's change stream has an unknown form; use the same release for the command and the nodes"
     )
 }

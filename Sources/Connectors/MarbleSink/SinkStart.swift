@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Where a sink's stream begins.
 package enum SinkStart: Sendable, Equatable {
@@ -14,7 +14,7 @@ package enum SinkStart: Sendable, Equatable {
     ///
     /// - Parameter recopies: whether the snapshot of `--recopy` has yet to commit.
     init(stored: SinkCheckpoint?, hold: SinkHold, quiet: QuietRange? = nil, recopies: Bool) throws {
-        func gap(_ cause: String) -> IngestError { IngestError("\(cause); \(Self.remedy)") }
+        func gap(_ cause: String) -> ConnectorError { ConnectorError("\(cause); \(Self.remedy)") }
         if recopies {
             self = .recopy
             return

@@ -69,15 +69,16 @@ extension MarbleDatabase {
         _ attempt: () async throws(MarbleDatabaseError) -> Value
     ) async throws(MarbleDatabaseError) -> Value {
         let deadline: ContinuousClock.Instant = .now + patience
-        var pause: Duration = pauses.first
+        var failureCount: Int = 0
         while true {
             do { return try await attempt() } catch {
+                failureCount += 1
+                let pause: Duration = backoff.pause(after: failureCount)
                 guard
                     [.unavailable, .conflict].contains(error.code) || error.reason == .overloaded,
                     ContinuousClock.now + pause < deadline,
                     (try? await Task.sleep(for: pause)) != nil
                 else { throw error }
-                pause = min(pause * 2, pauses.last)
             }
         }
     }

@@ -5,7 +5,7 @@ internal import NIOCore
 extension MarbleDatabase {
     /// How long a write is repeated while no node takes it: longer than a cluster needs to elect a leader.
     static let patience = Duration.seconds(15)
-    static let pauses = (first: Duration.milliseconds(50), last: Duration.seconds(1))
+    static let backoff: FlightBackoff = .doubling(from: .milliseconds(50), to: .seconds(1))
 
     /// What a batch does to its table.
     enum Operation: String {
@@ -241,7 +241,7 @@ extension MarbleDatabase {
         options.operation = operation
         options.unchangedSince = index
         let deadline = ContinuousClock.now + Self.patience
-        var pause = Self.pauses.first
+        var failureCount = 0
         var mayBeWritten = false
         while true {
             do throws(FlightError) {
@@ -251,6 +251,8 @@ extension MarbleDatabase {
                     (try? JSONDecoder().decode(
                         Outcome.self, from: Data(last.appMetadata.readableBytesView))) ?? Outcome()
             } catch {
+                failureCount += 1
+                let pause = Self.backoff.pause(after: failureCount)
                 guard error.code == .unavailable || error.reason == .overloaded,
                     ContinuousClock.now + pause < deadline,
                     (try? await Task.sleep(for: pause)) != nil
@@ -259,7 +261,6 @@ extension MarbleDatabase {
                     throw mayBeWritten ? failure.afterUnansweredAttempt : failure
                 }
                 mayBeWritten = mayBeWritten || !error.hadNoEffect
-                pause = min(pause * 2, Self.pauses.last)
             }
         }
     }

@@ -1,8 +1,8 @@
 internal import MarbleArrow
+internal import MarbleConnector
 internal import MarbleEnvironment
 internal import MarbleFiles
 internal import MarbleFlight
-internal import MarbleIngest
 
 /// Commits batches together with their offsets. It decodes one batch while the previous one commits.
 ///
@@ -32,7 +32,7 @@ final class BatchWriter {
     private let tables: TargetTables
     private let options: KafkaOptions
     private let payloads: PayloadDecoder
-    private let progress: SourceProgress
+    private let progress: ConnectorProgress
     private let widener: ColumnWidener
     private var pending: Pending?
     /// Rejected messages that await the next commit.
@@ -45,7 +45,7 @@ final class BatchWriter {
 
     init(
         _ tables: TargetTables, payloads: PayloadDecoder, position: StoredPosition,
-        checkpoint: KafkaCheckpoint, progress: SourceProgress
+        checkpoint: KafkaCheckpoint, progress: ConnectorProgress
     ) {
         (self.tables, options, self.payloads, self.progress) = (
             tables, tables.options, payloads, progress
@@ -134,7 +134,7 @@ final class BatchWriter {
 
     /// An error that a later batch can't mistake for its own refusal.
     private static func unrecoverable(_ error: any Error) -> any Error {
-        refusal(error).map { IngestError($0) } ?? error
+        refusal(error).map { ConnectorError($0) } ?? error
     }
 
     /// Nil unless the rows may be at fault.
@@ -284,7 +284,7 @@ final class BatchWriter {
                 rejected = try await rejected.select(
                     errors.columns(of: tables.createErrorTable(), for: batch))
             }
-            let commit = IngestCommit(tables.target)
+            let commit = SourceCommit(tables.target)
             if plan.truncates { commit.truncate(options.table) }
             for write in plan.writes {
                 try await commit.write(write.rows, write.operation, to: options.table)

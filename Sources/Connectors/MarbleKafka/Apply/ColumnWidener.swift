@@ -1,8 +1,8 @@
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFiles
 internal import MarbleFlight
-internal import MarbleIngest
 internal import MarbleQuery
 
 /// Gives columns wider types, and never changes a stored value.
@@ -11,15 +11,15 @@ final class ColumnWidener {
     private static let refusalLifetime: Duration = .seconds(60)
 
     private let tables: TargetTables
-    private let progress: SourceProgress
+    private let progress: ConnectorProgress
     private var refusals:
         [String: (type: ArrowType, reason: String, expiry: ContinuousClock.Instant)] = [:]
     /// False once the node has turned out to lack the action for untyped fields.
     private(set) var typesByValues: Bool = true
-    private var target: IngestTarget { tables.target }
+    private var target: ConnectorClient { tables.target }
     private var name: String { tables.options.table.identifier }
 
-    init(_ tables: TargetTables, progress: SourceProgress) {
+    init(_ tables: TargetTables, progress: ConnectorProgress) {
         (self.tables, self.progress) = (tables, progress)
     }
 
@@ -54,7 +54,7 @@ final class ColumnWidener {
         } catch let error as FlightError where error.code == .unimplemented && typesByValues {
             return typesByValues = false
         } catch {
-            let failure = IngestError(classifying: error)
+            let failure = ConnectorError(classifying: error)
             guard !failure.isTransient, !Task.isCancelled else { throw error }
             reason += ": \(failure)"
         }
@@ -72,13 +72,13 @@ final class ColumnWidener {
         guard let former = old.sqlTypeName, let type = wanted.sqlTypeName,
             let exactType = exact.sqlTypeName
         else {
-            throw IngestError("SQL lacks that type; use the action alter_table")
+            throw ConnectorError("SQL lacks that type; use the action alter_table")
         }
         let column = old.name.identifier
         if Self.turnsTextToBytes(old.type, wanted.type),
             try await hasRow(#"contains(\#(column)::VARCHAR, '\x')"#)
         {
-            throw IngestError(#"a stored string contains \x, which a cast could change"#)
+            throw ConnectorError(#"a stored string contains \x, which a cast could change"#)
         }
         guard exact != wanted else { return type }
         return try await hasRow(
@@ -101,7 +101,7 @@ final class ColumnWidener {
         at position: StoredPosition
     ) async throws -> Bool {
         // The statement first commits this transaction, so an overtaken copy of the command can't remove newer fields.
-        let fence = IngestCommit(target)
+        let fence = SourceCommit(target)
         var same = position
         fence.set(&same, to: position.value)
         try await fence.flush()

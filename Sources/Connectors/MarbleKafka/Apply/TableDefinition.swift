@@ -1,11 +1,11 @@
 internal import MarbleArrow
+internal import MarbleConnector
 internal import MarbleFiles
-internal import MarbleIngest
 internal import MarbleQuery
 
 /// The columns and the key of the table that receives the messages.
 struct TableDefinition: Sendable, Equatable {
-    typealias Write = (rows: ArrowRecordBatch, operation: IngestCommit.Operation)
+    typealias Write = (rows: ArrowRecordBatch, operation: SourceCommit.Operation)
 
     /// What the rows of one write have in common.
     private enum Shape: Hashable {

@@ -1,14 +1,14 @@
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFiles
 internal import MarbleFlight
-internal import MarbleIngest
 internal import MarbleJSON
 internal import MarbleQuery
 
 /// Checks, creates and extends the tables of a source.
 struct TargetTables: Sendable {
-    let target: IngestTarget
+    let target: ConnectorClient
     let options: KafkaOptions
 
     var errors: ErrorTable { ErrorTable(target: target, options: options) }
@@ -19,7 +19,7 @@ struct TargetTables: Sendable {
             return TableDefinition(schema, keyNames: try await key())
         }
         guard mustExist else { return nil }
-        throw IngestError(
+        throw ConnectorError(
             "table \"\(options.table)\" was dropped or renamed; create it again to continue, or start over with --remove"
         )
     }
@@ -41,7 +41,7 @@ struct TargetTables: Sendable {
                     || Set(options.key.map { $0.lowercased() })
                         == Set(table.keyNames.map { $0.lowercased() })
             else {
-                throw IngestError(
+                throw ConnectorError(
                     "table \"\(options.table)\" has another primary key; omit --key, or use a new table"
                 )
             }
@@ -49,7 +49,7 @@ struct TargetTables: Sendable {
                 .filter { options.metadata.contains($0) && !table.metadataColumns.contains($0) }.map
             { ArrowField($0.name, $0.type) }
             if let field = missing.first, !table.addsColumns {
-                throw IngestError(
+                throw ConnectorError(
                     "table \"\(options.table)\" has no column \(field.name); add it, or remove it from --metadata"
                 )
             }
@@ -65,7 +65,7 @@ struct TargetTables: Sendable {
     func createErrorTable() async throws -> ArrowSchema {
         if let schema = try await target.schema(of: options.errorTable) {
             guard ErrorTable.requiredFields.allSatisfy({ schema.index(of: $0.name) != nil }) else {
-                throw IngestError(
+                throw ConnectorError(
                     "table \"\(options.errorTable)\" lacks the columns of an error table; choose another --error-table"
                 )
             }
@@ -81,7 +81,7 @@ struct TargetTables: Sendable {
         guard let existing = try await TableLookup(target.client).existingName(for: name),
             existing != name
         else { return }
-        throw IngestError(
+        throw ConnectorError(
             "table \"\(name)\" would be created beside \"\(existing)\", which has the same name in SQL; specify \"\(existing)\" or another name with \(flag)"
         )
     }
@@ -95,7 +95,7 @@ struct TargetTables: Sendable {
         let names: [String] = try key.map { name in
             guard let field = fields.first(where: { $0.name.lowercased() == name.lowercased() })
             else {
-                throw IngestError(
+                throw ConnectorError(
                     "the first messages have no field \"\(name)\" for the primary key; correct --key, or create the table"
                 )
             }
@@ -113,8 +113,8 @@ struct TargetTables: Sendable {
         } catch {
             // Another copy of the command may have inferred other types.
             guard try await definition(mustExist: false) == nil else { return }
-            let failure: IngestError = IngestError(classifying: error)
-            throw IngestError(
+            let failure: ConnectorError = ConnectorError(classifying: error)
+            throw ConnectorError(
                 "table \"\(options.table)\" can't be created: \(failure)",
                 isTransient: failure.isTransient)
         }

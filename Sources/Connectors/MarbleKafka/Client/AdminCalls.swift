@@ -1,5 +1,5 @@
 internal import CMarbleKafka
-internal import MarbleIngest
+internal import MarbleConnector
 
 private var library: UnsafePointer<marble_kafka> { marble_kafka_functions() }
 
@@ -72,7 +72,7 @@ struct AdminCalls {
 
     /// Also nil if the user may not describe the topic.
     func permittedSettings() throws -> TopicSettings? {
-        do { return try settings() } catch let error as IngestError where !error.isTransient {
+        do { return try settings() } catch let error as ConnectorError where !error.isTransient {
             return nil
         }
     }

@@ -1,5 +1,5 @@
 internal import CMarbleKafka
-internal import MarbleIngest
+internal import MarbleConnector
 
 private var library: UnsafePointer<marble_kafka> { marble_kafka_functions() }
 
@@ -44,7 +44,7 @@ final class KafkaConsumer: @unchecked Sendable {
         ) { library.pointee.conf_set_events($0, Code.errorEvent) }
         guard let topic = library.pointee.topic_new(client, name, nil) else {
             library.pointee.destroy(client)
-            throw IngestError(
+            throw ConnectorError(
                 "librdkafka rejects the topic's name or properties; check --topic and --properties")
         }
         self.topic = topic
@@ -94,7 +94,7 @@ final class KafkaConsumer: @unchecked Sendable {
             try check($0.error)
             // The library leaves the time in place for a partition that it didn't query.
             guard time < 0 ? $0.offset >= 0 : $0.offset != time || time == 0 else {
-                throw IngestError(
+                throw ConnectorError(
                     "partition \($0.partition) of topic \"\(name)\" has no leader",
                     isTransient: true)
             }
@@ -187,9 +187,9 @@ final class KafkaConsumer: @unchecked Sendable {
         guard code == 0 else { throw failure(code, cause: cause) }
     }
 
-    private func failure(_ code: Int32, cause: String?) -> IngestError {
+    private func failure(_ code: Int32, cause: String?) -> ConnectorError {
         let isPermanent: Bool = [Code.invalidTopic, Code.topicDenied].contains(code)
-        return IngestError(
+        return ConnectorError(
             "topic \"\(name)\" can't be read: \(String(native: library.pointee.err2str(code)))"
                 + (cause.map { ": \(properties.redacted($0))" } ?? "")
                 + (isPermanent

@@ -1,5 +1,5 @@
 internal import CMarbleKafka
-internal import MarbleIngest
+internal import MarbleConnector
 
 private var library: UnsafePointer<marble_kafka> { marble_kafka_functions() }
 
@@ -28,10 +28,10 @@ enum KafkaHandle: Int32 {
             switch library.pointee.conf_set(configuration, name, value, &reason, reason.count) {
             case 0: break
             case Self.unknownProperty:
-                throw IngestError(
+                throw ConnectorError(
                     "\(place): librdkafka has no such property; see its CONFIGURATION.md")
             default:
-                throw IngestError(
+                throw ConnectorError(
                     "\(place): librdkafka doesn't support this value of \(name); see its CONFIGURATION.md"
                 )
             }
@@ -41,7 +41,7 @@ enum KafkaHandle: Int32 {
         configure(configuration)
         guard let client = library.pointee.new(rawValue, configuration, &reason, reason.count)
         else {
-            throw IngestError(
+            throw ConnectorError(
                 "librdkafka rejects --properties: \(properties.redacted(String(native: reason)))")
         }
         configuration = nil

@@ -1,5 +1,5 @@
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// A file of `name=value` lines, for librdkafka and the schema registry. Errors name lines, because any text may be a secret.
 struct KafkaProperties: Sendable {
@@ -44,7 +44,7 @@ struct KafkaProperties: Sendable {
     init(path: String?, controlled: [String: String] = [:]) throws {
         guard let path else { return }
         guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
-            throw IngestError(
+            throw ConnectorError(
                 "\(path) can't be read as UTF-8 text; check --properties and the file's permissions"
             )
         }
@@ -57,13 +57,15 @@ struct KafkaProperties: Sendable {
             .map { $0.trimmingCharacters(in: .whitespaces) }
             guard parts != [""], !parts[0].hasPrefix("#") else { continue }
             let place: String = "\(path), line \(index + 1)"
-            guard parts.count == 2 else { throw IngestError("\(place): name=value was expected") }
+            guard parts.count == 2 else {
+                throw ConnectorError("\(place): name=value was expected")
+            }
             // librdkafka accepts this prefix for the properties of topics.
             let name: String = String(parts[0].trimmingPrefix("topic."))
             guard (Self.fixed[name] ?? controlled[name] ?? parts[1]) == parts[1],
                 !Self.unused.contains(name)
             else {
-                throw IngestError("\(place): the command controls \(name); remove the line")
+                throw ConnectorError("\(place): the command controls \(name); remove the line")
             }
             if let known = Registry(rawValue: name) {
                 registry[known] = parts[1]

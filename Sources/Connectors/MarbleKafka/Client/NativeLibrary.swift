@@ -1,6 +1,6 @@
 internal import CMarbleKafka
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// A library that is loaded at first use.
 struct NativeLibrary: Sendable {
@@ -8,7 +8,7 @@ struct NativeLibrary: Sendable {
     static let avro: NativeLibrary = NativeLibrary("libavro", versions: [23, 24], marble_avro_load)
     static let curl: NativeLibrary = NativeLibrary("libcurl", versions: [4], marble_curl_load)
 
-    private var failure: IngestError?
+    private var failure: ConnectorError?
 
     private init(
         _ name: String, versions: [Int], _ load: (UnsafePointer<CChar>?) -> UnsafePointer<CChar>?
@@ -20,7 +20,7 @@ struct NativeLibrary: Sendable {
             guard let reason = path.withCString({ load($0) }) else { return }
             reasons.append(String(cString: reason))
         }
-        failure = IngestError(
+        failure = ConnectorError(
             "\(name) can't be loaded: \(reasons[0]); install the Debian package \(name)\(versions[0]), or set \(variable)"
         )
     }

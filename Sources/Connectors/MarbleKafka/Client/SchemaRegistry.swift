@@ -1,7 +1,7 @@
 internal import CMarbleKafka
 internal import Foundation
+internal import MarbleConnector
 internal import MarbleFiles
-internal import MarbleIngest
 internal import MarbleJSON
 
 /// Fetches and registers schemas through the REST API of Confluent's schema registry. Its methods block.
@@ -33,7 +33,7 @@ final class SchemaRegistry {
         (self.url, settings) = (url.hasSuffix("/") ? url : url + "/", properties.registry)
     }
 
-    /// Throws a `FileError` if the message is at fault, and an `IngestError` if the registry is.
+    /// Throws a `FileError` if the message is at fault, and an `ConnectorError` if the registry is.
     func reader(id: SchemaID) throws -> any TypedReader {
         if let reader = readers[id] { return reader }
         if let failure = failures[id], .now < failure.expiry { throw failure.error }
@@ -83,7 +83,7 @@ final class SchemaRegistry {
             guard let path = settings[name], !path.isEmpty,
                 !FileManager.default.isReadableFile(atPath: path)
             else { continue }
-            throw IngestError(
+            throw ConnectorError(
                 "the file of \(name.rawValue) in --properties can't be read; check its path and permissions"
             )
         }
@@ -103,7 +103,7 @@ final class SchemaRegistry {
             return found.id
         }
         guard status != 409 else {
-            throw IngestError(
+            throw ConnectorError(
                 "the table's columns are incompatible with the earlier schemas of subject \"\(subject)\"; change the subject's compatibility level in the schema registry, or run the command with --recopy and a new --topic"
             )
         }
@@ -121,7 +121,7 @@ final class SchemaRegistry {
             settings[.key] ?? "", &body, &size, &status)
         {
             try checkFiles()
-            throw IngestError(
+            throw ConnectorError(
                 "the schema registry is unavailable: \(String(cString: reason))", isTransient: true)
         }
         return (status, Data(body[..<size]))
@@ -140,9 +140,9 @@ final class SchemaRegistry {
         throw Self.failure(status, path)
     }
 
-    private static func failure(_ status: Int, _ path: String) -> IngestError {
+    private static func failure(_ status: Int, _ path: String) -> ConnectorError {
         let isTransient: Bool = status >= 500 || [408, 429].contains(status)
-        return IngestError(
+        return ConnectorError(
             "the schema registry returned HTTP status \(status) and no schema for \(path)"
                 + (isTransient
                     ? "" : "; check --schema-registry, and basic.auth.user.info in --properties"),

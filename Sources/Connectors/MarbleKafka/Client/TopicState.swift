@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The offsets that a topic retains, by partition.
 struct TopicState: Sendable {
@@ -12,7 +12,7 @@ struct TopicState: Sendable {
     init?(_ consumer: KafkaConsumer) throws {
         guard let count = try consumer.partitionCount() else { return nil }
         guard count <= KafkaCheckpoint.partitionCountMax else {
-            throw IngestError(
+            throw ConnectorError(
                 "the topic has \(count) partitions, but a source supports \(KafkaCheckpoint.partitionCountMax)"
             )
         }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleQuery
 
 /// Chooses Avro types and their encoders. Every field is optional, so that adding or dropping a column is fully compatible.
@@ -24,7 +24,7 @@ enum AvroEncoding {
     ) {
         let types = try fields.map { field in
             guard name(field.name) == field.name else {
-                throw IngestError(
+                throw ConnectorError(
                     "column \"\(column ?? field.name)\" uses the name \"\(field.name)\", but Avro allows only ASCII letters, underscores and, after those, digits; rename it, or use --format json"
                 )
             }
@@ -122,7 +122,7 @@ enum AvroEncoding {
             let (product, overflows) = value.multipliedReportingOverflow(
                 by: InfiniteTime(value, of: type) == nil ? 1000 : 1)
             guard !overflows else {
-                throw IngestError(
+                throw ConnectorError(
                     "column \"\(column)\" has a time beyond Avro's range; use --format json")
             }
             buffer.append(zigzag: product)

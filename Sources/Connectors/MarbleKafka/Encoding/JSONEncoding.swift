@@ -1,6 +1,6 @@
 internal import MarbleArrow
+internal import MarbleConnector
 internal import MarbleFiles
-internal import MarbleIngest
 
 /// Chooses the encoders that write standard JSON, from which an import restores every value.
 enum JSONEncoding {

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// Turns the changes of one stream into messages.
@@ -24,7 +24,7 @@ struct MessageEncoder {
         register: ((_ schema: String, _ subject: String) throws -> UInt32)?
     ) throws {
         guard envelope == .append || layout.key != nil else {
-            throw IngestError(
+            throw ConnectorError(
                 "--envelope \(envelope) requires a key, but \"\(layout.table)\" has none; specify --key"
             )
         }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleQuery
 
 /// Appends one row of an array. It is chosen once for a column, so that no value needs a decision about its type.
@@ -28,8 +28,8 @@ extension ArrowField {
     /// Whether the stored bytes mean something only to DuckDB.
     var isOpaque: Bool { declaredType == .bit || declaredType == .bignum }
 
-    func refusal(column: String, format: String) -> IngestError {
-        IngestError(
+    func refusal(column: String, format: String) -> ConnectorError {
+        ConnectorError(
             "column \"\(column)\" has values of type \(sqlTypeName ?? "\(type)"), which the sink can't write in \(format); deliver a materialized view that casts or omits the column"
         )
     }

@@ -1,8 +1,8 @@
 internal import MarbleArrow
 internal import MarbleClient
+internal import MarbleConnector
 internal import MarbleFiles
 internal import MarbleFlight
-internal import MarbleIngest
 
 /// The rows that record a source's rejected messages (`docs/formats/kafka.md`).
 struct ErrorTable: Sendable {
@@ -16,7 +16,7 @@ struct ErrorTable: Sendable {
     /// By the table's format, this prefix of `reason` excludes a row from replays.
     static let superseded: String = "superseded: "
 
-    let target: IngestTarget
+    let target: ConnectorClient
     let options: KafkaOptions
 
     /// Returns the columns to write. Without the permission to add those for headers, the headers are not stored.
@@ -29,7 +29,7 @@ struct ErrorTable: Sendable {
                 try await target.run(
                     "ALTER TABLE \(name) ADD COLUMN IF NOT EXISTS \(field.name) BLOB")
             }
-        } catch  where !IngestError(classifying: error).isTransient {
+        } catch  where !ConnectorError(classifying: error).isTransient {
             return Array(Self.requiredFields.indices)
         }
         return Array(Self.schema.fields.indices)
@@ -122,7 +122,7 @@ struct ErrorTable: Sendable {
     }
 
     /// A new source reads again what a removed one of its name has rejected, so a replay would repeat those messages.
-    func supersedeRows(from checkpoint: KafkaCheckpoint, in commit: IngestCommit) async throws {
+    func supersedeRows(from checkpoint: KafkaCheckpoint, in commit: SourceCommit) async throws {
         let request = ReadRequest.table(
             options.errorTable, columns: ["source"], where: isOwn, limit: 1)
         var rowCount = 0

@@ -1,5 +1,5 @@
+internal import MarbleConnector
 internal import MarbleEnvironment
-internal import MarbleIngest
 
 /// Ends a source with `--stop-on-rejections` before the rejected messages.
 struct RejectionStop: Error {
@@ -8,7 +8,7 @@ struct RejectionStop: Error {
     let checkpoint: KafkaCheckpoint
 
     /// Withdraws the rejections that arrived too slowly to be held, so that the next start reads them again.
-    func finish(_ tables: TargetTables, _ consumer: KafkaConsumer, _ progress: SourceProgress)
+    func finish(_ tables: TargetTables, _ consumer: KafkaConsumer, _ progress: ConnectorProgress)
         async throws -> Never
     {
         var (position, checkpoint) = (position, checkpoint)
@@ -18,7 +18,7 @@ struct RejectionStop: Error {
             !places.isEmpty
         {
             try await tables.createErrorTable()
-            let commit = IngestCommit(tables.target)
+            let commit = SourceCommit(tables.target)
             commit.set(&position, to: try PositionJSON.text(of: checkpoint))
             try await commit.flush()
             try await tables.errors.delete(places)
@@ -33,8 +33,10 @@ struct RejectionStop: Error {
         }
         progress.update {
             $0.position = checkpoint.summary
-            $0.problems = [SourceStatus.Problem(.rejecting, table: tables.options.table, message)]
+            $0.problems = [
+                ConnectorStatus.Problem(.rejecting, table: tables.options.table, message)
+            ]
         }
-        throw IngestError(message)
+        throw ConnectorError(message)
     }
 }

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Which of the last 100 messages were rejected. The checkpoint stores it, so a restart doesn't end a report.
 struct RejectionWindow: Codable, Sendable, Equatable {
@@ -63,8 +63,8 @@ struct RejectionWindow: Codable, Sendable, Equatable {
             + (reason.map { " (\($0))" } ?? "")
     }
 
-    static func problem(_ options: KafkaOptions, reason: String?) -> SourceStatus.Problem {
-        SourceStatus.Problem(
+    static func problem(_ options: KafkaOptions, reason: String?) -> ConnectorStatus.Problem {
+        ConnectorStatus.Problem(
             .rejecting, table: options.table,
             "\(summary(reason: reason)); see table \"\(options.errorTable)\", repair the cause, and run the command with --replay"
         )

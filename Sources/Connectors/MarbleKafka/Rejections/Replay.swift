@@ -1,6 +1,6 @@
 internal import MarbleArrow
+internal import MarbleConnector
 internal import MarbleFiles
-internal import MarbleIngest
 
 /// Loads the messages of the error table. It first reads the topic again, to find the rows that later messages have changed.
 struct Replay {
@@ -16,7 +16,7 @@ struct Replay {
     private var options: KafkaOptions { tables.options }
 
     /// Returns a summary.
-    func run(_ writer: BatchWriter, progress: SourceProgress) async throws -> String {
+    func run(_ writer: BatchWriter, progress: ConnectorProgress) async throws -> String {
         let pages = try await tables.errors.pages(before: checkpoint)
         let order = try await order(of: pages)
         let before = progress.status

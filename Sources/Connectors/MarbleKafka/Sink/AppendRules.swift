@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// Which changes stop a sink with the envelope `append`.
@@ -10,8 +10,8 @@ struct AppendRules {
     private static let otherEnvelope: String =
         "specify --envelope upsert or debezium, and --key if the table has none"
 
-    static func inexpressibleUpdate(index: UInt64) -> IngestError {
-        IngestError(
+    static func inexpressibleUpdate(index: UInt64) -> ConnectorError {
+        ConnectorError(
             "the commit at index \(index) updates a row, which appends can't express; \(otherEnvelope), and \(TargetTopic.remedy)"
         )
     }
@@ -23,7 +23,7 @@ struct AppendRules {
         guard let row = refused else { return try checkRewrites(rows) }
         let index: UInt64 = rows.indexes.uint64(at: row)
         guard rows.operations[row] == .delete else { throw Self.inexpressibleUpdate(index: index) }
-        throw IngestError(
+        throw ConnectorError(
             "the commit at index \(index) deletes a row, which appends can't express. A view also deletes rows when they expire in its source. Add --ignore-deletes to keep their messages and continue; or \(Self.otherEnvelope), and \(TargetTopic.remedy)"
         )
     }
@@ -33,7 +33,7 @@ struct AppendRules {
         for row in 0..<rows.count where rows.operations[row] == .insert {
             let index = rows.indexes.uint64(at: row)
             guard rows.rewrites.contains(index) else { continue }
-            throw IngestError(
+            throw ConnectorError(
                 "the commit at index \(index) replaces rows in a migration, copy or rebuild, and without a key, changed rows can't be told from new ones. To deliver each row once, \(TargetTopic.remedy); to append all those rows to this topic, run it once with --append-rewrites"
             )
         }

@@ -1,5 +1,5 @@
 internal import CMarbleKafka
-package import MarbleIngest
+package import MarbleConnector
 package import MarbleSink
 
 /// A topic that receives a table's changes in transactions (`docs/internals/kafka.md`).
@@ -15,7 +15,7 @@ package final class KafkaDestination: SinkDestination {
     package var kind: String { "kafka" }
     package var needsPrevious: Bool { options.envelope == .debezium || options.envelope == .append }
 
-    package func connect(progress: SourceProgress) async throws -> any SinkWriter {
+    package func connect(progress: ConnectorProgress) async throws -> any SinkWriter {
         var writer = try KafkaWriter(options, overruns: overruns, notice: progress.notice)
         // A producer's properties are fixed when it is created.
         if let count = try await writer.smallerBatchByteCount() {

@@ -1,5 +1,5 @@
 internal import CMarbleKafka
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 internal import Synchronization
 
@@ -96,7 +96,7 @@ final class KafkaProducer: @unchecked Sendable {
 
     func topic(_ name: String) throws -> OpaquePointer {
         guard let topic = topics[name] ?? library.pointee.topic_new(client, name, nil) else {
-            throw IngestError("librdkafka rejects the topic's properties; check --properties")
+            throw ConnectorError("librdkafka rejects the topic's properties; check --properties")
         }
         topics[name] = topic
         return topic
@@ -202,7 +202,7 @@ final class KafkaProducer: @unchecked Sendable {
         let remedy = remedy(for: code)
         let reasons = [description ?? String(native: library.pointee.err2str(code)), reports.cause]
             .compactMap { $0 }
-        throw IngestError(
+        throw ConnectorError(
             "topic \"\(options.topic)\" can't be written: \(properties.redacted(reasons.joined(separator: ": ")))"
                 + (remedy.map { "; \($0)" } ?? ""), isTransient: remedy == nil)
     }

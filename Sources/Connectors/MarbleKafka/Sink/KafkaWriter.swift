@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// One epoch of a sink's transactional ID. It belongs to one task, whose calls it runs on a thread that may block.
@@ -85,10 +85,10 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
                 options.envelope
                 ?? (layout.key == nil || resumed?.form.envelope == .append ? .append : .upsert)
             guard envelope == .append || !options.appendsToExisting else {
-                throw IngestError("--append-to-existing requires --envelope append")
+                throw ConnectorError("--append-to-existing requires --envelope append")
             }
             guard envelope == .append || !options.ignoresDeletes else {
-                throw IngestError("--ignore-deletes requires --envelope append")
+                throw ConnectorError("--ignore-deletes requires --envelope append")
             }
             // A refused topic may be another application's, whose subjects must not receive a schema.
             let replaces =
@@ -149,13 +149,13 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         if recopies { try progress.probe() }
         guard !options.appendsToExisting || recopies, try !target.isEmpty() else { return false }
         guard envelope != .append || recopies else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" has messages, and a new sink would repeat any rows that an earlier one has delivered; specify another --topic, or --append-to-existing to add all rows anyway"
             )
         }
         guard envelope == .upsert else { throw target.irreplaceable(envelope) }
         guard recopies else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" has messages; specify another --topic, or run the command once with --recopy to replace all its keys"
             )
         }
@@ -243,7 +243,7 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
         } catch {
             // The brokers end a transaction that has timed out by fencing its producer.
             let timeout = producer.transactionMilliseconds
-            guard error is SinkSuperseded || (error as? IngestError)?.isTransient == true,
+            guard error is SinkSuperseded || (error as? ConnectorError)?.isTransient == true,
                 let transactionStart, .now - transactionStart >= .milliseconds(timeout)
             else { throw error }
             hasTimedOut = true

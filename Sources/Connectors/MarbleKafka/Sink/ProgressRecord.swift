@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// What a sink writes to its progress topic in each transaction (`docs/formats/kafka.md`).
@@ -34,12 +34,12 @@ struct MessageForm: Codable {
     /// Throws unless messages of this form can follow those of another.
     func check(follows old: MessageForm) throws {
         guard format == old.format, envelope == old.envelope else {
-            throw IngestError(
+            throw ConnectorError(
                 "the topic was written with --format \(old.format) --envelope \(old.envelope); specify those, or \(TargetTopic.remedy)"
             )
         }
         guard key == old.key else {
-            throw IngestError(
+            throw ConnectorError(
                 "the key has changed from \(old.key ?? "none") to \(key ?? "none"), so new messages would not replace the old ones; \(TargetTopic.remedy)"
             )
         }

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The compacted topic whose first partition has one sink's `ProgressRecord`. Its methods block.
 struct ProgressTopic {
@@ -23,7 +23,7 @@ struct ProgressTopic {
             try admin.create(partitionCount: 1, settings: Self.settings, for: consumer)
         }
         if let policy = try admin.calls.settings()?.cleanupPolicy, policy != "compact", creates {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(name)\" has cleanup.policy=\(policy), so the sink's progress could expire; set cleanup.policy=compact"
             )
         }
@@ -35,7 +35,7 @@ struct ProgressTopic {
         guard let record: ProgressRecord = PositionJSON.value(of: text), record.version == 1,
             record.sink == options.name
         else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(name)\" has the progress of another sink or of a later release; check --name and --progress-topic"
             )
         }

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Inspects the topic that a sink writes. Its methods block.
 struct TargetTopic {
@@ -18,14 +18,14 @@ struct TargetTopic {
 
     var admin: TopicAdmin { TopicAdmin(name: options.topic, producer: producer) }
 
-    var lostMessages: IngestError {
-        IngestError(
+    var lostMessages: ConnectorError {
+        ConnectorError(
             "topic \"\(options.topic)\" lacks messages that the sink has delivered, so it was deleted, recreated or restored; run the command once with --recopy to deliver all rows again"
         )
     }
 
-    func irreplaceable(_ envelope: KafkaSinkOptions.Envelope) -> IngestError {
-        IngestError(
+    func irreplaceable(_ envelope: KafkaSinkOptions.Envelope) -> ConnectorError {
+        ConnectorError(
             "topic \"\(options.topic)\" has messages, which a snapshot with --envelope \(envelope) can't replace; \(Self.remedy)"
         )
     }
@@ -34,7 +34,7 @@ struct TargetTopic {
     func require(isCompacted: Bool) throws -> Int {
         if let count = try consumer.partitionCount() {
             guard let wanted = options.partitionCount, wanted != count else { return count }
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" exists with \(count) partitions instead of \(wanted); omit --partitions, or specify another --topic"
             )
         }
@@ -42,12 +42,13 @@ struct TargetTopic {
             partitionCount: options.partitionCount,
             settings: isCompacted ? ["cleanup.policy": "compact"] : [:], for: consumer)
         guard try smallerBatchByteCount() == nil else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" was created, and requires smaller batches",
                 isTransient: true)
         }
         guard let count = try consumer.partitionCount() else {
-            throw IngestError("topic \"\(options.topic)\" is not yet available", isTransient: true)
+            throw ConnectorError(
+                "topic \"\(options.topic)\" is not yet available", isTransient: true)
         }
         return count
     }
@@ -69,7 +70,7 @@ struct TargetTopic {
         else { throw lostMessages }
         guard count > marks.ends.count else { return }
         guard !isKeyed else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(options.topic)\" has grown from \(marks.ends.count) to \(count) partitions, so new messages would not replace the old ones of their keys; \(Self.remedy)"
             )
         }
@@ -147,7 +148,7 @@ struct TargetTopic {
                     KafkaProducer.partition(ofKey: $0, count: partitionCount)
                 }) == message.partition
             else {
-                throw IngestError(
+                throw ConnectorError(
                     "topic \"\(options.topic)\" has messages with another kind of key or another partitioning; \(Self.remedy)"
                 )
             }

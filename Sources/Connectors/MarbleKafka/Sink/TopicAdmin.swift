@@ -1,6 +1,6 @@
 internal import CMarbleKafka
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 private var library: UnsafePointer<marble_kafka> { marble_kafka_functions() }
 
@@ -39,7 +39,7 @@ struct TopicAdmin {
             code = library.pointee.topic_result_error(result)
         }
         guard code == 0 || code == Code.topicExists else {
-            throw IngestError(
+            throw ConnectorError(
                 "topic \"\(name)\" can't be created: \(String(native: library.pointee.err2str(code))); create it yourself"
                     + (settings["cleanup.policy"].map { " with cleanup.policy=\($0)" } ?? ""),
                 isTransient: !Code.refusals.contains(code))

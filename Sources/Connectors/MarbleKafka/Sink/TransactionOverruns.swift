@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import Synchronization
 
 /// Counts consecutive transactions that outlasted their timeout. A pause explains one, but more mean that the rows need more time.
@@ -10,8 +10,8 @@ final class TransactionOverruns: Sendable {
     func reset() { count.store(0, ordering: .relaxed) }
 
     /// Returns the error for one more.
-    func add(timeoutMilliseconds: Int) -> IngestError {
-        IngestError(
+    func add(timeoutMilliseconds: Int) -> ConnectorError {
+        ConnectorError(
             "a snapshot or commit must fit in one Kafka transaction, but took over \(timeoutMilliseconds) ms; raise transaction.timeout.ms in --properties, and the brokers' transaction.max.timeout.ms",
             isTransient: count.add(1, ordering: .relaxed).newValue < Self.countMax)
     }

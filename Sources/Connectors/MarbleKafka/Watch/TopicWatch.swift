@@ -1,6 +1,6 @@
 internal import Foundation
+internal import MarbleConnector
 internal import MarbleEnvironment
-internal import MarbleIngest
 
 /// Notices what happens to a topic around a running source: its recreation, compaction, and the open transactions of producers.
 final class TopicWatch {
@@ -9,7 +9,7 @@ final class TopicWatch {
     private let consumer: KafkaConsumer
     private let probe: TopicProbe
     private let tables: TargetTables
-    private let progress: SourceProgress
+    private let progress: ConnectorProgress
     private var reading: ReadingProgress
     /// The partitions at the time of the last verification that was requested, and of the last one that succeeded.
     private var requested: [KafkaCheckpoint.Partition] = []
@@ -30,7 +30,7 @@ final class TopicWatch {
 
     init(
         _ checkpoint: KafkaCheckpoint, _ consumer: KafkaConsumer, _ probe: TopicProbe,
-        tables: TargetTables, progress: SourceProgress
+        tables: TargetTables, progress: ConnectorProgress
     ) {
         (options, self.consumer, self.probe) = (tables.options, consumer, probe)
         (self.tables, self.progress, notes) = (tables, progress, checkpoint.notes ?? TopicNotes())
@@ -124,7 +124,7 @@ final class TopicWatch {
             $0.replaceProblems(
                 of: .missedDeletes,
                 with: notes.missedDeletesTime.map { _ in
-                    SourceStatus.Problem(
+                    ConnectorStatus.Problem(
                         .missedDeletes, table: options.table,
                         "\(missedDeletes); to remove such rows, empty the table and start over with --remove, or accept them by running the command once with --skip-expired"
                     )
@@ -136,11 +136,11 @@ final class TopicWatch {
         "topic \"\(options.topic)\" was compacted while the source was late by more than delete.retention.ms, so the table may have rows whose tombstones were removed"
     }
 
-    private func problem(with blockage: ReadingProgress.Blockage, at now: Int64) -> SourceStatus
+    private func problem(with blockage: ReadingProgress.Blockage, at now: Int64) -> ConnectorStatus
         .Problem?
     {
         guard now - blockage.since >= Self.blockageMillisecondsMax else { return nil }
-        return SourceStatus.Problem(
+        return ConnectorStatus.Problem(
             .waiting,
             "a producer's open transaction at offset \(blockage.offset) of partition \(blockage.partition) holds back all later messages; kafka-transactions.sh lists and aborts transactions"
         )

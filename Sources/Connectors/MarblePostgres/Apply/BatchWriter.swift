@@ -1,8 +1,8 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Adds the stream's changes to a commit, and attributes a lasting error to its table.
 struct BatchWriter {
-    let commit: IngestCommit
+    let commit: SourceCommit
     let updates: ExpiredUpdates
     /// Whether each table's changes are sent separately. That is slower, but shows which table the cluster refuses.
     let isolatesTables: Bool
@@ -14,8 +14,10 @@ struct BatchWriter {
             if isolatesTables { try await commit.flush() }
         } catch let error where !(error is TableChanges.Mismatch) {
             try Task.checkCancellation()
-            let failure = IngestError(classifying: error)
-            guard !failure.isTransient, isolatesTables || error is IngestError else { throw error }
+            let failure = ConnectorError(classifying: error)
+            guard !failure.isTransient, isolatesTables || error is ConnectorError else {
+                throw error
+            }
             throw ChangeStream.Mismatch(oid: oid, cause: failure.description)
         }
     }

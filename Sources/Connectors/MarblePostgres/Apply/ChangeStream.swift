@@ -1,5 +1,5 @@
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Reads whole upstream transactions from a slot and passes on their net changes.
 struct ChangeStream {
@@ -99,7 +99,7 @@ struct ChangeStream {
         while isInTransaction || !isDue && !needsReply && position != end {
             guard nextMessage < messages.ranges.count else {
                 guard !messages.isAtEnd else {
-                    throw IngestError(
+                    throw ConnectorError(
                         "PostgreSQL has ended the replication stream", isTransient: true)
                 }
                 // The server sends each message separately, and waking for each would cost more than decoding it.

@@ -1,10 +1,10 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Adds the net changes of a table to a commit.
 struct ChangeWriter {
     let table: TargetTable
-    let commit: IngestCommit
+    let commit: SourceCommit
 
     /// Unchanged values can be of any size, so fewer rows are read at once if they exceed this.
     private static let storedByteCountMax: Int = 8 << 20
@@ -38,7 +38,7 @@ struct ChangeWriter {
         try await write(net.written.filter { $0.base == nil }.map(\.cells), columns: all, .upsert)
     }
 
-    private func write(_ rows: [[Cell]], columns: [Int], _ operation: IngestCommit.Operation)
+    private func write(_ rows: [[Cell]], columns: [Int], _ operation: SourceCommit.Operation)
         async throws
     {
         var rest: ArraySlice<[Cell]> = rows[...]
@@ -54,7 +54,7 @@ struct ChangeWriter {
     {
         let decoder: RowDecoder = RowDecoder(table, columns: columns)
         var byteCount: Int = 0
-        while byteCount < IngestCommit.byteCountMax * 3 / 4, let row = rows.popFirst() {
+        while byteCount < SourceCommit.byteCountMax * 3 / 4, let row = rows.popFirst() {
             try decoder.append(row)
             for case .text(let text) in row { byteCount += text.count }
         }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// A transaction in the upstream database that reads tables.
 struct Snapshot {
@@ -66,7 +66,7 @@ struct Snapshot {
         while !isAtEnd {
             let decoder = RowDecoder(target, columns: columns)
             var byteCount = 0
-            while !isAtEnd, byteCount < IngestCommit.byteCountMax / 2 {
+            while !isAtEnd, byteCount < SourceCommit.byteCountMax / 2 {
                 let lines = try await connection.read(waiting: .milliseconds(200))
                 try lines.bytes.withUnsafeBytes { try decoder.append(lines: lines.ranges, of: $0) }
                 (byteCount, isAtEnd) = (byteCount + lines.bytes.count, lines.isAtEnd)

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The slot that retains PostgreSQL's log for a source.
 struct ReplicationSlot {
@@ -63,7 +63,7 @@ struct ReplicationSlot {
             )
         }
         guard !state.awaitsPromotion else {
-            throw IngestError(
+            throw ConnectorError(
                 "the server is a standby, whose copy of the slot \(name) is usable only after a promotion",
                 isTransient: true)
         }
@@ -121,13 +121,13 @@ struct ReplicationSlot {
         _ = try? await control.run(
             "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = \(name.literal)"
         )
-        throw IngestError(
+        throw ConnectorError(
             "another client uses the replication slot \(name); pg_replication_slots shows its process",
             isTransient: true)
     }
 
-    static func gap(_ cause: String) -> IngestError {
-        IngestError(
+    static func gap(_ cause: String) -> ConnectorError {
+        ConnectorError(
             "\(cause). Changes may be missing, so run the command once with --recopy, which replaces the tables' rows"
         )
     }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The name of a table in MarbleDB.
 struct TableName: Codable, Hashable, Sendable {
@@ -33,7 +33,7 @@ struct TargetTable: Equatable, Sendable {
     }
 
     /// Nil if the table doesn't exist.
-    init?(_ name: TableName, among definitions: [TableDefinition], in cluster: IngestTarget)
+    init?(_ name: TableName, among definitions: [TableDefinition], in cluster: ConnectorClient)
         async throws
     {
         let stored: String = name.stored

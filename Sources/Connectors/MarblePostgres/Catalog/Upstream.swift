@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The state of the PostgreSQL server.
 struct Upstream: Decodable, Sendable {
@@ -21,7 +21,7 @@ struct Upstream: Decodable, Sendable {
 
     init(_ connection: PostgresConnection, publication: String) async throws {
         guard connection.version >= 130_000 else {
-            throw IngestError(
+            throw ConnectorError(
                 "the server runs PostgreSQL \(connection.version / 10_000); upgrade it to version 13 or later"
             )
         }

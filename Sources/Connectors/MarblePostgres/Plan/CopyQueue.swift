@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Decides when the tables that aren't followed are copied.
 ///
@@ -86,8 +86,9 @@ struct CopyQueue {
     }
 
     /// Why each of a plan's targets isn't followed.
-    func problems(in plan: TablePlan, at now: ContinuousClock.Instant) -> [SourceStatus.Problem] {
-        let published: [SourceStatus.Problem] = plan.wanted.compactMap { entry in
+    func problems(in plan: TablePlan, at now: ContinuousClock.Instant) -> [ConnectorStatus.Problem]
+    {
+        let published: [ConnectorStatus.Problem] = plan.wanted.compactMap { entry in
             if let message = entry.obstacle ?? stops[entry.table.oid]?.message {
                 return .init(.stoppedTable, table: entry.label, message)
             }

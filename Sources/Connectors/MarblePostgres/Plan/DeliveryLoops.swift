@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Finds the published tables whose rows come from their own targets, through sinks, views and other followed tables.
 enum DeliveryLoops {

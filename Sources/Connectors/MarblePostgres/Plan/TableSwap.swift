@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// A target has taken its views, sinks or options along to a new name, and another upstream table now has the former name.
 struct TableSwap {
@@ -43,7 +43,7 @@ struct TableSwap {
         guard isCertain, definitions.isCustomized(current), isPrepared != true else { return nil }
     }
 
-    var problem: SourceStatus.Problem {
+    var problem: ConnectorStatus.Problem {
         let remedy =
             isPublished
             ? "Define those views again with CREATE OR REPLACE MATERIALIZED VIEW, and remove and recreate those sinks, with the table that they should read"

@@ -1,6 +1,6 @@
 internal import CMarblePostgres
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The functions of libpq.
 var libpq: marble_libpq { _read { yield marble_libpq_functions().pointee } }
@@ -24,11 +24,11 @@ struct PostgresAddress: Sendable {
         if let problem = marble_libpq_load(
             ProcessInfo.processInfo.environment["MARBLE_LIBPQ_PATH"] ?? Self.library)
         {
-            throw IngestError(
+            throw ConnectorError(
                 "libpq can't be loaded: \(String(cString: problem)); install the package libpq5, or set MARBLE_LIBPQ_PATH"
             )
         }
-        let malformed: IngestError = IngestError(
+        let malformed: ConnectorError = ConnectorError(
             "the connection string is malformed; write postgresql://user@host:port/database, and put the password in PGPASSWORD or PGPASSFILE"
         )
         guard let options = libpq.conninfoParse(url, nil) else { throw malformed }
@@ -47,7 +47,7 @@ struct PostgresAddress: Sendable {
         mentionsReplication = values["replication"] != nil
     }
 
-    func warnOfPassword(_ progress: SourceProgress) {
+    func warnOfPassword(_ progress: ConnectorProgress) {
         if hasPassword {
             progress.notice(
                 "warning: other users of this machine can see a password on the command line; use PGPASSFILE or PGPASSWORD"
@@ -70,7 +70,7 @@ struct PostgresAddress: Sendable {
         let lists: [[UnsafePointer<CChar>?]] = [parameters.map(\.key), parameters.map(\.value)].map
         { $0.map { UnsafePointer(strdup($0)) } + [nil] }
         defer { for text in lists.joined() { free(UnsafeMutablePointer(mutating: text)) } }
-        var failure: IngestError = IngestError("")
+        var failure: ConnectorError = ConnectorError("")
         // libpq has no codes for these errors. A running server that fails twice rejects the client.
         for _ in 0..<2 where !failure.isTransient {
             let handle: OpaquePointer? = libpq.connectdbParams(lists[0], lists[1], 1)

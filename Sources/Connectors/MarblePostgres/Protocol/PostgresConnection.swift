@@ -1,6 +1,6 @@
 internal import CMarblePostgres
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleQuery
 internal import Synchronization
 
@@ -52,8 +52,8 @@ final class PostgresConnection: @unchecked Sendable {
                         to: address, isReplication: true, isKnownToWork: isKnownToWork)
                 }
                 try await run("IDENTIFY_SYSTEM")
-            } catch let error where !IngestError(upstream: error).isTransient {
-                throw IngestError(
+            } catch let error where !ConnectorError(upstream: error).isTransient {
+                throw ConnectorError(
                     "the connection passes through a pooler or proxy, such as PgBouncer, that provides no replication connection (\(error)); connect directly to PostgreSQL"
                 )
             }
@@ -226,9 +226,9 @@ final class PostgresConnection: @unchecked Sendable {
         }
     }
 
-    static func failure(of handle: OpaquePointer?) -> IngestError {
+    static func failure(of handle: OpaquePointer?) -> ConnectorError {
         let message: String = libpq.errorMessage(handle).map { String(cString: $0) } ?? ""
-        return IngestError(
+        return ConnectorError(
             "PostgreSQL: " + message.split(whereSeparator: \.isWhitespace).joined(separator: " "),
             isTransient: true)
     }

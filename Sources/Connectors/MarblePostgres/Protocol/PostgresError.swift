@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// An error that the server has sent.
 struct PostgresError: Error, CustomStringConvertible {
@@ -25,12 +25,12 @@ struct PostgresError: Error, CustomStringConvertible {
     var isUndefinedObject: Bool { state == "42704" }
 }
 
-extension IngestError {
+extension ConnectorError {
     /// Like `init(classifying:)`, but also for PostgreSQL's errors.
     init(upstream error: any Error) {
         self =
             (error as? PostgresError).map {
-                IngestError($0.description, isTransient: $0.isTransient)
-            } ?? IngestError(classifying: error)
+                ConnectorError($0.description, isTransient: $0.isTransient)
+            } ?? ConnectorError(classifying: error)
     }
 }

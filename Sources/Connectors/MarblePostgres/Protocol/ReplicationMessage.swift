@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// One value of a changed row.
 enum Cell: Hashable, Sendable {
@@ -32,7 +32,7 @@ enum ReplicationMessage: Equatable, Sendable {
     /// The name of a type or of a replication origin.
     case name
 
-    init(_ bytes: ArraySlice<UInt8>) throws(IngestError) {
+    init(_ bytes: ArraySlice<UInt8>) throws(ConnectorError) {
         var reader: Reader = Reader(rest: bytes)
         switch try reader.tag() {
         case "k":
@@ -62,7 +62,7 @@ enum ReplicationMessage: Equatable, Sendable {
         return [UInt8(ascii: "r")] + fields + [1]
     }
 
-    static let malformed: IngestError = IngestError(
+    static let malformed: ConnectorError = ConnectorError(
         "the server has sent a malformed or unknown replication message; connect directly to PostgreSQL, without a proxy"
     )
 }
@@ -70,7 +70,7 @@ enum ReplicationMessage: Equatable, Sendable {
 private struct Reader {
     var rest: ArraySlice<UInt8>
 
-    mutating func change(sentAt: Int64) throws(IngestError) -> ReplicationMessage {
+    mutating func change(sentAt: Int64) throws(ConnectorError) -> ReplicationMessage {
         // PostgreSQL 13 sends an empty message for a replication origin whose name it can't find.
         guard !rest.isEmpty else { return .name }
         switch try tag() {
@@ -113,7 +113,7 @@ private struct Reader {
         }
     }
 
-    private mutating func row(after tags: String) throws(IngestError) -> [Cell] {
+    private mutating func row(after tags: String) throws(ConnectorError) -> [Cell] {
         guard tags.utf8.contains(try integer()) else { throw ReplicationMessage.malformed }
         let count: Int = Int(try integer() as UInt16)
         var cells: [Cell] = []
@@ -129,13 +129,13 @@ private struct Reader {
         return cells
     }
 
-    mutating func take(_ count: Int) throws(IngestError) -> ArraySlice<UInt8> {
+    mutating func take(_ count: Int) throws(ConnectorError) -> ArraySlice<UInt8> {
         guard count <= rest.count else { throw ReplicationMessage.malformed }
         defer { rest = rest.dropFirst(count) }
         return rest.prefix(count)
     }
 
-    mutating func integer<Number: FixedWidthInteger & BitwiseCopyable>() throws(IngestError)
+    mutating func integer<Number: FixedWidthInteger & BitwiseCopyable>() throws(ConnectorError)
         -> Number
     {
         try take(Number.bitWidth / 8).withUnsafeBytes {
@@ -143,11 +143,11 @@ private struct Reader {
         }
     }
 
-    mutating func tag() throws(IngestError) -> Unicode.Scalar {
+    mutating func tag() throws(ConnectorError) -> Unicode.Scalar {
         Unicode.Scalar(try integer() as UInt8)
     }
 
-    private mutating func string() throws(IngestError) -> String {
+    private mutating func string() throws(ConnectorError) -> String {
         String(decoding: try take(rest.prefix { $0 != 0 }.count + 1).dropLast(), as: UTF8.self)
     }
 }

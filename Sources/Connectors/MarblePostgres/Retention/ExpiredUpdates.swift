@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Keeps the stream's updates from restoring expired rows to a target with a sink, which would deliver them as new rows.
 ///
@@ -20,7 +20,7 @@ final class ExpiredUpdates {
     init(_ ledger: SourceLedger) { self.ledger = ledger }
 
     /// Returns the changes to write.
-    func filter(_ net: TableChanges.Net, of target: TargetTable, in commit: IngestCommit)
+    func filter(_ net: TableChanges.Net, of target: TargetTable, in commit: SourceCommit)
         async throws -> TableChanges.Net
     {
         let name = target.name

@@ -1,10 +1,10 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Feeds the filters of the repeated copies whose targets have both retention and a sink. Their expiry must be paused meanwhile.
 final class ExpiringCopies {
     private let ledger: SourceLedger
-    private let cluster: IngestTarget
+    private let cluster: ConnectorClient
     /// By the OID of the copied table.
     private var filters: [UInt32: ExpiredRowFilter] = [:]
     /// How many rows each target had before its filter read it.

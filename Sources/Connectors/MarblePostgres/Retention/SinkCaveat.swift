@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// An event after which an appending sink of a target may lack or repeat rows. The table's record stores its last occurrence.
 enum SinkCaveat: String, CaseIterable {
@@ -8,7 +8,8 @@ enum SinkCaveat: String, CaseIterable {
     private static let reportSeconds: Int64 = 86_400
 
     /// The problems that report a table's recent events, at a time since 1970.
-    static func problems(of record: TableRecord, atSeconds now: Int64) -> [SourceStatus.Problem] {
+    static func problems(of record: TableRecord, atSeconds now: Int64) -> [ConnectorStatus.Problem]
+    {
         allCases.filter { record.caveats?[$0.rawValue] ?? .min > now - reportSeconds }.map {
             .init(.inexactSinks, table: record.name.stored, $0.message)
         }

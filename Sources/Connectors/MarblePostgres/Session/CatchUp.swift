@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Brings all tables to the position of a new catalog in one commit: some by a copy, and the others by the stream.
 struct CatchUp {

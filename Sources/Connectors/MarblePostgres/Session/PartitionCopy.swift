@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// A followed table must be copied whole after all.
 struct FullCopyNeeded: Error {
@@ -82,9 +82,10 @@ struct PartitionCopy {
                 try await writer.commit.flush()
             } catch let error
                 where !(error is OutdatedPlan || Task.isCancelled)
-                && !IngestError(upstream: error).isTransient
+                && !ConnectorError(upstream: error).isTransient
             {
-                throw FullCopyNeeded(oid: entry.table.oid, cause: "\(IngestError(upstream: error))")
+                throw FullCopyNeeded(
+                    oid: entry.table.oid, cause: "\(ConnectorError(upstream: error))")
             }
             ledger.progress.update { $0.rows += UInt64(rowCount) }
             ledger.progress.log(

@@ -1,9 +1,9 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Adds to a plan what depends on the cluster's views and sinks: loops and swapped tables.
 struct PlanReview {
     let control: PostgresConnection
-    let cluster: IngestTarget
+    let cluster: ConnectorClient
     let checkpoint: Checkpoint
 
     /// It calls the cluster only if PostgreSQL shows a sign of either.

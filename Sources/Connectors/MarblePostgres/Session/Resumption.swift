@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Checks that a stored state can continue on the connected server, and converts one of an earlier release.
 struct Resumption {
@@ -28,7 +28,7 @@ struct Resumption {
     private func check(_ lsn: LSN, precedes end: LSN) async throws {
         guard lsn > end || ledger.checkpoint.isRewound == true else { return }
         guard lsn <= end || !link.isStandby else {
-            throw IngestError(
+            throw ConnectorError(
                 "the standby has not yet replayed the stored position \(lsn)", isTransient: true)
         }
         ledger.checkpoint.isRewound = true
@@ -39,7 +39,7 @@ struct Resumption {
 
     static func upgraded(
         _ records: [TableRecord], for tables: [PublishedTable], link: UpstreamLink,
-        cluster: IngestTarget
+        cluster: ConnectorClient
     ) async throws -> [TableRecord] {
         let definitions = try await cluster.definitions()
         var upgraded = records

@@ -1,9 +1,9 @@
 internal import Foundation
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Commits the progress of an active source, on the condition that no other client has changed a followed table.
 final class SourceLedger {
-    let progress: SourceProgress
+    let progress: ConnectorProgress
     var checkpoint: Checkpoint
     /// The tables for which `TargetUsage.hasExpiry` was true at the last survey.
     var tablesWithExpiry: Set<String> = []
@@ -15,11 +15,11 @@ final class SourceLedger {
     /// This session's additions to `TableRecord.caveats`.
     private var caveats: [TableName: [String: Int64]] = [:]
 
-    init(_ state: SourceState, checkpoint: Checkpoint, progress: SourceProgress) {
+    init(_ state: SourceState, checkpoint: Checkpoint, progress: ConnectorProgress) {
         (self.state, self.checkpoint, self.progress) = (state, checkpoint, progress)
     }
 
-    var cluster: IngestTarget { state.cluster }
+    var cluster: ConnectorClient { state.cluster }
     var records: [TableRecord] { state.records }
 
     func otherOwner(of table: TableName) async throws -> String? {
@@ -31,13 +31,13 @@ final class SourceLedger {
         try await !cluster.outsideTransaction.run("SELECT 1 FROM \(table.sql) LIMIT 1").isEmpty
     }
 
-    func begin() -> IngestCommit { IngestCommit(cluster, isSerializable: true) }
+    func begin() -> SourceCommit { SourceCommit(cluster, isSerializable: true) }
 
     /// - Parameters:
     ///   - age: how long ago PostgreSQL wrote the position.
     ///   - altered: a target that the source itself has just changed.
     func finish(
-        _ commit: IngestCommit, at position: LSN? = nil, age: Duration = .zero,
+        _ commit: SourceCommit, at position: LSN? = nil, age: Duration = .zero,
         records: [TableRecord]? = nil,
         altered: TableName? = nil
     ) async throws {
@@ -104,7 +104,7 @@ final class SourceLedger {
     }
 
     /// The problems that report the recent events.
-    var caveatProblems: [SourceStatus.Problem] {
+    var caveatProblems: [ConnectorStatus.Problem] {
         let now = Int64(Date().timeIntervalSince1970)
         return records.flatMap { SinkCaveat.problems(of: $0, atSeconds: now) }
     }
@@ -132,7 +132,7 @@ final class SourceLedger {
 
     /// A transaction can't have a condition. A separate test covers the time before its snapshot, and serializable reads the rest.
     private func finishTransaction(
-        _ commit: IngestCommit, writing tables: [TableName], if condition: UnchangedTables
+        _ commit: SourceCommit, writing tables: [TableName], if condition: UnchangedTables
     ) async throws {
         try await commit.flush()
         let cluster = cluster

@@ -1,6 +1,6 @@
+internal import MarbleConnector
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleIngest
 
 /// Alternates between following the stream and catching up with a changed catalog, while it has the slot's lock.
 final class SourceSession {
@@ -22,7 +22,7 @@ final class SourceSession {
     /// How often the whole catalog is compared, and an idle source advances.
     private static let pollInterval: Duration = .seconds(2)
 
-    private var progress: SourceProgress { ledger.progress }
+    private var progress: ConnectorProgress { ledger.progress }
     /// A new source reports a table's problem by exiting, before it has a slot that retains the log.
     private var isNew: Bool { ledger.checkpoint.lsn == nil && !recopies }
 
@@ -216,7 +216,7 @@ final class SourceSession {
         needsCatchUp = true
         monitor.setHeld(true)
         if isNew, case let obstacles = plan.wanted.compactMap(\.obstacle), !obstacles.isEmpty {
-            throw IngestError(obstacles.joined(separator: "\n"))
+            throw ConnectorError(obstacles.joined(separator: "\n"))
         }
         try await ledger.store(plan.records)
         if !plan.isSettled, !ledger.records.contains(where: \.isFollowed),
@@ -291,7 +291,7 @@ final class SourceSession {
     private func stop(_ failures: [TableFailure]) async throws {
         guard failures.isEmpty || !isNew else {
             isRepeating = true
-            throw IngestError(failures.map(\.message).joined(separator: "\n"))
+            throw ConnectorError(failures.map(\.message).joined(separator: "\n"))
         }
         for failure in failures {
             let table = failure.entry.table
@@ -304,7 +304,7 @@ final class SourceSession {
     /// Escalates in steps: a table that the stream can't continue is copied, and one that can't be copied is stopped.
     private func recover(from error: any Error) async throws {
         let isConflict = (error as? FlightError)?.reason == .conflict
-        guard isConflict || !IngestError(upstream: error).isTransient else { throw error }
+        guard isConflict || !ConnectorError(upstream: error).isTransient else { throw error }
         try await ledger.audit()
         switch error {
         case _ where isConflict || error is OutdatedPlan:

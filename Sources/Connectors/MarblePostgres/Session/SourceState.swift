@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The value of the position that each commit of a source compares and sets (`docs/formats/sources.md`).
 struct Checkpoint: Codable, Sendable {
@@ -24,7 +24,7 @@ struct Checkpoint: Codable, Sendable {
 
 /// The positions of a source.
 final class SourceState {
-    let cluster: IngestTarget
+    let cluster: ConnectorClient
     private(set) var checkpoint: Checkpoint?
     private(set) var records: [TableRecord]
     private let source: String
@@ -37,7 +37,7 @@ final class SourceState {
     /// The log index of the last commit.
     var index: UInt64 { stored.index }
 
-    init(of source: String, in cluster: IngestTarget) async throws {
+    init(of source: String, in cluster: ConnectorClient) async throws {
         var all: [StoredPosition] = []
         repeat {
             all = try await cluster.positions(
@@ -63,7 +63,7 @@ final class SourceState {
 
     /// Commits only new values. A checkpoint of nil removes the source.
     func store(_ checkpoint: Checkpoint?, records: [TableRecord]? = nil) async throws {
-        let commit = IngestCommit(cluster)
+        let commit = SourceCommit(cluster)
         try await store(checkpoint, records: records, in: commit) {
             try await commit.finish(if: UnchangedTables([], since: 0))
         }
@@ -73,7 +73,7 @@ final class SourceState {
     ///
     /// - Parameter finish: finishes the commit, and returns its log index if that is known.
     func store(
-        _ checkpoint: Checkpoint?, records: [TableRecord]?, in commit: IngestCommit,
+        _ checkpoint: Checkpoint?, records: [TableRecord]?, in commit: SourceCommit,
         finish: () async throws -> UInt64?
     ) async throws {
         let records = records?.map(notingInterruption)

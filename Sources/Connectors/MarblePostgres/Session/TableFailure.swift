@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Either side has changed since a plan was made, so the session needs a new plan.
 struct OutdatedPlan: Error {
@@ -21,7 +21,7 @@ struct TableFailure: Error {
         let start = ContinuousClock.now
         do { return try await body() } catch {
             try Task.checkCancellation()
-            let failure = IngestError(upstream: error)
+            let failure = ConnectorError(upstream: error)
             guard !failure.isTransient, !(error is OutdatedPlan) else { throw error }
             throw TableFailure(entry: entry, message: failure.description, cost: .now - start)
         }

@@ -1,6 +1,6 @@
+internal import MarbleConnector
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleIngest
 
 /// Creates, renames and alters targets. MarbleDB's DDL isn't transactional, so it stores the record after each change.
 final class TargetEditor {
@@ -8,7 +8,7 @@ final class TargetEditor {
     private let ownership: TargetOwnership
     private var definitions: [TableDefinition]
 
-    private var cluster: IngestTarget { ledger.cluster }
+    private var cluster: ConnectorClient { ledger.cluster }
 
     init(_ ledger: SourceLedger, replacesRows: Bool = false) async throws {
         self.ledger = ledger
@@ -64,7 +64,7 @@ final class TargetEditor {
     func restoreName(after swap: TableSwap) async throws -> Bool {
         do {
             guard try await rename(swap.record, to: swap.formerName) != nil else { return false }
-        } catch let error as IngestError where !error.isTransient {
+        } catch let error as ConnectorError where !error.isTransient {
             ledger.progress.notice(error.description)
             return false
         }
@@ -120,10 +120,10 @@ final class TargetEditor {
                     try await cluster.rename(record.name.stored, to: name.stored)
                 }
             } catch let error as FlightError where error.code == .permissionDenied {
-                throw IngestError(
+                throw ConnectorError(
                     "table \(record.name.sql) was renamed upstream, but can't be renamed to \(name.sql) (\(error.message)). Give the source the role admin for both names"
                 )
-            } catch let error as FlightError where !IngestError(classifying: error).isTransient {
+            } catch let error as FlightError where !ConnectorError(classifying: error).isTransient {
                 ledger.progress.log(
                     "table \(record.name.sql) can't be renamed, so it is copied as \(name.sql): \(error.message)"
                 )
@@ -177,7 +177,7 @@ final class TargetEditor {
                     try await cluster.run(statement)
                     ledger.progress.log("following a schema change: \(statement)")
                 }
-            } catch let error as FlightError where !IngestError(classifying: error).isTransient {
+            } catch let error as FlightError where !ConnectorError(classifying: error).isTransient {
                 if refusal == nil || refusal?.reason != .objectInUse && error.reason == .objectInUse
                 {
                     refusal = error
@@ -198,7 +198,7 @@ final class TargetEditor {
 
     private func failure(
         _ difference: TargetChange.Difference, of entry: TablePlan.Entry, refusal: FlightError?
-    ) -> IngestError {
+    ) -> ConnectorError {
         let hasSinks = definitions.usage(of: entry.name.stored).isArchived
         let caution =
             hasSinks
@@ -213,7 +213,7 @@ final class TargetEditor {
                 "\(caution)Run this in MarbleDB, and the source copies the table: \(difference.remedy);"
             }
         let detail = refusal.map { " (\($0.message))" } ?? ""
-        return IngestError(
+        return ConnectorError(
             "table \(entry.name.sql) is incompatible with \(entry.table.sql) upstream: \(difference.cause)\(detail). \(remedy)"
         )
     }

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Keeps a source from replacing the rows of a table that isn't its own.
 struct TargetOwnership {
@@ -14,13 +14,13 @@ struct TargetOwnership {
         guard record.isBorrowed == true, !record.isFollowed else { return record }
         let name = record.name
         if !replacesRows, let owner = try await ledger.otherOwner(of: name) {
-            throw IngestError(
+            throw ConnectorError(
                 "table \(name.sql) belongs to source \"\(owner)\"; choose another --schema, or retire that source with --remove"
             )
         }
         guard try await ledger.hasRows(name) else { return record }
         guard replacesRows else {
-            throw IngestError(
+            throw ConnectorError(
                 "table \(name.sql) exists in MarbleDB, and has rows that aren't from this source; rename, empty or drop it, choose another --schema, or replace its rows with --recopy"
             )
         }

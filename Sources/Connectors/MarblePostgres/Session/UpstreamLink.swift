@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The connections to one server on one timeline.
 struct UpstreamLink {
@@ -11,7 +11,7 @@ struct UpstreamLink {
 
     var control: PostgresConnection { slot.control }
 
-    private static let failover: IngestError = IngestError(
+    private static let failover: ConnectorError = ConnectorError(
         "PostgreSQL has failed over", isTransient: true)
 
     init(
@@ -85,7 +85,7 @@ struct UpstreamLink {
         if let report = Prerequisites(upstream: upstream, publication: catalog.publication).report(
             for: tables, isNew: false)
         {
-            throw IngestError(report, isTransient: upstream.publishesAll != true)
+            throw ConnectorError(report, isTransient: upstream.publishesAll != true)
         }
         return tables
     }

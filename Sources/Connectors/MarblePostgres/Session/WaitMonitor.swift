@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import Synchronization
 
 /// Reports what delays all tables. It has its own connection, because the session's connections may be the ones that wait.
@@ -25,7 +25,7 @@ final class WaitMonitor: Sendable {
     }
 
     /// Runs until it is cancelled. Its own failures don't affect the source.
-    func run(_ link: UpstreamLink, progress: SourceProgress) async {
+    func run(_ link: UpstreamLink, progress: ConnectorProgress) async {
         var connection: PostgresConnection?
         var last: (wait: Wait?, position: String?)
         while (try? await Task.sleep(for: .seconds(1))) != nil {
@@ -49,7 +49,7 @@ final class WaitMonitor: Sendable {
         Self.report(nil, to: progress)
     }
 
-    private static func report(_ wait: Wait?, to progress: SourceProgress) {
+    private static func report(_ wait: Wait?, to progress: ConnectorProgress) {
         let message = wait.map {
             switch $0.event {
             case "WaitForStandbyConfirmation":
@@ -63,7 +63,7 @@ final class WaitMonitor: Sendable {
         progress.update {
             let problems =
                 ($0.problems ?? []).filter { $0.table != nil }
-                + (message.map { [SourceStatus.Problem(.waiting, $0)] } ?? [])
+                + (message.map { [ConnectorStatus.Problem(.waiting, $0)] } ?? [])
             $0.problems = problems.isEmpty ? nil : problems
         }
     }

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// Refuses a statement after which the action of a foreign key, such as `CASCADE`, changes rows that the source has kept.
@@ -37,7 +37,7 @@ struct CascadeGuard {
             "SELECT (\(ExistingTable.changeCount(of: target))) WHERE current_setting('track_counts')::bool"
         ).first
         guard let count = row?.first.flatMap({ Int($0) }) else {
-            throw IngestError(
+            throw ConnectorError(
                 "the action of a foreign key can change \(target.sql), and the sink cannot detect that without track_counts; enable that setting in PostgreSQL"
             )
         }
@@ -46,6 +46,7 @@ struct CascadeGuard {
 
     private func refusal(_ message: String) -> any Error {
         isOneCommit
-            ? IngestError(message) : SinkConflict(IngestError(message), awaitsOtherWriter: false)
+            ? ConnectorError(message)
+            : SinkConflict(ConnectorError(message), awaitsOtherWriter: false)
     }
 }

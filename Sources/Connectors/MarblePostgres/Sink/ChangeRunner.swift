@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// Runs changes in a way that the target's constraints accept, or finds the row that they reject.
@@ -45,7 +45,7 @@ struct ChangeRunner {
             return try await reorder(work)
         }
         guard isOneCommit || !failure.isDuplicate && !failure.isDangling else {
-            throw SinkConflict(IngestError(failure.description), awaitsOtherWriter: false)
+            throw SinkConflict(ConnectorError(failure.description), awaitsOtherWriter: false)
         }
         throw try await rejection(of: work, failure, reinserts: reinserts)
     }
@@ -119,10 +119,10 @@ struct ChangeRunner {
                 error.isDuplicate && !rules.allowsReinsertion
                 ? "; if rows exchange or shift their values, make the constraint DEFERRABLE, and otherwise change the target"
                 : SinkPlan.rowRemedy
-            return IngestError(text + remedy)
+            return ConnectorError(text + remedy)
         }
         return SinkConflict(
-            IngestError(
+            ConnectorError(
                 "\(text); the sink can continue once the other table has changed; if it never will, \(SinkPlan.remedy)"
             ),
             awaitsOtherWriter: true)

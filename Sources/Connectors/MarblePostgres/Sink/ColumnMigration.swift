@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Compares a stream's columns with those that the sink has delivered, and with those that its target has.
 struct ColumnMigration {
@@ -38,7 +38,7 @@ struct ColumnMigration {
             let earlier = delivered.removeValue(forKey: field.name.exact)
             guard let found = others.removeValue(forKey: field.name.exact) else {
                 guard existing == nil || old != nil && (earlier == nil || addsMissing) else {
-                    throw IngestError(
+                    throw ConnectorError(
                         "\(target.sql) lacks the column \(name); add it as \(type)"
                             + (old == nil ? "" : ", and \(SinkPlan.remedy)"))
                 }
@@ -47,11 +47,11 @@ struct ColumnMigration {
                 continue
             }
             guard !found.isGenerated else {
-                throw IngestError(
+                throw ConnectorError(
                     "column \(name) of \(target.sql) is generated; make it an ordinary column")
             }
             guard earlier != nil || found.hasValues != true || mayBeRenamed else {
-                throw IngestError(
+                throw ConnectorError(
                     "the source has a new column \(name), which would overwrite the values that \(target.sql) has under that name; rename one of these columns, or \(SinkPlan.remedy)"
                 )
             }
@@ -69,7 +69,7 @@ struct ColumnMigration {
         if !delivered.isEmpty { needsSnapshot = true }
         let dropped = delivered.keys.compactMap { others.removeValue(forKey: $0) }
         if !actions.isEmpty, let column = dropped.filter(\.hasDependents).map(\.name).min() {
-            throw IngestError(
+            throw ConnectorError(
                 "the source has lost the column \(column.identifier) and gained others, and dropping it from \(target.sql) would drop its indexes, constraints or privileges; rename or drop it in PostgreSQL"
             )
         }

@@ -1,4 +1,4 @@
-package import MarbleIngest
+package import MarbleConnector
 internal import MarbleQuery
 package import MarbleSink
 internal import Synchronization
@@ -19,12 +19,12 @@ package final class PostgresSink: SinkDestination {
         self.target = try (target ?? table.map { SQLTableName($0).storedIfNew }).map(
             RelationName.init)
         guard self.target?.table != SinkLedger.tableName else {
-            throw IngestError(
+            throw ConnectorError(
                 "\(SinkLedger.tableName) stores the progress of sinks; choose another --target")
         }
     }
 
-    package func connect(progress: SourceProgress) async throws -> any SinkWriter {
+    package func connect(progress: ConnectorProgress) async throws -> any SinkWriter {
         guard var target else { preconditionFailure("a sink that delivers has a target") }
         address.warnOfPassword(progress)
         return try await PostgresSinkWriter.classifying {
@@ -32,13 +32,13 @@ package final class PostgresSink: SinkDestination {
                 sharing: address, isKnownToWork: hasConnected.load(ordering: .relaxed))
             hasConnected.store(true, ordering: .relaxed)
             guard connection.version >= 140_000 else {
-                throw IngestError("the sink requires PostgreSQL 14 or later")
+                throw ConnectorError("the sink requires PostgreSQL 14 or later")
             }
             if target.schema == nil {
                 target.schema = try await connection.run("SELECT current_schema()").first?.first
             }
             guard target.schema?.isEmpty == false else {
-                throw IngestError(
+                throw ConnectorError(
                     "PostgreSQL's search_path has no usable schema; specify --target SCHEMA.TABLE")
             }
             return try await PostgresSinkWriter(

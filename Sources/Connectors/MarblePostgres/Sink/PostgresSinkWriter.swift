@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarblePostgresValues
 internal import MarbleSink
 
@@ -28,7 +28,7 @@ final class PostgresSinkWriter: SinkWriter {
     init(_ ledger: SinkLedger, address: PostgresAddress) async throws {
         let record = try await ledger.settledRecord()
         if let other = record?.sink, other != ledger.sink {
-            throw IngestError(
+            throw ConnectorError(
                 "\(ledger.target.sql) belongs to the sink \"\(other)\"; choose another --target, or remove that sink with --remove"
             )
         }
@@ -88,7 +88,7 @@ final class PostgresSinkWriter: SinkWriter {
         try await Self.classifying {
             _ = try await beginAtCheckpoint()
             if let known = prepared.fingerprint, try await lockedFingerprint() != known {
-                throw IngestError(
+                throw ConnectorError(
                     "\(ledger.target.sql) was altered in PostgreSQL", isTransient: true)
             }
             let setup = prepared.isFirst ? prepared.plan.setup : []
@@ -98,7 +98,7 @@ final class PostgresSinkWriter: SinkWriter {
                 where ["0A000", "2BP01", "42P16"].contains(error.state)
             {
                 // A view or a partition key depends on a column.
-                throw IngestError(
+                throw ConnectorError(
                     "\(ledger.target.sql) cannot follow the source's columns: \(error); remove that dependency, or change the column in PostgreSQL"
                 )
             }
@@ -158,7 +158,7 @@ final class PostgresSinkWriter: SinkWriter {
         try await ledger.begin()
         let record = try await ledger.record()
         guard record != nil || checkpoint == nil else {
-            throw IngestError(
+            throw ConnectorError(
                 "the sink's row in \(SinkLedger.tableName) was deleted", isTransient: true)
         }
         guard record?.checkpoint == checkpoint else { throw SinkSuperseded() }
@@ -176,7 +176,7 @@ final class PostgresSinkWriter: SinkWriter {
                 ["\(record.rowCount)"]
             ]
         else { return }
-        throw IngestError(
+        throw ConnectorError(
             "a partition of \(ledger.target.sql) was truncated or changed by another writer; \(SinkPlan.remedy)"
         )
     }
@@ -188,17 +188,17 @@ final class PostgresSinkWriter: SinkWriter {
         ).first?.first
     }
 
-    /// Turns the errors of the server and of the encoders into `IngestError`.
+    /// Turns the errors of the server and of the encoders into `ConnectorError`.
     static func classifying<Value>(_ body: () async throws -> Value) async throws -> Value {
         do { return try await body() } catch let error as PostgresError {
             // The server is read-only for now, an idle transaction was ended, or the next attempt explains a missing schema.
             let isTransient =
                 error.isTransient || ["25006", "25P03", "3F000"].contains(error.state)
-            throw IngestError(
+            throw ConnectorError(
                 error.description
                     + (error.concernsRow
                         ? (error.context.map { " (\($0))" } ?? "") + SinkPlan.rowRemedy : ""),
                 isTransient: isTransient)
-        } catch let error as WireError { throw IngestError(error.message + SinkPlan.rowRemedy) }
+        } catch let error as WireError { throw ConnectorError(error.message + SinkPlan.rowRemedy) }
     }
 }

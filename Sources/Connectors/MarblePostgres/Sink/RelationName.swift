@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleQuery
 
 /// The exact name of a table in PostgreSQL.
@@ -22,12 +22,12 @@ extension RelationName {
         guard let last = parts.last, parts.count <= 2,
             matches.map(\.0).joined(separator: ".") == text
         else {
-            throw IngestError(
+            throw ConnectorError(
                 "\(text.literal) is no table name for PostgreSQL; specify --target TABLE or --target SCHEMA.TABLE"
             )
         }
         if let long = parts.first(where: { !$0.fitsIdentifier }) {
-            throw IngestError(
+            throw ConnectorError(
                 "the name \(long.identifier) exceeds PostgreSQL's limit of 63 bytes; specify a shorter --target"
             )
         }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 internal import NIOCore
 
@@ -211,7 +211,7 @@ final class RowApplier {
             if part.kind == .insert {
                 growth += try checked(insertion: count, of: expected)
             } else if count != expected {
-                throw IngestError(
+                throw ConnectorError(
                     "\(table.name.sql) doesn't have the rows that the sink delivered, so another writer or a trigger has changed it; \(SinkPlan.remedy)"
                 )
             } else if part.kind == .delete {
@@ -224,7 +224,7 @@ final class RowApplier {
 
     private func checked(insertion count: Int, of expected: Int) throws -> Int {
         guard count == expected || plan.rules.redirectsRows else {
-            throw IngestError(
+            throw ConnectorError(
                 "a trigger of \(table.name.sql) has skipped \(expected - count) of \(expected) new rows, so the table would differ from its source; remove the trigger, and filter the rows in a view"
             )
         }

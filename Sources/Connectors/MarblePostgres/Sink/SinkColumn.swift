@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarblePostgresValues
 internal import MarbleQuery
 
@@ -28,8 +28,8 @@ struct SinkColumn {
 
     /// - Parameter existing: nil if the sink chooses the type.
     init(_ field: ArrowField, into existing: ExistingTable.Column?) throws {
-        func refusal(_ cause: String) -> IngestError {
-            IngestError("column \(field.name.identifier) \(cause)")
+        func refusal(_ cause: String) -> ConnectorError {
+            ConnectorError("column \(field.name.identifier) \(cause)")
         }
         guard field.name.fitsIdentifier else {
             throw refusal(

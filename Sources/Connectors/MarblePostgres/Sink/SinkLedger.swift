@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// A target's row in the table `marble_sinks` of its schema.
@@ -54,7 +54,7 @@ struct SinkLedger {
             throw SinkSuperseded()
         } catch let error as PostgresError where error.state == "0A000" {
             // A standby refuses `READ WRITE` as an unsupported feature. Its record may be stale, and it may be promoted.
-            throw IngestError(
+            throw ConnectorError(
                 "\(error); the sink requires the primary, which target_session_attrs=primary selects among several hosts",
                 isTransient: true)
         }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleSink
 
 /// Decides whether a target can receive a stream, and how the first transaction must change it.
@@ -44,12 +44,12 @@ struct SinkPlan {
         let canMerge = shape.key != nil && migration.keepsKey && existing?.isEmpty == false
         if migration.needsSnapshot, start.index != nil {
             guard existing?.isEmpty == false, !canMerge, let lost = own.first else { return nil }
-            throw IngestError(
+            throw ConnectorError(
                 "the changed columns or key require a new copy, which would reset the column \(lost.name.identifier) that only \(target.sql) has; save its values if you need them, and \(Self.remedy)"
             )
         }
         if let required = migration.ownColumns.first(where: { !$0.isNullable && !$0.hasDefault }) {
-            throw IngestError(
+            throw ConnectorError(
                 "\(target.sql) requires the column \(required.name.identifier), which the source lacks; give it a default, or allow nulls"
             )
         }
@@ -76,26 +76,27 @@ struct SinkPlan {
         _ existing: ExistingTable?, record: SinkRecord?, from start: SinkStart, name: String
     ) throws {
         guard existing?.isDurable != false else {
-            throw IngestError(
+            throw ConnectorError(
                 "\(name) is not a table, or it or one of its partitions is unlogged or foreign; choose another --target"
             )
         }
         switch start {
         case .copy where existing?.isEmpty == false:
-            throw IngestError(
+            throw ConnectorError(
                 "\(name) has rows that this sink didn't write; choose another --target, or \(remedy)"
             )
         case .resume where record == nil:
-            throw IngestError("\(name) was dropped, renamed or replaced in PostgreSQL; \(remedy)")
+            throw ConnectorError(
+                "\(name) was dropped, renamed or replaced in PostgreSQL; \(remedy)")
         case .resume where existing?.isEmpty != (record?.rowCount == 0):
-            throw IngestError("\(name) was truncated or changed by another writer; \(remedy)")
+            throw ConnectorError("\(name) was truncated or changed by another writer; \(remedy)")
         default: break
         }
     }
 
     private func checkDeletion(from existing: ExistingTable) throws {
         guard existing.isEmpty || !existing.cascades else {
-            throw IngestError(
+            throw ConnectorError(
                 "a new copy can delete any row of \(table.name.sql), which a foreign key would pass on to another table; drop that constraint first"
             )
         }

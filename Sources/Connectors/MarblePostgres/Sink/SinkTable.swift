@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// The columns and the key of a sink's target, and the statements that define them.
 struct SinkTable {
@@ -61,10 +61,10 @@ struct SinkTable {
             }
     }
 
-    var missingIndex: IngestError {
+    var missingIndex: ConnectorError {
         let statement = indexCreation(
             suffix: Self.digest([name.table]), isNew: false, serverVersion: 0)
-        return IngestError(
+        return ConnectorError(
             "\(name.sql) has no index that finds the rows to change; as its owner, run: \(statement)"
         )
     }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarblePostgresValues
 internal import NIOCore
 
@@ -24,7 +24,7 @@ struct TargetEncoder {
                 do { _ = try encoded(rows.slice(offset: row, length: 1)) } catch let own
                     as WireError
                 {
-                    throw IngestError(
+                    throw ConnectorError(
                         "\(name(ofRow: row, in: rows)): \(own.message)\(SinkPlan.rowRemedy)")
                 }
             }

@@ -1,6 +1,6 @@
 internal import Foundation
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Builds a batch for some columns of a table from PostgreSQL's text.
 struct RowDecoder {
@@ -94,7 +94,7 @@ struct RowDecoder {
     }
 
     /// It omits the value, because those who can read a source's status may not be allowed to read its tables.
-    private func misfit(in column: Int) -> IngestError {
+    private func misfit(in column: Int) -> ConnectorError {
         let examples: String =
             switch types[column] {
             case .decimal: ", such as NaN"
@@ -104,7 +104,7 @@ struct RowDecoder {
             default: ""
             }
         let name: String = schema.fields[column].name.identifier
-        return IngestError(
+        return ConnectorError(
             "column \(name) of table \(table.name.sql) has a value upstream that \(types[column].sql) can't represent\(examples); to store its text, run this in MarbleDB: \(table.conversionToText(of: schema.fields[column].name));"
         )
     }

@@ -1,5 +1,5 @@
 internal import MarbleArrow
-internal import MarbleIngest
+internal import MarbleConnector
 
 /// Compares both sides at the position of an upstream snapshot, whether or not the source runs. A temporary copy of the source's
 /// slot provides the changes between the stored position and the snapshot.
@@ -7,7 +7,7 @@ struct Verification {
     let source: String
     let checkpoint: Checkpoint
     let address: PostgresAddress
-    let cluster: IngestTarget
+    let cluster: ConnectorClient
     let print: (String) throws -> Void
 
     private static let attemptCountMax: Int = 1000
@@ -22,7 +22,7 @@ struct Verification {
         } catch {
             await cluster.rollBack()
             guard error is OutdatedPlan || error is ChangeStream.Mismatch else { throw error }
-            throw IngestError(
+            throw ConnectorError(
                 "the tables can't be compared during a schema change or a copy; retry once the source has caught up"
             )
         }
@@ -34,7 +34,7 @@ struct Verification {
             to: address, isReplication: false, isKnownToWork: false)
         let upstream = try await Upstream(control, publication: checkpoint.publication)
         guard upstream.identity == checkpoint.upstream else {
-            throw IngestError(
+            throw ConnectorError(
                 "source \"\(source)\" follows another PostgreSQL server or database; check the connection string"
             )
         }
@@ -133,7 +133,7 @@ struct Verification {
             if try await state.isCurrent() { return state }
             await cluster.rollBack()
         }
-        throw IngestError(
+        throw ConnectorError(
             "the source commits too often to read its tables at one position; stop it while the comparison begins"
         )
     }

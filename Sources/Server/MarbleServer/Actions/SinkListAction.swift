@@ -1,5 +1,5 @@
+internal import MarbleConnector
 internal import MarbleEngine
-internal import MarbleIngest
 internal import MarbleJSON
 internal import MarbleSQLService
 internal import NIOCore

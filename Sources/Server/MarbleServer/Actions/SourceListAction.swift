@@ -1,5 +1,5 @@
+internal import MarbleConnector
 internal import MarbleEngine
-internal import MarbleIngest
 internal import MarbleJSON
 internal import MarbleSQLService
 internal import NIOCore
@@ -13,7 +13,7 @@ struct SourceListAction: Sendable {
         try await observations.router.node.barrier.linearize()
         return JSONWriter.object { writer in
             writer.objects("sources", observations.sourceReports(for: access)) { writer, report in
-                let status: SourceStatus = report.status
+                let status: ConnectorStatus = report.status
                 writer.member("source", report.name)
                 writer.member("kind", status.kind)
                 writer.member("state", report.state.rawValue)

@@ -1,4 +1,4 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleMetrics
 
 /// The metrics of sources and sinks.
@@ -32,7 +32,7 @@ package enum ConnectorObservations {
         let subjects = reports.map { report in
             Subject(
                 name: report.name, state: report.state,
-                problemCounts: SourceStatus.Problem.Kind.allCases.map {
+                problemCounts: ConnectorStatus.Problem.Kind.allCases.map {
                     ($0.rawValue, report.problems.count(of: $0))
                 },
                 lagSeconds: report.status.lagSeconds,

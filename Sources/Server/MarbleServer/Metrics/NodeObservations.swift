@@ -1,11 +1,11 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
+internal import MarbleConnector
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleFlight
-internal import MarbleIngest
 internal import MarbleMetrics
 internal import MarbleRaft
 internal import MarbleSQLProcess

@@ -1,4 +1,4 @@
-package import MarbleIngest
+package import MarbleConnector
 
 /// Why a source or sink is not working, in the words that the operator reads.
 package struct Interruption: Sendable {

@@ -1,6 +1,6 @@
+internal import MarbleConnector
 internal import MarbleDB
 internal import MarbleEnvironment
-internal import MarbleIngest
 
 /// The health of a sink. What it has delivered comes from its hold, because a dead or stuck command can't report that.
 struct SinkReport: Sendable {

@@ -1,18 +1,18 @@
-internal import MarbleIngest
+internal import MarbleConnector
 internal import MarbleJSON
 
 /// The problems in a stored status, which counts all of them but may list only some.
 struct SourceProblems: Sendable {
-    let listed: [SourceStatus.Problem]
-    private var counts: [SourceStatus.Problem.Kind: Int] = [:]
+    let listed: [ConnectorStatus.Problem]
+    private var counts: [ConnectorStatus.Problem.Kind: Int] = [:]
 
     /// Skips what it cannot read, such as a kind of a later version, so that the source stays visible with its error.
     init(status: JSONValue) {
         listed = (status["problems"]?.arrayValue ?? []).compactMap {
-            guard let kind = $0["kind"]?.stringValue.flatMap(SourceStatus.Problem.Kind.init),
+            guard let kind = $0["kind"]?.stringValue.flatMap(ConnectorStatus.Problem.Kind.init),
                 let message = $0["message"]?.stringValue
             else { return nil }
-            return SourceStatus.Problem(kind, table: $0["table"]?.stringValue, message)
+            return ConnectorStatus.Problem(kind, table: $0["table"]?.stringValue, message)
         }
         for problem in listed { counts[problem.kind, default: 0] += 1 }
         for (kind, count) in counts {
@@ -23,7 +23,7 @@ struct SourceProblems: Sendable {
         }
     }
 
-    func count(of kind: SourceStatus.Problem.Kind) -> Int { counts[kind] ?? 0 }
+    func count(of kind: ConnectorStatus.Problem.Kind) -> Int { counts[kind] ?? 0 }
 
     var omittedCount: Int { counts.values.reduce(0, +) - listed.count }
 

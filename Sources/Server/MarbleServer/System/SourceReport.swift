@@ -1,13 +1,13 @@
 internal import Foundation
+internal import MarbleConnector
 internal import MarbleDB
-internal import MarbleIngest
 internal import MarbleJSON
 internal import NIOCore
 
 /// The last status that the command of a source or sink has stored.
 struct SourceReport: Sendable {
     let name: String
-    let status: SourceStatus
+    let status: ConnectorStatus
     let problems: SourceProblems
     /// Whether a command that should be running has ceased to report.
     private let isSilent: Bool
@@ -33,7 +33,7 @@ struct SourceReport: Sendable {
         guard bytes.count > suffix.count, bytes.suffix(suffix.count).elementsEqual(suffix),
             let json = try? JSONValue(
                 parsing: ByteBuffer(string: position.value), subject: "a status"),
-            let status: SourceStatus = try? Self.status(in: json)
+            let status: ConnectorStatus = try? Self.status(in: json)
         else { return nil }
         self.status = status
         problems = SourceProblems(status: json)
@@ -43,13 +43,13 @@ struct SourceReport: Sendable {
     }
 
     /// Ignores the keys that a later version may add.
-    private static func status(in json: JSONValue) throws(JSONError) -> SourceStatus? {
+    private static func status(in json: JSONValue) throws(JSONError) -> ConnectorStatus? {
         var reader: JSONObjectReader = try JSONObjectReader(json, subject: "a status")
         guard let kind: String = try reader.string("kind"),
-            let state = try reader.string("state").flatMap(SourceStatus.State.init),
+            let state = try reader.string("state").flatMap(ConnectorStatus.State.init),
             let time: Int64 = try reader.count("reportedMilliseconds"), times.contains(time)
         else { return nil }
-        var status: SourceStatus = SourceStatus(kind: kind, state: state)
+        var status: ConnectorStatus = ConnectorStatus(kind: kind, state: state)
         status.reportedMilliseconds = time
         status.position = try reader.string("position")
         status.error = try reader.string("error")
@@ -76,7 +76,7 @@ struct SourceReport: Sendable {
 package enum SourceState: String, CaseIterable, Sendable {
     case copying, following, retrying, failed, stopped, silent, degraded, rejecting
 
-    fileprivate init(_ reported: SourceStatus.State) {
+    fileprivate init(_ reported: ConnectorStatus.State) {
         self =
             switch reported {
             case .copying: .copying

@@ -1,10 +1,10 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
+internal import MarbleConnector
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleIngest
 internal import MarbleJSON
 internal import MarbleMetrics
 internal import MarbleSQLProcess
@@ -236,7 +236,7 @@ struct SystemFlightRows {
     private func ingestSources() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
         return try batch(of: sources.sourceReports(for: access)) { report in
-            let status: SourceStatus = report.status
+            let status: ConnectorStatus = report.status
             return [
                 .text(report.name), .text(status.kind), .text(report.state.rawValue),
                 status.position.map(ArrowValue.text), status.lagSeconds.map(ArrowValue.double),

@@ -1,7 +1,7 @@
 import Foundation
+import MarbleConnector
 import MarbleEnvironment
 import MarbleFlight
-import MarbleIngest
 import MarbleServer
 import NIOCore
 

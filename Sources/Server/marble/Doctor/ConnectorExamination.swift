@@ -1,5 +1,5 @@
+import MarbleConnector
 import MarbleFlight
-import MarbleIngest
 import MarbleJSON
 import MarbleServer
 import NIOCore
@@ -84,7 +84,7 @@ struct ConnectorExamination {
         )
     }
 
-    private func problems(_ kind: SourceStatus.Problem.Kind, of source: JSONValue)
+    private func problems(_ kind: ConnectorStatus.Problem.Kind, of source: JSONValue)
         -> [JSONValue]
     {
         (source["problems"]?.arrayValue ?? []).filter { $0["kind"]?.stringValue == kind.rawValue }
@@ -92,7 +92,7 @@ struct ConnectorExamination {
 
     private func problems(of source: JSONValue) -> [Finding] {
         let name = name(of: source)
-        let findings = SourceStatus.Problem.Kind.allCases.flatMap { kind in
+        let findings = ConnectorStatus.Problem.Kind.allCases.flatMap { kind in
             problems(kind, of: source).prefix(Self.problemsPerKindMax).map {
                 finding(kind, $0, of: name)
             }
@@ -110,7 +110,7 @@ struct ConnectorExamination {
     }
 
     private func finding(
-        _ kind: SourceStatus.Problem.Kind, _ problem: JSONValue, of name: String
+        _ kind: ConnectorStatus.Problem.Kind, _ problem: JSONValue, of name: String
     ) -> Finding {
         let table = text(problem["table"]).map { "table \"\($0)\"" }
         let message = text(problem["message"], lengthMax: Self.messageLengthMax) ?? ""

@@ -1,6 +1,6 @@
 import MarbleClient
+import MarbleConnector
 import MarbleFlight
-import MarbleIngest
 import MarbleJSON
 import MarbleServer
 import NIOCore

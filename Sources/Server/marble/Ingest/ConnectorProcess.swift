@@ -1,7 +1,7 @@
 import Foundation
 import MarbleCluster
+import MarbleConnector
 import MarbleFlight
-import MarbleIngest
 import MarbleServer
 import MarbleSink
 import UnixSignals
@@ -23,22 +23,22 @@ struct ConnectorProcess {
     static func log(_ line: String) { StandardOutput.error(ClientAccess.explain(line)) }
 
     /// Runs the connector until it finishes or a signal arrives, or removes it.
-    func run(removes: Bool, _ connector: () throws -> any IngestSource) async throws {
+    func run(removes: Bool, _ connector: () throws -> any Connector) async throws {
         _ = try (cluster.endpoints(), access.configuration())
         let nodes = SourceNodes(cluster, access: access, discoversMembers: role == .sink)
         do {
-            let runner = SourceRunner(
+            let runner = ConnectorRunner(
                 try connector(), name: name, role: role, node: { try await nodes.next() },
                 log: Self.log)
             if removes { try await runner.remove() } else { try await follow(runner) }
         } catch {
             throw ServerError(
-                .process, ClientAccess.explain(IngestError(classifying: error).description),
+                .process, ClientAccess.explain(ConnectorError(classifying: error).description),
                 cause: error)
         }
     }
 
-    private func follow(_ runner: SourceRunner) async throws {
+    private func follow(_ runner: ConnectorRunner) async throws {
         let signals: UnixSignalsSequence = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let work: Task<Void, any Error> = Task { try await runner.run() }
         let patience: Duration = Self.stopPatience + (role == .sink ? Sink.gracePeriod : .zero)
@@ -51,6 +51,6 @@ struct ConnectorProcess {
         }
         defer { stopper.cancel() }
         try await work.value
-        if isFinite, work.isCancelled { throw IngestError(Self.interruption) }
+        if isFinite, work.isCancelled { throw ConnectorError(Self.interruption) }
     }
 }

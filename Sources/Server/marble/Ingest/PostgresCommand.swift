@@ -1,6 +1,6 @@
 import ArgumentParser
+import MarbleConnector
 import MarbleFlight
-import MarbleIngest
 import MarblePostgres
 import MarbleServer
 
@@ -48,16 +48,16 @@ struct PostgresCommand: AsyncParsableCommand {
         do {
             let node = try await SourceNodes(source.cluster, access: source.access).next()
             let isEqual = try await FlightClient.with(node) {
-                try await postgres().verify(in: IngestTarget($0)) { try StandardOutput.line($0) }
+                try await postgres().verify(in: ConnectorClient($0)) { try StandardOutput.line($0) }
             }
             guard isEqual else {
-                throw IngestError(
+                throw ConnectorError(
                     "some tables differ or weren't compared; --recopy repairs a table that differs, marble doctor has the remedy for a stopped or swapped one, and pending changes require a running source"
                 )
             }
         } catch {
             throw ServerError(
-                .process, ClientAccess.explain(IngestError(classifying: error).description),
+                .process, ClientAccess.explain(ConnectorError(classifying: error).description),
                 cause: error)
         }
     }

@@ -1,7 +1,7 @@
 import MarbleClient
 import MarbleCluster
+import MarbleConnector
 import MarbleFlight
-import MarbleIngest
 import MarbleServer
 import NIOConcurrencyHelpers
 import NIOCore
@@ -23,7 +23,7 @@ struct SourceNodes: Sendable {
         self.access = access
     }
 
-    /// - Throws: an `IngestError`, which is transient if waiting can help.
+    /// - Throws: an `ConnectorError`, which is transient if waiting can help.
     func next() async throws -> FlightClientConfiguration {
         let isFirst: Bool = !hasConnected.withLockedValue { $0 }
         var configuration: FlightClientConfiguration
@@ -34,7 +34,7 @@ struct SourceNodes: Sendable {
             if let cause = error.cause as? FlightError, error.code == .unreachable {
                 isTransient = cause.isMisconfiguration && !isFirst
             }
-            throw IngestError(error.message, isTransient: isTransient)
+            throw ConnectorError(error.message, isTransient: isTransient)
         }
         if isFirst, try await Self.connects(configuration) {
             hasConnected.withLockedValue { $0 = true }
@@ -66,7 +66,7 @@ struct SourceNodes: Sendable {
             }
             return true
         } catch let error as FlightError {
-            guard !error.isMisconfiguration else { throw IngestError(error.message) }
+            guard !error.isMisconfiguration else { throw ConnectorError(error.message) }
             return error.code != .unavailable
         }
     }

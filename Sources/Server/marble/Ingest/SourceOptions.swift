@@ -1,5 +1,5 @@
 import ArgumentParser
-import MarbleIngest
+import MarbleConnector
 
 /// What all `marble ingest` commands share.
 struct SourceOptions: ParsableArguments {
@@ -20,7 +20,7 @@ struct SourceOptions: ParsableArguments {
     }
 
     /// Runs a source until a signal arrives, or removes it.
-    func run(isFinite: Bool = false, _ source: () throws -> any IngestSource) async throws {
+    func run(isFinite: Bool = false, _ source: () throws -> any Connector) async throws {
         try await ConnectorProcess(
             name: name, role: .source, cluster: cluster, access: access, isFinite: isFinite
         )

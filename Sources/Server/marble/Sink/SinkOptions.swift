@@ -1,5 +1,5 @@
 import ArgumentParser
-import MarbleIngest
+import MarbleConnector
 import MarbleSink
 
 /// What all `marble sink` commands share.

@@ -23,6 +23,16 @@ public struct FlightBackoff: Sendable, Hashable {
         self.jitter = jitter
     }
 
+    /// A backoff without jitter, for a caller that has few competitors.
+    package static func doubling(from first: Duration, to last: Duration) -> FlightBackoff {
+        FlightBackoff(pauseMin: first, pauseMax: last, multiplier: 2, jitter: 0)
+    }
+
+    /// The delay after some consecutive failures, without jitter.
+    package func pause(after failureCount: Int) -> Duration {
+        pause(after: failureCount, random: 0.5)
+    }
+
     /// Returns the delay after the given number of consecutive failures.
     /// - Parameters:
     ///   - failureCount: The number of consecutive failures, 1 or more.

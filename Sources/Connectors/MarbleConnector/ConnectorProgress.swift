@@ -2,9 +2,9 @@ internal import Foundation
 internal import Synchronization
 
 /// The status of a running source or sink, and its messages for the operator.
-package final class SourceProgress: Sendable {
+package final class ConnectorProgress: Sendable {
     private struct State {
-        var status: SourceStatus
+        var status: ConnectorStatus
         var isActive: Bool = false
         var isFinished: Bool = false
         var runningReportCount: Int = 0
@@ -28,10 +28,10 @@ package final class SourceProgress: Sendable {
         log: @escaping @Sendable (String) -> Void
     ) {
         (positionName, self.log) = (name + role.statusSuffix, log)
-        state = Mutex(State(status: SourceStatus(kind: kind, state: .retrying)))
+        state = Mutex(State(status: ConnectorStatus(kind: kind, state: .retrying)))
     }
 
-    package var status: SourceStatus { state.withLock { $0.status } }
+    package var status: ConnectorStatus { state.withLock { $0.status } }
 
     /// Whether this command reports the status. A source sets it once its name is known to be its own, and clears it while
     /// another copy of the command does the work.
@@ -57,7 +57,7 @@ package final class SourceProgress: Sendable {
     package func finish() { state.withLock { $0.isFinished = true } }
 
     /// Changes the status, and logs the changes of its problems.
-    package func update(_ body: (inout SourceStatus) -> Void) {
+    package func update(_ body: (inout ConnectorStatus) -> Void) {
         let lines: [String] = state.withLock { state in
             let old = state.status.problems ?? []
             body(&state.status)
@@ -77,7 +77,7 @@ package final class SourceProgress: Sendable {
     }
 
     /// The status to store. A table that awaits its copy is behind by at least the duration of the wait.
-    func stored(at now: ContinuousClock.Instant) -> SourceStatus {
+    func stored(at now: ContinuousClock.Instant) -> ConnectorStatus {
         var (status, waitStart) = state.withLock { ($0.status, $0.waitStart) }
         if let waitStart {
             status.lagSeconds = max(status.lagSeconds ?? 0, (now - waitStart) / .seconds(1))
@@ -86,12 +86,13 @@ package final class SourceProgress: Sendable {
     }
 
     /// Reports regularly, and soon after the state or the problems change.
-    func keepReporting(to target: IngestTarget) async {
-        var last: (version: (SourceStatus.State, Int), time: ContinuousClock.Instant)?
+    func keepReporting(to target: ConnectorClient) async {
+        var last: (version: (ConnectorStatus.State, Int), time: ContinuousClock.Instant)?
         while (try? await Task.sleep(for: .milliseconds(250))) != nil {
             guard isActive else { continue }
             let version = state.withLock { ($0.status.state, $0.problemChangeCount) }
-            if let last, last.version == version, .now - last.time < SourceStatus.reportInterval {
+            if let last, last.version == version, .now - last.time < ConnectorStatus.reportInterval
+            {
                 continue
             }
             last = (version, .now)
@@ -100,7 +101,7 @@ package final class SourceProgress: Sendable {
     }
 
     /// The next report makes up for a lost one.
-    func report(to target: IngestTarget) async {
+    func report(to target: ConnectorClient) async {
         state.withLock { $0.runningReportCount += 1 }
         defer { state.withLock { $0.runningReportCount -= 1 } }
         guard isActive else { return }

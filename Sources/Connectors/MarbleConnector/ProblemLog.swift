@@ -1,14 +1,15 @@
 /// Decides which changes of a source's problems the command prints.
 enum ProblemLog {
     private struct Subject: Hashable {
-        let kind: SourceStatus.Problem.Kind
+        let kind: ConnectorStatus.Problem.Kind
         let table: String?
 
-        init(_ problem: SourceStatus.Problem) { (kind, table) = (problem.kind, problem.table) }
+        init(_ problem: ConnectorStatus.Problem) { (kind, table) = (problem.kind, problem.table) }
     }
 
     /// A line for each problem that has ended, and then for each that is new or has another cause.
-    static func lines(from old: [SourceStatus.Problem], to new: [SourceStatus.Problem]) -> [String]
+    static func lines(from old: [ConnectorStatus.Problem], to new: [ConnectorStatus.Problem])
+        -> [String]
     {
         guard old != new else { return [] }
         var (known, remaining) = (Set(old), Set(new.map(Subject.init)))

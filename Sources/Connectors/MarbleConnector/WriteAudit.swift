@@ -13,9 +13,9 @@ package struct WriteAudit: Sendable {
         case unknown
     }
 
-    private let cluster: IngestTarget
+    private let cluster: ConnectorClient
 
-    package init(_ cluster: IngestTarget) { self.cluster = cluster }
+    package init(_ cluster: ConnectorClient) { self.cluster = cluster }
 
     /// The retention column of each table whose rows expire.
     package func retentionColumns() async throws -> [String: String] {

@@ -7,7 +7,7 @@ enum StoredStatus {
     /// The JSON around a problem's texts.
     private static let problemOverheadByteCount: Int = 50
 
-    static func of(_ current: SourceStatus) -> SourceStatus {
+    static func of(_ current: ConnectorStatus) -> ConnectorStatus {
         var status = current
         let problems = current.problems ?? []
         status.problems = problems.isEmpty ? nil : listed(problems)
@@ -24,16 +24,16 @@ enum StoredStatus {
     }
 
     /// The first problem of each kind, and as many others as fit.
-    private static func listed(_ problems: [SourceStatus.Problem]) -> [SourceStatus.Problem] {
-        var (listed, byteCount): ([SourceStatus.Problem], Int) = ([], 0)
-        for kind in SourceStatus.Problem.Kind.allCases {
+    private static func listed(_ problems: [ConnectorStatus.Problem]) -> [ConnectorStatus.Problem] {
+        var (listed, byteCount): ([ConnectorStatus.Problem], Int) = ([], 0)
+        for kind in ConnectorStatus.Problem.Kind.allCases {
             for problem in problems where problem.kind == kind {
                 let table = problem.table.map { shortened(oneLine($0), to: nameLengthMax) }
                 let message = shortened(oneLine(problem.message), to: textLengthMax)
                 byteCount +=
                     (table?.utf8.count ?? 0) + message.utf8.count + problemOverheadByteCount
                 if byteCount > problemByteCountMax, listed.last?.kind == kind { break }
-                listed.append(SourceStatus.Problem(kind, table: table, message))
+                listed.append(ConnectorStatus.Problem(kind, table: table, message))
             }
         }
         return listed

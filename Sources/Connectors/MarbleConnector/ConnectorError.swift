@@ -1,8 +1,8 @@
 internal import MarbleEnvironment
 internal import MarbleFlight
 
-/// Why a source can't continue. The message is stored in the cluster, so it never has a secret.
-package struct IngestError: Error, CustomStringConvertible {
+/// Why a source or sink can't continue. The message is stored in the cluster, so it never has a secret.
+package struct ConnectorError: Error, CustomStringConvertible {
     package var description: String
     /// Whether starting again from the stored position may succeed.
     package var isTransient: Bool
@@ -14,7 +14,7 @@ package struct IngestError: Error, CustomStringConvertible {
     /// Classifies any error of a source or of the cluster.
     package init(classifying error: any Error) {
         guard let failure = error as? FlightError else {
-            self = error as? IngestError ?? IngestError("\(error)")
+            self = error as? ConnectorError ?? ConnectorError("\(error)")
             return
         }
         // The node's message asks for a check that a source does itself, by reading its position.

@@ -45,11 +45,11 @@ package struct ConnectorMap {
     }
 
     package private(set) var inflows: [Inflow] = []
-    private var outflows: [(sink: String, flow: SourceStatus.Outflow)] = []
-    private let cluster: IngestTarget
+    private var outflows: [(sink: String, flow: ConnectorStatus.Outflow)] = []
+    private let cluster: ConnectorClient
 
     /// It skips the positions that it can't decode, which belong to other programs.
-    package init(in cluster: IngestTarget) async throws {
+    package init(in cluster: ConnectorClient) async throws {
         self.cluster = cluster
         let values = try await cluster.positionValues()
         for (name, value) in values.sorted(by: { $0.key < $1.key }) {
@@ -58,7 +58,8 @@ package struct ConnectorMap {
             {
                 inflows += Self.inflows(of: source, at: checkpoint, among: values)
             } else if let sink = Self.owner(of: name, suffix: ConnectorRole.sink.statusSuffix),
-                let status: SourceStatus = PositionJSON.value(of: value), let flow = status.outflow
+                let status: ConnectorStatus = PositionJSON.value(of: value),
+                let flow = status.outflow
             {
                 outflows.append((sink, flow))
             }
@@ -71,7 +72,7 @@ package struct ConnectorMap {
     }
 
     /// A source that would bring a sink's rows back to a table from which they come.
-    package func source(returning flow: SourceStatus.Outflow) async throws -> Inflow? {
+    package func source(returning flow: ConnectorStatus.Outflow) async throws -> Inflow? {
         for inflow in inflows where inflow.origin == flow.destination {
             if try await cluster.usage(of: inflow.table).holds.contains(flow.hold) { return inflow }
         }

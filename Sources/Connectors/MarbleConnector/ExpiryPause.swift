@@ -1,13 +1,13 @@
 /// Pauses the expiry of some tables with leases (`docs/formats/sources.md`), so that a crash delays it only briefly.
 package struct ExpiryPause: Sendable {
     private let tables: [String]
-    private let cluster: IngestTarget
+    private let cluster: ConnectorClient
 
     private static let prefix: String = "marble.expiry_paused_until="
     private static let leaseMicroseconds: Int64 = 30_000_000
     private static let renewalInterval: Duration = .seconds(5)
 
-    package init(of tables: [String], in cluster: IngestTarget) {
+    package init(of tables: [String], in cluster: ConnectorClient) {
         self.tables = tables
         self.cluster = cluster.outsideTransaction
     }

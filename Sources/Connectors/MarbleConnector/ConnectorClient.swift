@@ -18,7 +18,7 @@ package struct StoredPosition: Sendable {
     package func decoded<Value: Decodable>() throws -> Value? {
         guard let value else { return nil }
         guard let decoded: Value = PositionJSON.value(of: value) else {
-            throw IngestError(
+            throw ConnectorError(
                 "the position \"\(name)\" belongs to another kind of source or to another program; choose another --name"
             )
         }
@@ -42,7 +42,7 @@ package struct TableDefinition: Decodable, Sendable {
 }
 
 /// The one node that a source writes to until it fails. It has at most one open transaction.
-package final class IngestTarget: Sendable {
+package final class ConnectorClient: Sendable {
     private struct PositionEntry: Decodable {
         var name: String
         var value: String
@@ -57,7 +57,7 @@ package final class IngestTarget: Sendable {
     package var transaction: String? { openTransaction.withLock { $0 } }
 
     /// The same node, for calls that must not be part of the open transaction.
-    package var outsideTransaction: IngestTarget { IngestTarget(client) }
+    package var outsideTransaction: ConnectorClient { ConnectorClient(client) }
 
     /// The read is linearizable.
     package func position(_ name: String) async throws -> StoredPosition {
@@ -146,7 +146,7 @@ package final class IngestTarget: Sendable {
     /// Commits only a position. Nil removes it.
     package func set(_ position: inout StoredPosition, to value: String?) async throws {
         guard position.value != value else { return }
-        let commit: IngestCommit = IngestCommit(self)
+        let commit: SourceCommit = SourceCommit(self)
         commit.set(&position, to: value)
         try await commit.finish()
     }
@@ -224,7 +224,7 @@ package final class IngestTarget: Sendable {
     /// The result of a query that returns one integer.
     package func integer(_ sql: String) async throws -> Int64 {
         guard case .int(let value)? = try await run(sql).first?.columns.first?.value(at: 0) else {
-            throw IngestError(
+            throw ConnectorError(
                 "a query returned no integer; check that --endpoint is a MarbleDB node")
         }
         return value
@@ -241,7 +241,7 @@ package final class IngestTarget: Sendable {
         let statement = isSerializable ? "BEGIN ISOLATION LEVEL SERIALIZABLE" : "BEGIN"
         guard case .text(let name)? = try await run(statement).first?.columns.first?.value(at: 0)
         else {
-            throw IngestError(
+            throw ConnectorError(
                 "BEGIN returned no transaction; check that --endpoint is a MarbleDB node")
         }
         openTransaction.withLock { $0 = name }

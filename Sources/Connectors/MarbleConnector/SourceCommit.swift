@@ -8,7 +8,7 @@ internal import NIOCore
 /// Rows and positions that take effect together. A small commit is one call. A larger one is a transaction, whose calls run in order in the background.
 ///
 /// It can be used again after `finish`. After an error, the source must read its positions again.
-package final class IngestCommit {
+package final class SourceCommit {
     package enum Operation: String, Sendable {
         case upsert, delete
         /// Deletes one identical row for each given row, from a table without a primary key.
@@ -35,7 +35,7 @@ package final class IngestCommit {
     /// Lets a copy continue while the node spills the transaction to its disk.
     private static let queuedByteCountMax: Int = 32 << 20
 
-    package let target: IngestTarget
+    package let target: ConnectorClient
     /// The tables that have got writes since the last `finish`.
     package private(set) var writtenTables: Set<String> = []
     /// Those of them that have got rows, and not only a truncation.
@@ -45,7 +45,7 @@ package final class IngestCommit {
     /// Each waits for the one before it, and fails with it.
     private var calls: [(task: Task<Void, any Error>, byteCount: Int)] = []
 
-    package init(_ target: IngestTarget, isSerializable: Bool = false) {
+    package init(_ target: ConnectorClient, isSerializable: Bool = false) {
         (self.target, self.isSerializable) = (target, isSerializable)
     }
 
@@ -90,7 +90,7 @@ package final class IngestCommit {
             enqueue(byteCount: part.byteCount) { client in
                 do throws(FlightError) { try await client.put(part, to: descriptor) } catch {
                     guard error.reason == .tableNotFound else { throw error }
-                    throw IngestError(
+                    throw ConnectorError(
                         "table \"\(table)\" was dropped during its copy", isTransient: true)
                 }
             }
@@ -137,7 +137,7 @@ package final class IngestCommit {
         filledTables = []
         let json = try await send(body, if: condition)
         guard let answer: Answer = PositionJSON.value(of: String(buffer: json)) else {
-            throw IngestError(
+            throw ConnectorError(
                 "write_tables returned no index; check that --endpoint is a MarbleDB node")
         }
         return answer.index

@@ -1,7 +1,7 @@
 internal import Foundation
 
 /// What a running source or sink reports, as JSON in a named position (`docs/formats/sources.md`).
-package struct SourceStatus: Codable, Sendable, Equatable {
+package struct ConnectorStatus: Codable, Sendable, Equatable {
     package enum State: String, Codable, Sendable {
         case copying, following, retrying, failed, stopped
     }

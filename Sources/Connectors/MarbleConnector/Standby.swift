@@ -2,13 +2,13 @@
 package struct Standby {
     private var lastReport: (index: UInt64, time: Duration)?
 
-    private static let patience: Duration = SourceStatus.reportInterval * 2.5
+    private static let patience: Duration = ConnectorStatus.reportInterval * 2.5
 
     package init() {}
 
     /// Receives the log index and the state of the current report. The first one can be this copy's own, or a predecessor's.
     package mutating func takesOver(
-        report index: UInt64, state: SourceStatus.State?, at time: Duration
+        report index: UInt64, state: ConnectorStatus.State?, at time: Duration
     )
         -> Bool
     {
