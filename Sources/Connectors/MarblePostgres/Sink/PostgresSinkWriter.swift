@@ -1,3 +1,4 @@
+internal import MarbleArrow
 internal import MarbleConnector
 internal import MarblePostgresValues
 internal import MarbleSink
