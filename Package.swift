@@ -257,10 +257,8 @@ let package = Package(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleJSON", "MarbleQuery", "MarbleReplication", "MarbleSQLProcess",
-                "MarbleSQLSyntax",
-                "MarbleStore",
-                "MarbleViews", locks, nioCore,
+                "MarbleJSON", "MarblePostgresValues", "MarbleQuery", "MarbleReplication",
+                "MarbleSQLProcess", "MarbleSQLSyntax", "MarbleStore", "MarbleViews", locks, nioCore,
             ],
             swiftSettings: settings),
         .target(

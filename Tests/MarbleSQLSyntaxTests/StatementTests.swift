@@ -87,6 +87,9 @@ import Testing
         else { return #expect(Bool(false)) }
         #expect(creation.table == "t" && creation.ifExists == .keep)
         #expect(creation.definition.map(\.description) == ["(id int)"])
+        #expect(
+            try change("truncate t continue identity restrict")
+                == .truncate(table: "t", isDelete: false))
         #expect(try change("drop table if exists t") == .drop(table: "t", ifExists: true))
         #expect(
             try change("create view v as select 1")
@@ -98,6 +101,7 @@ import Testing
         ("insert into t values (1) on conflict on constraint c do nothing", "ON CONSTRAINT"),
         ("alter table t add column a int check (a > 0)", "CHECK"),
         ("alter table t alter a set default currval('s')", "currval"),
+        ("truncate t cascade", "each table"),
         ("alter table t add primary key (a + 1)", "PRIMARY KEY"),
         ("insert or replace into t by name select 1 as id", "BY NAME"),
         ("create table temp.x (a int)", "temporary"), ("insert into", "name"),
@@ -141,7 +145,10 @@ import Testing
     func `a BEGIN has its access mode and isolation level`(
         sql: String, isReadOnly: Bool, isolation: SQLTransactionMode.Isolation
     ) throws {
-        guard case .begin(let mode) = try change(sql) else { return #expect(Bool(false)) }
+        guard case .session(.begin(let options, _)) = try change(sql) else {
+            return #expect(Bool(false))
+        }
+        let mode = options.applied(to: SQLTransactionMode())
         #expect(mode.isReadOnly == isReadOnly && mode.isolation == isolation)
     }
 

@@ -3,6 +3,7 @@ import NIOCore
 
 @testable import MarblePostgresValues
 @testable import MarblePostgresWire
+@testable import MarbleSQLSyntax
 
 /// The data of `COPY FROM`, which passes through the decoders of all values.
 ///
@@ -10,7 +11,7 @@ import NIOCore
 enum PostgresCopyTarget {
     private static let options: [CopyOptions] = [
         "format text", "format csv", "format binary", "format csv, header, escape '\\', null 'x'",
-    ].compactMap { try? CopyStatement("copy t from stdin (\($0))")?.options }
+    ].compactMap { try? CopyStatement(SQLCopy(SQLTokens("copy t from stdin (\($0))"))).options }
 
     private static let types: [ArrowType] = [
         .utf8, .bool, .int8, .int32, .int64, .uint64, .float32, .float64, .binary,

@@ -1,4 +1,4 @@
-import MarbleSQLSyntax
+@testable import MarbleSQLSyntax
 
 /// The text of a statement, through the parser, the printer and every reader of opaque text.
 enum StatementTarget {
@@ -19,9 +19,11 @@ enum StatementTarget {
         {
             _ = (query.tail(keeping: query.conjuncts), query.columnUse.mayRead("a"))
         }
+        translate(sql)
         guard let statement = parse((try? SQLExplanation(text))?.statement ?? text) else {
             return .refused
         }
+        _ = (statement.kind, TypingQuery(statement))
         guard case .rows(let change) = statement else { return .accepted }
         switch change {
         case .insert(let insert): _ = (insert.independentRowCount, insert.hasOnlyDefaults(at: 1))
@@ -34,6 +36,24 @@ enum StatementTarget {
             precondition(again.table == change.table, "printing has changed the table: \(change)")
         }
         return .accepted
+    }
+
+    private static let dialect: SQLDialect = .postgresSpellings(
+        CatalogVocabulary(
+            relations: ["pg_class"], functions: ["version"], setFunctions: ["generate_series"],
+            settings: ["timezone"]),
+        database: "marble")
+
+    private static func translate(_ sql: String) {
+        _ = try? StatementTree(session: SQLText(sql), dialect: dialect, objects: NoObjects())
+        guard let translation = try? SQLTranslation(sql, from: dialect, objects: NoObjects()) else {
+            return
+        }
+        let sites = ValueSites(translation) { _ in true }
+        _ = sites.all.map { (sites.isOption($0), sites.columnType(ofDefault: $0)) }
+        if let marked = parse(SQLText(sites.statement { .value("$\($0 + 1)") })) {
+            _ = TypingQuery(marked)
+        }
     }
 
     private static func parse(_ text: SQLText) -> StatementTree? {

@@ -321,7 +321,7 @@ package struct FlightSQLService: SQLTransactionControl {
         }
         let outcome = try await session.execute(statement, control: self)
         // The result of an update has no field for warnings, and clients limit the size of trailers.
-        if let warning = outcome.viewWarnings.first {
+        if let warning = outcome.warnings.first {
             session.host.logWarning("a Flight SQL update has read outdated rows: \(warning)")
             call.context.addResponseTrailer(
                 "marble-notice-bin", Data(warning.utf8).base64EncodedString())

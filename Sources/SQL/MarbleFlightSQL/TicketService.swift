@@ -66,7 +66,7 @@ package struct TicketService: SQLTransactionControl {
             let outcome = try await session.execute(statement, control: self, writer.write(part:))
             if let rows = try finish(statement, outcome) ?? outcome.rows {
                 let schema = ResultNotices.adding(
-                    outcome.notices + outcome.viewWarnings, to: rows.schema)
+                    outcome.notices + outcome.warnings, to: rows.schema)
                 writer.memory?.force(heldByteCount: rows.byteCount)
                 try await writer.write(result: rows.with(schema: schema))
             }

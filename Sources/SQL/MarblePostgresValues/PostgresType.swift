@@ -75,7 +75,7 @@ extension PostgresType {
         uniqueKeysWithValues: all.map { ($0.oid, $0) })
     private static let aliases: [String: Self] = [
         "int": int4, "float": float8, "decimal": numeric, "dec": numeric, "char": text,
-        // `CatalogRewrite` spells `oid` like this.
+        // `CatalogRewriter` spells `oid` like this.
         "uinteger": objectID,
     ]
 

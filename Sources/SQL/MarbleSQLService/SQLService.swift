@@ -15,6 +15,8 @@ package struct SQLService: Sendable {
     }
     /// Those of the statement that is being run.
     private(set) var names = StatementNames()
+    /// What the client has written; nil unless the statement that is being run was translated from it.
+    private var clientText: String?
     /// Nil unless the statement's scans are reported.
     var scanLog: ScanLog?
     /// Set while a statement changes a catalog object.
@@ -67,6 +69,13 @@ package struct SQLService: Sendable {
         return sql
     }
 
+    /// The service whose errors quote what the client has written for a ticket.
+    func quoting(_ ticket: SQLTicket) -> SQLService {
+        var sql: SQLService = self
+        sql.clientText = ticket.origin?.text
+        return sql
+    }
+
     /// Runs `body`, and has its error quote the client's text, and name tables as the client does.
     func showingOwnNames<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch {
@@ -74,7 +83,10 @@ package struct SQLService: Sendable {
             let original = named.message
             named.message.replace(
                 QualifiedName.prefix(ofSession: session?.id ?? NameSession.placeholderID), with: "")
-            if let excerpt = names.excerpt(for: named) {
+            if clientText?.contains(CatalogVocabulary.prefix) == false {
+                named.message.replace(CatalogVocabulary.prefix, with: "")
+            }
+            if let excerpt = names.excerpt(for: named, in: clientText) {
                 named = named.quoting(excerpt)
             }
             guard session != nil || named.message != original else { throw error }

@@ -12,15 +12,52 @@ package enum StatementTree: Sendable, Equatable {
     case index(SQLIndexChange)
     case object(SQLObjectChange)
     case type(SQLTypeChange)
-    case begin(SQLTransactionMode)
-    case commit
-    case rollback
-    case savepoint(SQLSavepointChange)
+    case session(SessionStatement)
+    case setting(SQLSessionChange)
+    // Only a connection with PostgreSQL's protocol has the remaining ones.
+    case configuration(SQLSettingStatement)
+    case copy(SQLCopy)
+    case subscribe(SQLSubscribe)
+    case empty
+
+    /// A query is a `SELECT` here, whatever its first word is.
+    package var kind: StatementKind {
+        switch self {
+        case .query, .empty: .select
+        case .rows(.insert): .insert
+        case .rows(.edit(let edit)):
+            edit.isMerge ? .merge : edit.clauses.first?.action == .delete ? .delete : .update
+        case .truncate(_, let isDelete): isDelete ? .delete : .truncate
+        case .create(let creation): creation.query == nil ? .createTable : .createTableAs
+        case .drop: .dropTable
+        case .alter: .alterTable
+        case .index(.create): .createIndex
+        case .index(.drop): .dropIndex
+        case .object(let change): change.kind
+        case .type(let change): change.isDrop ? .dropType : .createType
+        case .session(let statement): statement.kind
+        case .setting: .set
+        case .configuration(let statement): statement.kind
+        case .copy(let copy): if case .intoTable = copy.transfer { .copyFrom } else { .copyTo }
+        case .subscribe: .subscribe
+        }
+    }
+
+    /// Whether it has `OR REPLACE`.
+    package var isReplacing: Bool {
+        switch self {
+        case .create(let creation): creation.isReplacing
+        case .object(let change): change.isReplacing
+        case .type(let change): change.isReplacing
+        case .query, .rows, .truncate, .drop, .alter, .index: false
+        case .session, .setting, .configuration, .copy, .subscribe, .empty: false
+        }
+    }
 
     /// The table, view or type that changes; nil if the statement changes none.
     package var table: String? {
         switch self {
-        case .query, .begin, .commit, .rollback, .savepoint: nil
+        case .query, .session, .setting, .configuration, .copy, .subscribe, .empty: nil
         case .alter(let alteration): alteration.table
         case .rows(let change): change.table
         case .truncate(let table, _), .drop(let table, _, _): table
@@ -36,17 +73,33 @@ package enum StatementTree: Sendable, Equatable {
         if case .rows(let change) = self { change.returning } else { nil }
     }
 
-    package var isBegin: Bool { if case .begin = self { true } else { false } }
+    package var isBegin: Bool { if case .session(.begin) = self { true } else { false } }
 
     /// The temporary table that takes the rows.
     package static let target = "marble_target"
 
+    /// Reads a statement that is not translated, because it has no expressions of its own; nil for any other statement.
+    package init?(session sql: SQLText, dialect: SQLDialect, objects: some SQLOwnObjects)
+        throws(SQLError)
+    {
+        guard let tree = try SessionReader(dialect: dialect, objects: objects).read(sql.tokens)
+        else { return nil }
+        self = tree
+    }
+
+    /// The same in DuckDB's dialect.
+    package init?(session sql: SQLText) throws(SQLError) {
+        try self.init(session: sql, dialect: .duckdb, objects: NoObjects())
+    }
+
+    /// Reads a statement in DuckDB's dialect.
+    ///
     /// - Parameter path: resolves the names that `text` hasn't: those of DDL.
     package init(_ text: SQLResolvedText, path: SQLSearchPath) throws(SQLError) {
         let tokens: SQLTokens = text.tokens
         try Self.checkShape(tokens)
-        if let change = try SQLSavepointChange(tokens) {
-            self = .savepoint(change)
+        if let tree = try StatementTree(session: SQLText(tokens)) {
+            self = tree
             return
         }
         var start = 0
@@ -59,13 +112,6 @@ package enum StatementTree: Sendable, Equatable {
         case .word("INSERT"): self = .rows(.insert(try rows.insert()))
         case .word("UPDATE"): self = .rows(.edit(try rows.update()))
         case .word("DELETE"): self = try rows.delete()
-        case .word("BEGIN"), .word("START"):
-            var reader = TransactionStatementReader(tokens)
-            self = .begin(try reader.begin())
-        case .word("COMMIT"), .word("END"), .word("ROLLBACK"), .word("ABORT"):
-            var reader = TransactionStatementReader(tokens)
-            try reader.end()
-            self = tokens.isWord(0, "COMMIT", "END") ? .commit : .rollback
         case .word("MERGE"):
             rows = RowChangeReader(MergeReader.numberingParameters(tokens), at: start)
             self = .rows(.edit(try rows.merge()))

@@ -15,6 +15,10 @@ package enum UnsupportedStatement {
             ["SUBSCRIBE"],
             "call do_get with the ticket {\"changes\": \"name\"}, or connect with a PostgreSQL client"
         ),
+        (
+            ["DECLARE", "FETCH", "MOVE", "CLOSE", "DISCARD", "UNLISTEN"],
+            "connect with a PostgreSQL client"
+        ),
         (["EXPORT", "IMPORT"], "use marble backup and marble restore"),
         (["ATTACH", "DETACH"], oneCatalog),
         (
@@ -106,6 +110,9 @@ package enum UnsupportedStatement {
         func word(_ position: Int) -> String { tokens.word(position) ?? "" }
         func name(_ count: Int) -> String {
             tokens.text(0..<min(count, tokens.tokens.count)).uppercased()
+        }
+        if tokens.areWords(0, ["SET", "TRANSACTION"]) {
+            return (name(2), "specify the mode in BEGIN, or connect with a PostgreSQL client")
         }
         guard tokens.isWord(0, "CREATE", "DROP", "ALTER", "PRAGMA", "EXPLAIN") else {
             return (name(1), statementRemedies[word(0)])

@@ -25,10 +25,9 @@ struct CopyRun {
         case .intoTable(let table, let columns): return try await load(table, columns)
         case .fromTable(let table, let columns):
             return try await send(context.query(query(of: table, columns)))
-        case .fromQuery(let sql):
-            guard let subscribe = statement.subscribe else {
-                return try await send(context.query(sql))
-            }
+        case .fromQuery(let sql): return try await send(context.query(sql))
+        case .fromSubscription(let syntax):
+            let subscribe = try statement.subscribe ?? SubscribeStatement(syntax)
             let subscription = try await Subscription(subscribe, context)
             return try await send((subscription.schema, subscription))
         }

@@ -6,16 +6,16 @@ internal import MarbleSQLSyntax
 struct CopyStatement: Sendable {
     let transfer: SQLCopy.Transfer
     let options: CopyOptions
-    /// Nil unless the query is one.
+    /// Nil unless it copies from a subscription.
     private(set) var subscribe: SubscribeStatement?
 
-    /// Nil for any other statement.
-    init?(_ sql: String) throws {
-        guard let copy = try SQLCopy(SQLText(sql)) else { return nil }
+    init(_ copy: SQLCopy) throws {
         transfer = copy.transfer
         let isInput = if case .intoTable = transfer { true } else { false }
         options = try CopyOptions(copy.options, isInput: isInput)
-        if case .fromQuery(let query) = transfer { subscribe = try SubscribeStatement(query) }
+        if case .fromSubscription(let statement) = transfer {
+            subscribe = try SubscribeStatement(statement)
+        }
     }
 }
 

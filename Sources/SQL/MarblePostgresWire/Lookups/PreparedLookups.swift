@@ -73,7 +73,7 @@ struct LookupRequest: Sendable {
     }
 
     func parameters() throws -> ArrowRecordBatch? {
-        try lookup.statement.ticket(values, style: lookup.style, transaction: nil).parameters
+        try lookup.statement.ticket(values, style: lookup.style).parameters
     }
 
     func answer(with rows: ArrowRecordBatch) throws -> ByteBuffer {

@@ -31,9 +31,3 @@ enum FrontendMessage: Sendable {
     /// `isExtended` is false for a query or function call, whose sender waits for `ReadyForQuery` without a `Sync`.
     case invalid(WireError, isExtended: Bool)
 }
-
-struct ParameterValue: Sendable {
-    /// Nil for a null.
-    let bytes: ByteBuffer?
-    let format: ValueFormat
-}

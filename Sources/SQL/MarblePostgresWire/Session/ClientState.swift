@@ -1,6 +1,7 @@
 internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleSQLService
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// What a connection keeps between its statements, other than its transaction.
@@ -26,7 +27,10 @@ final class ClientState {
         interruptions = connection.backend.interruptions
         settings = try SessionSettings(connection.login, connectionsMax: services.connectionsMax())
         caller = WireCaller(
-            address: connection.login.address, sessions: services.sql.resources.nameSessions)
+            address: connection.login.address,
+            dialect: .postgresSpellings(
+                CatalogLibrary.vocabulary, database: connection.login.database),
+            sessions: services.sql.resources.nameSessions)
         caller.identity = try await connection.identity()
         session = SQLSession(services.sql, caller: caller)
         memory = StatementMemory { [share = session.host.memory] in
@@ -97,8 +101,4 @@ final class ClientState {
         StatementContext(session: session, transaction: transaction, client: self)
     }
 
-    /// A statement's text with the names of this module's catalog.
-    func rewritten(_ sql: String) -> String {
-        CatalogRewrite.rewrite(sql, settings: settings, session: session)
-    }
 }

@@ -24,17 +24,17 @@ extension WireError {
     }
 
     /// The same with the kind of a missing or existing object, which only the statement shows.
-    init(_ error: any Error, of tag: CommandTag) {
+    init(_ error: any Error, of kind: StatementKind) {
         let general = WireError(error)
         let refined: SQLState? =
-            switch (general.state, tag.words) {
-            case (.duplicateObject, "CREATE SCHEMA"): .duplicateSchema
-            case (.undefinedObject, "DROP SCHEMA"): .invalidSchemaName
-            case (.duplicateObject, "CREATE VIEW"), (.duplicateObject, "CREATE MATERIALIZED VIEW"),
-                (.duplicateObject, "CREATE INDEX"), (.duplicateObject, "CREATE SEQUENCE"):
+            switch (general.state, kind) {
+            case (.duplicateObject, .createSchema): .duplicateSchema
+            case (.undefinedObject, .dropSchema): .invalidSchemaName
+            case (.duplicateObject, .createView), (.duplicateObject, .createMaterializedView),
+                (.duplicateObject, .createIndex), (.duplicateObject, .createSequence):
                 .duplicateTable
-            case (.undefinedObject, "DROP VIEW"), (.undefinedObject, "DROP MATERIALIZED VIEW"),
-                (.undefinedObject, "DROP SEQUENCE"):
+            case (.undefinedObject, .dropView), (.undefinedObject, .dropMaterializedView),
+                (.undefinedObject, .dropSequence):
                 .undefinedTable
             default: nil
             }

@@ -52,7 +52,7 @@ struct PortalRun {
         switch statement.kind {
         case .sql:
             do { try await startInService(asCursor: asCursor) } catch {
-                throw WireError(error, of: statement.tag)
+                throw WireError(error, of: statement.sqlKind)
             }
         case .subscribe(let subscribe):
             let subscription = try await client.interruptions.reading {
@@ -88,7 +88,9 @@ struct PortalRun {
     private func startInService(asCursor: Bool) async throws {
         let context = client.context(in: try block.join(isLast: isLast))
         var ticket =
-            if let bound = portal.ticket { bound } else { try await context.ticket(statement.text) }
+            if let bound = portal.ticket { bound } else {
+                try await context.translator.ticket(for: statement.text)
+            }
         if statement.plan == nil { portal.ticket = ticket }
         ticket.transaction = context.transaction
         if statement.listsConnection { client.caller.show(CatalogPrelude(listing: client)) }
@@ -96,6 +98,7 @@ struct PortalRun {
         let prepared = try await client.interruptions.reading {
             try await context.session.prepare(ticket)
         }
+        statement.sqlKind = prepared.kind
         guard prepared.isQuery || !asCursor else { throw Self.noQuery }
         let rows = context.portal(for: prepared)
         portal.result = rows
@@ -116,11 +119,6 @@ struct PortalRun {
         portal.changedRowCount = rows.outcome?.rowCount
         for notice in rows.outcome?.notices ?? [] {
             client.notify(WireError(.successful, notice), as: .notice)
-        }
-        if !prepared.changesRows {
-            for warning in TypeDefaults.warnings(for: client.rewritten(statement.text)) {
-                client.notify(WireError(.warning, warning))
-            }
         }
         if isPending, block.state.status == .inBlock,
             block.transaction?.committedTables.isEmpty == false
@@ -163,7 +161,7 @@ struct PortalRun {
         guard portal.encoder == nil, var schema = portal.schema else { return }
         let formats = portal.formats ?? (portal.rows as? CursorRows)?.cursor.formats ?? []
         if statement.plan == nil, let sql = portal.ticket?.sql {
-            schema = CatalogRewrite.typed(schema, of: sql)
+            schema = CatalogTypes.applied(to: schema, of: sql)
         }
         portal.encoder = try RowEncoder(schema, formats: formats, style: client.settings.style)
         if portal.formats == nil { portal.encoder?.writeDescription(to: &client.connection.output) }

@@ -107,7 +107,8 @@ final class SessionBackend: Backend {
         let started = status.started
         let lastStart = started.date(at: max(started.instant, socket.lastLookup))
         return Progress(
-            state: status.state, sql: status.sql, sessionStart: connected,
+            state: status.state, sql: status.sql.map(SQLCredentials.hidden),
+            sessionStart: connected,
             transactionStart: status.transactionStart?.date
                 ?? (status.state == .active ? started.date : nil),
             statementStart: status.sql == nil ? nil : lastStart,
@@ -124,7 +125,7 @@ final class SessionBackend: Backend {
         activity.application = (try? settings?.value(of: "application_name")).map {
             Activity.excerpt(of: $0)
         }
-        activity.sql = status.sql.map { Activity.excerpt(of: $0) }
+        activity.sql = status.sql.map { SQLCredentials.hidden(in: Activity.excerpt(of: $0)) }
         activity.transactionSeconds = status.transactionStart.map {
             Duration(.now() - $0.instant) / .seconds(1)
         }

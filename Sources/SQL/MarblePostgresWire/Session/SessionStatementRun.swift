@@ -17,14 +17,14 @@ struct SessionStatementRun {
     /// Returns nil if the portal has rows to fetch.
     func perform(_ statement: SessionStatement) async throws -> Completion? {
         switch statement {
-        case .begin(let options): try block.begin(options)
+        case .begin(let options, _): try block.begin(options)
         case .setTransaction(let options): try block.set(options, isLast: run.isLast)
         case .setDefaultMode(let options):
             block.saveSettings()
             client.settings.defaultMode = options.applied(to: client.settings.defaultMode)
         case .end(let commits, let chains):
             let hasCommitted = try await block.end(commits: commits, chains: chains)
-            return .complete(CommandTag(hasCommitted ? "COMMIT" : "ROLLBACK"))
+            return .complete((hasCommitted ? StatementKind.commit : .rollback).traits.tag)
         case .savepoint(let change): try await block.perform(change)
         case .declare(let cursor): try await declare(cursor)
         case .fetch(let name, let direction, let isMove):
@@ -46,14 +46,12 @@ struct SessionStatementRun {
             try discardTemporaryObjects()
             try client.renewSession().set(
                 schemas: old.schemas, timeZone: old.timeZone, waitsForViews: old.waitsForViews)
-        case .drop(let texts): try await drop(texts)
+        case .drop(let texts, _): try await drop(texts)
         case .truncate(let texts):
             _ = try block.join(isLast: false)
             for text in texts { try await perform(part: text) }
-        case .reduced(let text, let notice):
-            client.notify(WireError(.successful, notice), as: .notice)
-            if let text { try await perform(part: text) }
-        case .ignored: break
+        case .ignored(_, let notice):
+            if let notice { client.notify(WireError(.successful, notice), as: .notice) }
         }
         return .complete(portal.statement.tag)
     }
@@ -64,8 +62,7 @@ struct SessionStatementRun {
     }
 
     private func drop(_ texts: [String]) async throws {
-        let order = try await DropList(client.session).order(
-            of: texts.map { SQLTicket(sql: client.rewritten($0)) })
+        let order = try await DropList(client.session).order(of: texts)
         for (count, position) in order.enumerated() {
             do { try await perform(part: texts[position]) } catch  where count > 0 {
                 block.noteEffectInRequest()
@@ -129,7 +126,7 @@ struct SessionStatementRun {
         guard block.state.status == .idle, block.transaction?.hasChanges != true else {
             throw WireError(
                 .activeTransaction,
-                "\(portal.statement.tag.words) cannot run inside a transaction block")
+                "\(portal.statement.sqlKind.traits.name) cannot run inside a transaction block")
         }
         client.caller.endSession()
     }

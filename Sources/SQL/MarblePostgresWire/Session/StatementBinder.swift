@@ -59,10 +59,10 @@ struct StatementBinder {
         if !StatementMemory.isFree(statement.text) {
             try await client.memory.hold(text: statement.text)
         }
-        let (basis, text) = (basis, client.rewritten(statement.text))
-        let typed = try await TypedStatement(
-            sql: text, declaredTypes: types, session: client.session,
-            transaction: block.transaction?.name)
+        let basis = basis
+        var typed = try await TypedStatement(
+            statement.text, declaredTypes: types, by: context.translator)
+        typed.schema = CatalogTypes.applied(to: typed.schema, of: typed.sql)
         return WireStatement.Plan(typed: typed, basis: basis)
     }
 
@@ -129,7 +129,7 @@ struct StatementBinder {
         }
         let style = client.settings.style
         let portal = Portal(statement, parameters: parameters, formats: formats)
-        portal.ticket = try statement.plan?.typed.ticket(parameters, style: style, transaction: nil)
+        portal.ticket = try statement.plan?.typed.ticket(parameters, style: style)
         portal.encoder = try formats.flatMap { try statement.encoder(formats: $0, style: style) }
         return portal
     }

@@ -26,12 +26,7 @@ struct StatementContext {
     var connection: ClientConnection { client.connection }
     var services: WireServices { client.services }
 
-    /// The ticket of a text that has no parameters, and isn't described.
-    func ticket(_ sql: String) async throws -> SQLTicket {
-        let text = try await LiteralRewrite(session: session, transaction: transaction).rewrite(
-            client.rewritten(sql))
-        return SQLTicket(sql: text, transaction: transaction)
-    }
+    var translator: StatementTranslator { StatementTranslator(session, in: transaction) }
 
     func portal(for statement: PreparedStatement) -> SQLPortal {
         let portal = session.portal(for: statement, control: NoControl())
@@ -41,7 +36,7 @@ struct StatementContext {
 
     /// Starts a query.
     func query(_ sql: String) async throws -> (schema: ArrowSchema, rows: any RowSource) {
-        let statement = try await session.prepare(ticket(sql))
+        let statement = try await session.prepare(translator.ticket(for: sql))
         guard statement.isQuery else {
             throw WireError(
                 .featureNotSupported,

@@ -1,6 +1,7 @@
 internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleSQLService
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -14,11 +15,12 @@ final class WireCaller: SQLCaller {
     }
 
     let address: SocketAddress?
+    let dialect: SQLDialect
     private let sessions: NameSessions
     private let state: NIOLockedValueBox<State> = NIOLockedValueBox(State())
 
-    init(address: SocketAddress?, sessions: NameSessions) {
-        (self.address, self.sessions) = (address, sessions)
+    init(address: SocketAddress?, dialect: SQLDialect, sessions: NameSessions) {
+        (self.address, self.dialect, self.sessions) = (address, dialect, sessions)
     }
 
     var identity: SQLIdentity? {

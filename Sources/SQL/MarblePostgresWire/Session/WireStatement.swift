@@ -31,7 +31,9 @@ final class WireStatement: NamedObject {
     let text: String
     let creation: Date = Date()
     let kind: Kind
-    let tag: CommandTag
+    /// For a statement of the SQL service, it is known once that has prepared the statement.
+    var sqlKind: StatementKind
+    var tag: CommandTag { sqlKind.traits.tag }
     private(set) lazy var listsConnection: Bool = CatalogPrelude.listings.mayOccur(in: text)
     let declaredTypes: [UInt32]
     /// The query of a `DECLARE`.
@@ -47,27 +49,26 @@ final class WireStatement: NamedObject {
 
     /// - Parameter sql: one statement.
     init(_ sql: SQLText, declaredTypes: [UInt32] = [], of client: ClientState) throws {
-        (text, tag) = (sql.description, CommandTag(of: sql))
+        let tree = try StatementTranslator(client.session, in: nil).sessionStatement(sql)
+        (text, sqlKind) = (sql.description, tree?.kind ?? .select)
         (self.declaredTypes, parameterTypes) = (declaredTypes, declaredTypes)
-        kind = try Self.kind(of: sql, text, client)
+        kind = try Self.kind(of: tree)
         if case .session(.declare(let cursor)) = kind {
             query = try WireStatement(
                 SQLText(cursor.query), declaredTypes: declaredTypes, of: client)
         }
     }
 
-    private static func kind(of sql: SQLText, _ text: String, _ client: ClientState) throws -> Kind
-    {
-        if text.isEmpty { return .empty }
-        if let statement = try SessionStatement(sql) { return .session(statement) }
-        switch sql.firstWord {
-        case "CREATE", "ALTER":
-            try CatalogVocabulary.checkDefinition(sql)
-            return .sql
-        case "COPY": return try CopyStatement(client.rewritten(text)).map(Kind.copy) ?? .sql
-        case "SUBSCRIBE":
-            return try SubscribeStatement(client.rewritten(text)).map(Kind.subscribe) ?? .sql
-        default: return try SettingStatement(text).map(Kind.setting) ?? .sql
+    private static func kind(of tree: StatementTree?) throws -> Kind {
+        switch tree {
+        case .empty: .empty
+        case .session(let statement): .session(statement)
+        case .configuration(let statement): .setting(SettingStatement(syntax: statement))
+        case .copy(let copy): .copy(try CopyStatement(copy))
+        case .subscribe(let subscribe): .subscribe(try SubscribeStatement(subscribe))
+        case nil, .query, .rows, .truncate, .create, .drop, .alter, .index, .object, .type,
+            .setting:
+            .sql
         }
     }
 

@@ -8,28 +8,6 @@ struct SettingStatement: Sendable {
 
     static let resetAll: SettingStatement = SettingStatement(syntax: .reset(nil))
 
-    private init(syntax: SQLSettingStatement) { self.syntax = syntax }
-
-    /// Nil for any other statement, such as `SHOW TABLES`.
-    init?(_ sql: String) throws {
-        do {
-            guard let syntax = try SQLSettingStatement(sql) else { return nil }
-            if case .show(let name?) = syntax, Setting.all[name] == nil, !name.contains(".") {
-                return nil
-            }
-            self.syntax = syntax
-        } catch { throw WireError(.syntaxError, error.message) }
-    }
-
-    var tag: String {
-        switch syntax {
-        case .set: "SET"
-        case .reset: "RESET"
-        case .show: "SHOW"
-        case .select: "SELECT 1"
-        }
-    }
-
     /// Has no fields unless the statement returns rows.
     var schema: ArrowSchema {
         let names: [String] =

@@ -11,9 +11,7 @@ struct SubscribeStatement: Sendable {
     private var columns: [String]?
     private var keys: [String: JSONValue] = [:]
 
-    /// Nil for any other statement.
-    init?(_ sql: String) throws {
-        guard let statement = try SQLSubscribe(SQLText(sql)) else { return nil }
+    init(_ statement: SQLSubscribe) throws {
         table = statement.table
         for option in statement.options { try set(option) }
         if keys["snapshot"] == nil { keys["snapshot"] = .bool(keys["after"] == nil) }

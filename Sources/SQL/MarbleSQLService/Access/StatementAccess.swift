@@ -72,8 +72,8 @@ struct StatementAccess: Sendable {
     /// Throws unless the caller may make a change. The tables that the statement reads are checked when they are opened.
     func check(_ change: StatementTree) throws(FlightError) {
         switch change {
-        case .object(.setTimeZone), .object(.setWaitForViews): return
-        case .object(.use(let schemas)):
+        case .setting(.setTimeZone), .setting(.setWaitForViews): return
+        case .setting(.use(let schemas)):
             for schema in schemas where schema.sqlKey != QualifiedName.defaultSchema.sqlKey {
                 try access.requireShown(schema: schema)
             }
@@ -89,10 +89,12 @@ struct StatementAccess: Sendable {
             if views.named(name).contains(where: { access.allowsDropping($0, in: views) }) {
                 return
             }
-        default: break
-        }
         // Only the catalog knows the index's table, which is checked when it is found.
-        if case .index(.drop) = change { return }
+        case .index(.drop): return
+        case .object, .index, .create, .drop, .alter, .rows, .truncate: break
+        // No caller has these checked here. The check below would deny all but a cluster-wide role.
+        case .query, .session, .configuration, .copy, .subscribe, .empty: break
+        }
         guard let table = change.table else {
             return try access.requireClusterWide(change.requiredRole, for: Self.subject)
         }

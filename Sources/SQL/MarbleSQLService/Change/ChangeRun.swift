@@ -43,14 +43,16 @@ struct ChangeRun: Sendable {
                 sql.parser(in: ticket.transaction).current(statement, ticket, in: nil).change)
         }
         let transaction = try ticket.transaction.map(sql.transaction)
-        switch change {
-        case .object(.use), .object(.setTimeZone), .object(.setWaitForViews),
-            .object(.refreshMaterializedView):
-            break
-        default: try transaction?.checkWritable()
-        }
+        if change.effect.writes { try transaction?.checkWritable() }
         do {
             switch change {
+            case .query, .session, .configuration, .copy, .subscribe, .empty:
+                preconditionFailure("the statement is no change")
+            case .setting(let setting):
+                try await host.linearizeInterruptibly()
+                try ticket.parameters.requireNone()
+                try await SettingRun(sql: sql).perform(setting)
+                return SQLChangeResult(rowCount: 0)
             case .object, .type, .create, .drop, .alter, .index:
                 try await host.linearizeInterruptibly()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
@@ -63,7 +65,7 @@ struct ChangeRun: Sendable {
                     }
                 await warnings?.report()
                 return SQLChangeResult(rowCount: rowCount)
-            default:
+            case .rows, .truncate:
                 if !statement.names.tables.isEmpty || !statement.names.views.isEmpty {
                     try await ViewWait(sql)?.wait(for: statement, ticket)
                 }

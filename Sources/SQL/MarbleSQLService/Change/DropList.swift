@@ -14,12 +14,13 @@ package struct DropList {
     private var catalog: SharedCatalog { sql.host.database.catalog }
 
     /// The positions of the statements that have an effect, with each table before those that it refers to.
-    package func order(of tickets: [SQLTicket]) async throws -> [Int] {
+    package func order(of statements: [String]) async throws -> [Int] {
         try await sql.host.linearize()
         return try await sql.showingOwnNames {
             var pending: [(position: Int, name: String)] = []
             var keys = catalog.objects.foreignKeys.values.filter { $0.table != $0.referencedTable }
-            for (position, ticket) in tickets.enumerated() {
+            for (position, text) in statements.enumerated() {
+                let ticket = try await StatementTranslator(session, in: nil).ticket(for: text)
                 let change = try await session.prepare(ticket).parsed.change
                 if case .drop(_, _, isCascading: true) = change { keys = [] }
                 guard let name = try target(of: change),

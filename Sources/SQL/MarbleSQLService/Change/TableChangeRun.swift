@@ -42,17 +42,15 @@ struct TableChangeRun: Sendable {
                 }
                 try await objects.apply(.drop(table: table))
             } catch let error as FlightError where ifExists && Self.isMissingTable(error) {}
-        default: throw FlightError(.internal, "the statement changes no table")
+        case .query, .rows, .truncate, .session, .setting, .configuration, .copy, .subscribe,
+            .empty:
+            throw FlightError(.internal, "the statement changes no table")
         }
         return 0
     }
 
     private func perform(_ change: SQLObjectChange) async throws {
-        guard parameters == nil else {
-            throw FlightError(
-                .invalidArgument,
-                "the statement can't have parameters; write the values in its text")
-        }
+        try parameters.requireNone()
         try await objects.perform(change)
     }
 
@@ -235,5 +233,14 @@ extension ArrowSchema {
     var withoutNullType: ArrowSchema {
         ArrowSchema(
             fields.map { $0.type == .null ? ArrowField($0.name, .int32) : $0 }, metadata: metadata)
+    }
+}
+
+extension ArrowRecordBatch? {
+    /// Refuses the parameters of a statement that has no place for them.
+    func requireNone() throws(FlightError) {
+        guard self != nil else { return }
+        throw FlightError(
+            .invalidArgument, "the statement can't have parameters; write the values in its text")
     }
 }

@@ -55,17 +55,10 @@ struct ObjectChangeRun: Sendable {
             try await MaterializedViewRun(self).refresh(name, in: range)
         case .sequence(let change):
             try await SequenceChangeRun(objects: self, change: change).perform()
-        case .use(let names): try use(names)
-        case .setTimeZone(let expression):
-            try await TimeZoneSetting(sql: sql).set(toValueOf: expression)
-        case .setWaitForViews(let waits):
-            // The default needs no session, so it works for every client.
-            guard let session = try (waits ? sql.withSession() : sql).session else { return }
-            sql.resources.nameSessions.setWaitsForViews(waits, of: session)
         }
     }
 
-    private static func isMain(_ schema: String) -> Bool {
+    static func isMain(_ schema: String) -> Bool {
         schema.sqlKey == QualifiedName.defaultSchema.sqlKey
     }
 
@@ -132,22 +125,6 @@ struct ObjectChangeRun: Sendable {
         try await apply(
             .define(CatalogObject(kind: .schema, name: name), isReplacing: false),
             ignoring: ifExists == .fail ? nil : .objectExists)
-    }
-
-    private func use(_ names: [String]) throws {
-        let objects: CatalogObjects = database.catalog.objects
-        let schemas: [String] = try names.map { name in
-            guard !Self.isMain(name) else { return QualifiedName.defaultSchema }
-            guard sql.host.access.shows(schema: name),
-                let schema = objects.object(.schema, named: name)
-            else { throw SQLSearchPath.noSchema(name).status }
-            return schema.name
-        }
-        let isDefault: Bool = schemas.allSatisfy(Self.isMain)
-        guard !isDefault || sql.session != nil, let session = try sql.withSession().session else {
-            return
-        }
-        sql.resources.nameSessions.setSchemas(isDefault ? [] : schemas, of: session)
     }
 
     // MARK: Views

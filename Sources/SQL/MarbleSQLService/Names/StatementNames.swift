@@ -20,11 +20,13 @@ struct StatementNames: Sendable {
     var viewByteCount: Int { views.reduce(0) { $0 + $1.query.utf8.count } }
 
     /// The client's line that an error is about, if that is known.
-    func excerpt(for error: FlightError) -> String? {
+    ///
+    /// - Parameter original: the text that `written` was translated from.
+    func excerpt(for error: FlightError, in original: String?) -> String? {
         guard let place = (error.cause as? SQLDiagnosis)?.place,
             !place.isOfEvaluation || views.isEmpty && !isInsert
         else { return nil }
-        return written.flatMap(place.excerpt)
+        return written.flatMap { place.excerpt(of: original ?? $0) }
     }
 
     /// A result's columns, with the client's names of tables in their own.

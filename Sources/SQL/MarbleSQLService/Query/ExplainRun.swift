@@ -104,7 +104,8 @@ extension SQLExplanation {
                     .unimplemented, "EXPLAIN of a materialized view has no options; omit them")
             }
             query = "SELECT 1"
-        default: query = nil
+        case .object, .type, .truncate, .drop, .alter, .index: query = nil
+        case .session, .setting, .configuration, .copy, .subscribe, .empty: query = nil
         }
         guard let query else {
             throw FlightError(

@@ -1,14 +1,25 @@
 package import MarbleArrow
 internal import MarbleSQLProcess
-internal import MarbleSQLSyntax
+package import MarbleSQLSyntax
 
-/// A statement as a client has sent it.
+/// A client's statement, in DuckDB's dialect.
 package struct SQLTicket: Sendable {
+    /// What a statement was translated from.
+    struct Origin: Sendable {
+        let text: String
+        let notices: DialectNotices
+    }
+
     package let sql: String
     /// A row with the parameters' values for each execution; nil without parameters.
     package var parameters: ArrowRecordBatch?
     /// The transaction that it belongs to; nil for a statement of its own.
     package var transaction: String?
+    /// Nil unless the client has written it in another dialect.
+    var origin: Origin?
+
+    /// What errors, listings and logs show.
+    var clientText: String { origin?.text ?? sql }
 
     package init(sql: String, parameters: ArrowRecordBatch? = nil, transaction: String? = nil) {
         (self.sql, self.parameters, self.transaction) = (sql, parameters, transaction)
@@ -20,6 +31,7 @@ package struct PreparedStatement: Sendable {
     package let ticket: SQLTicket
     let parsed: ParsedStatement
 
+    package var kind: StatementKind { parsed.kind }
     package var isQuery: Bool { parsed.change == .query }
     package var returnsRows: Bool { isQuery || parsed.change.returning != nil }
     package var changesRows: Bool { parsed.change.changesRows }
@@ -28,7 +40,7 @@ package struct PreparedStatement: Sendable {
     package var controlsTransaction: Bool { parsed.change.controlsTransaction }
     package var isBegin: Bool { parsed.change.isBegin }
     package var isAboutSavepoint: Bool {
-        if case .savepoint = parsed.change { true } else { false }
+        kind.traits.effect == .marksTransaction
     }
 
     /// Throws for a statement that counts as a query only because it is none of the supported changes.

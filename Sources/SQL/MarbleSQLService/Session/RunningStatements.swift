@@ -1,5 +1,6 @@
 package import Foundation
 internal import MarbleFlight
+internal import MarbleSQLSyntax
 internal import NIOConcurrencyHelpers
 
 /// The SQL statements that a node is running, with their cancellation and timeout.
@@ -164,8 +165,7 @@ package final class RunningStatement: @unchecked Sendable {
     package static let excerptByteCount: Int = 16 << 10
 
     package let id: UInt64
-    /// The beginning of its text, for lists.
-    package let excerpt: String
+    private let beginning: String
     /// The name of the transaction that it was sent in.
     let transaction: String?
     let isDescription: Bool
@@ -187,12 +187,15 @@ package final class RunningStatement: @unchecked Sendable {
         timeout: Duration?
     ) {
         self.id = id
-        excerpt = Activity.excerpt(of: sql, byteCountMax: Self.excerptByteCount)
+        beginning = Activity.excerpt(of: sql, byteCountMax: Self.excerptByteCount)
         self.transaction = transaction
         self.isDescription = isDescription
         self.caller = caller
         self.timeout = timeout
     }
+
+    /// The beginning of its text, for lists.
+    package var excerpt: String { SQLCredentials.hidden(in: beginning) }
 
     package var isCancelled: Bool { lock.withLock { interruption != nil || isTaskCancelled } }
 

@@ -10,6 +10,7 @@ package protocol SQLCaller: AnyObject, Sendable {
     /// Nil where the node doesn't authenticate clients.
     var identity: SQLIdentity? { get }
     var address: SocketAddress? { get }
+    var dialect: SQLDialect { get }
     var prelude: (any SQLPrelude)? { get }
     /// Nil if its statements reserve no memory.
     var memory: StatementMemory? { get }
@@ -32,6 +33,7 @@ package protocol SQLCaller: AnyObject, Sendable {
 }
 
 extension SQLCaller {
+    package var dialect: SQLDialect { .duckdb }
     package var prelude: (any SQLPrelude)? { nil }
     package var memory: StatementMemory? { nil }
     package var user: String? { identity?.name }

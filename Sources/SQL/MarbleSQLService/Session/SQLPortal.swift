@@ -142,7 +142,7 @@ package final class SQLPortal {
             heldRows = host?.memory.reservation(for: .cursor)
             heldRows?.force(to: byteCount)
         }
-        for warning in outcome.viewWarnings { warn(warning) }
+        for warning in outcome.warnings { warn(warning) }
         guard let rows = outcome.rows else { return }
         schema = rows.schema
         try receive(.rows(rows))

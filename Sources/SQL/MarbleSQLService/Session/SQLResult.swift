@@ -35,6 +35,7 @@ package struct SQLOutcome: Sendable {
     package var transaction: String?
     /// Warnings for the client, although the statement has succeeded.
     package var notices: [String] = []
-    /// The warnings about the failed views that a change has read. A query has them in its schema, as `ResultNotices`.
-    package var viewWarnings: [String] = []
+    /// More urgent than notices, such as those about the failed views that a change has read. A query has them in its schema, as
+    /// `ResultNotices`.
+    package var warnings: [String] = []
 }

@@ -54,7 +54,8 @@ package struct SQLSession: Sendable {
         // ROLLBACK must work when the transaction is no longer open.
         if statement.controlsTransaction { return StatementDescription() }
         return try await sql.guardingRetries(of: statement.ticket.transaction) {
-            try await sql.describer.describe(statement.parsed, statement.ticket)
+            try await sql.quoting(statement.ticket).describer.describe(
+                statement.parsed, statement.ticket)
         }
     }
 
@@ -71,6 +72,7 @@ package struct SQLSession: Sendable {
         _ take: (ArrowStreamPart) async throws -> Void = { _ in }
     ) async throws -> SQLOutcome {
         let (ticket, parsed) = (statement.ticket, statement.parsed)
+        let sql = sql.quoting(ticket)
         let transaction = ticket.transaction.flatMap { try? sql.transaction($0) }
         transaction?.noteReads(of: parsed.names.tables + parsed.names.views.map(\.name))
         return try await track(ticket) {
@@ -78,21 +80,25 @@ package struct SQLSession: Sendable {
             case .query:
                 try await QueryRun(sql: sql, ticket: ticket).read(parsed, take)
                 return SQLOutcome()
-            case .begin(let mode):
+            case .session(.begin(let options, _)):
+                let mode = options.applied(to: SQLTransactionMode())
                 return SQLOutcome(transaction: try control.begin(mode, in: ticket.transaction))
-            case .commit, .rollback:
-                let commits = parsed.change == .commit
+            case .session(.end(let commits, _)):
                 return SQLOutcome(
                     rowCount: try await control.end(ticket.transaction, commits: commits))
-            case .savepoint(let change): return try perform(change, in: ticket.transaction)
-            default:
+            case .session(.savepoint(let change)):
+                return try perform(change, in: ticket.transaction)
+            case .session, .configuration, .copy, .subscribe, .empty:
+                preconditionFailure("DuckDB's dialect lacks this statement, so no ticket has it")
+            case .rows, .truncate, .create, .drop, .alter, .index, .object, .type, .setting:
                 var sql = sql
                 if !parsed.change.changesRows { sql.notices = StatementNotices() }
                 let result = try await ChangeRun(sql: sql).perform(parsed, ticket)
                 return SQLOutcome(
                     rowCount: result.rowCount ?? 0, rows: result.rows,
-                    notices: sql.notices?.all ?? [],
-                    viewWarnings: viewWarnings(of: statement, in: transaction)
+                    notices: (ticket.origin?.notices.notices ?? []) + (sql.notices?.all ?? []),
+                    warnings: viewWarnings(of: statement, in: transaction)
+                        + (ticket.origin?.notices.warnings ?? [])
                 )
             }
         }
@@ -180,7 +186,7 @@ package struct SQLSession: Sendable {
     {
         try await sql.guardingRetries(of: ticket.transaction) {
             try await sql.resources.running.track(
-                ticket.sql, of: caller, in: ticket.transaction, body)
+                ticket.clientText, of: caller, in: ticket.transaction, body)
         }
     }
 
@@ -271,17 +277,16 @@ package struct SQLSession: Sendable {
     /// Sets `wait_for_views`. Returns false unless the text is a Boolean value.
     package func setWaitForViews(_ text: String) async throws -> Bool {
         guard let waits = ViewWaitSetting.value(of: text) else { return false }
-        try await ObjectChangeRun(sql: sql.replacingLostSession(), transaction: nil)
-            .perform(.setWaitForViews(waits))
+        try await SettingRun(sql: sql.replacingLostSession()).perform(.setWaitForViews(waits))
         return true
     }
 
     /// Sets the schemas that are searched before `main`. Returns false if one is unknown.
     package func use(_ schemas: [String]) async throws -> Bool {
-        let objects = ObjectChangeRun(sql: try sql.replacingLostSession(), transaction: nil)
+        let settings = SettingRun(sql: try sql.replacingLostSession())
         try await host.linearize()
         do {
-            try await objects.perform(.use(schemas))
+            try await settings.perform(.use(schemas))
             return true
         } catch let error as FlightError where error.reason == .objectNotFound { return false }
     }

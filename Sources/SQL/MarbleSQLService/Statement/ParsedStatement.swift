@@ -13,6 +13,7 @@ final class ParsedStatement: Sendable {
     /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
     let catalogVersion: Int?
     let change: StatementTree
+    let kind: StatementKind
     /// False if it only describes or plans a query.
     let readsRows: Bool
     /// For an `EXPLAIN`, which counts as a query: its words, and what the explained statement does.
@@ -37,6 +38,7 @@ final class ParsedStatement: Sendable {
         self.names = names
         self.catalogVersion = catalogVersion
         self.change = change
+        kind = change == .query && sql.isShow ? .show : change.kind
         readsRows = !sql.isDescription
         explained = nil
         guard change == .query, names.views.isEmpty else {
@@ -56,6 +58,7 @@ final class ParsedStatement: Sendable {
         backendCalls = nil
         readsOnlyActivity = false
         (refusal, pointQuery, countedTable, tableQuery) = (nil, nil, nil, nil)
+        kind = .explain
         (change, explained) = (.query, (explanation, statement.change))
     }
 }
@@ -63,27 +66,14 @@ final class ParsedStatement: Sendable {
 extension StatementTree {
     /// The role that a caller needs, where nodes ask for credentials.
     var requiredRole: FlightRole {
-        switch self {
-        case .query, .begin, .rollback, .savepoint, .object(.use), .object(.setTimeZone),
-            .object(.setWaitForViews):
-            .reader
-        case .object(.refreshMaterializedView): .reader
-        case .object(.dropMaterializedView), .object(.refreshBuckets),
-            .object(.alterMaterializedView), .object(.pauseMaterializedView):
-            .admin
-        case .object(.sequence(let change)): change.onlyCreates ? .writer : .admin
-        case .object(.createSchema(_, let ifExists)),
-            .object(.createMaterializedView(_, let ifExists)),
-            .object(.createView(_, let ifExists)):
-            ifExists == .replace ? .admin : .writer
-        case .object(.dropSchema), .object(.dropView), .object(.renameView): .admin
-        case .rows, .commit: .writer
-        case .type(let change): change.onlyCreates ? .writer : .admin
-        case .create(let creation): creation.isReplacing ? .admin : .writer
-        case .truncate(_, let isDelete): isDelete ? .writer : .admin
-        case .drop, .alter, .index: .admin
+        switch isReplacing ? .admin : kind.traits.role {
+        case .reader: .reader
+        case .writer: .writer
+        case .admin: .admin
         }
     }
+
+    var effect: StatementTraits.Effect { kind.traits.effect }
 
     /// Whether it creates a temporary table, view or type.
     var createsTemporary: Bool {
@@ -92,35 +82,27 @@ extension StatementTree {
         case .object(.sequence(let change)):
             change.creates && QualifiedName.isTemporary(change.name)
         case .type(let change): !change.isDrop && QualifiedName.isTemporary(change.name)
-        default: false
+        case .object, .drop, .alter, .index, .query, .rows, .truncate: false
+        case .session, .setting, .configuration, .copy, .subscribe, .empty: false
         }
     }
 
     /// Whether it gives a session a temporary object, a default schema or a setting.
-    var setsUpSession: Bool {
-        switch self {
-        case .object(.use), .object(.setTimeZone), .object(.setWaitForViews): true
-        default: createsTemporary
-        }
-    }
+    var setsUpSession: Bool { effect == .changesSetting || createsTemporary }
 
     /// Whether it is a statement that changes rows, even if it finds none.
-    var changesRows: Bool {
-        switch self {
-        case .rows, .truncate: true
-        default: false
-        }
-    }
+    var changesRows: Bool { effect == .changesRows }
 
     /// The table whose columns it defines by their types.
     var definedTable: String? {
         switch self {
         case .create(let creation): creation.query == nil ? creation.table : nil
         case .alter(let alteration): alteration.table
-        default: nil
+        case .object, .type, .drop, .index, .query, .rows, .truncate: nil
+        case .session, .setting, .configuration, .copy, .subscribe, .empty: nil
         }
     }
 
     /// Whether it begins or ends a transaction.
-    var controlsTransaction: Bool { isBegin || self == .commit || self == .rollback }
+    var controlsTransaction: Bool { effect == .beginsOrEnds }
 }

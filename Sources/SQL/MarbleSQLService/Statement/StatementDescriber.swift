@@ -56,6 +56,29 @@ struct StatementDescriber: Sendable {
         return found
     }
 
+    /// The types that the expressions of a definition give their parameters, by the parameters' numbers.
+    ///
+    /// It has none if the definition names something that doesn't exist. Running the definition reports that, or has nothing to do.
+    func parameters(ofDefinition prepared: PreparedStatement) async throws -> [(Int, ArrowField)] {
+        try await host.linearizeInterruptibly()
+        do {
+            let statement = try sql.parser(in: nil).current(
+                prepared.parsed, prepared.ticket, in: nil)
+            var (query, names): (String, StatementNames) = ("", statement.names)
+            switch TypingQuery(statement.change) {
+            case nil: return []
+            case .query(let text): query = text
+            case .view(let view):
+                names = try sql.resolver.names(ofNew: view)
+                (query, names.typeOwner) = (names.views.removeLast().query, view.name)
+            }
+            let (text, numbers) = SQLText(query).numberingParameters()
+            let description = try await StatementDescriber(sql: sql.bound(to: names))
+                .describe(SQLRequest(sql: text.description), in: nil)
+            return Array(zip(numbers, description.parameterSchema.fields))
+        } catch let error as FlightError where error.code == .notFound { return [] }
+    }
+
     private func describe(
         _ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
     ) async throws
@@ -69,7 +92,7 @@ struct StatementDescriber: Sendable {
         }
         guard let caller = host.caller else { return try await run() }
         return try await sql.resources.running.track(
-            ticket.sql, of: caller, in: ticket.transaction, isDescription: true, run)
+            ticket.clientText, of: caller, in: ticket.transaction, isDescription: true, run)
     }
 
     private func describe(

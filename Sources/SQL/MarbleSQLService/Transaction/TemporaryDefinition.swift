@@ -46,7 +46,10 @@ struct TemporaryDefinition: Sendable {
             guard case .drop(isCascading: true) = sequence.action else { break }
             alteredTables = catalog.temporaryNames.filter { $0.session == session }.map(\.stored)
         case .object, .type: break
-        default: alteredTables = table.map { [$0] } ?? []
+        case .alter, .index: alteredTables = table.map { [$0] } ?? []
+        case .query, .rows, .truncate, .session, .setting, .configuration, .copy, .subscribe,
+            .empty:
+            return nil
         }
     }
 

@@ -1,4 +1,4 @@
-/// Reads DDL, and the statements about the session's settings.
+/// Reads DDL.
 struct DefinitionReader {
     private let input: DefinitionCursor
     private var tokens: SQLTokens { input.tokens }
@@ -70,6 +70,12 @@ struct DefinitionReader {
                 "TRUNCATE with RESTART IDENTITY",
                 "restart the column afterwards with ALTER TABLE … ALTER COLUMN … RESTART")
         }
+        _ = input.skip("CONTINUE", "IDENTITY")
+        guard !input.takeCascade() else {
+            throw .unsupported(
+                "TRUNCATE with CASCADE",
+                "foreign keys aren't enforced, so omit it, and truncate each table")
+        }
         try input.expectEndAfterTable(of: "TRUNCATE")
         return .truncate(table: table, isDelete: false)
     }
@@ -103,7 +109,7 @@ struct DefinitionReader {
             return range.map { .refreshBuckets(name, $0) } ?? .refreshMaterializedView(name)
         }
         if input.skip("ALTER", "MATERIALIZED", "VIEW") { return try alterMaterializedView() }
-        return try input.skip("ALTER", "VIEW") ? alterView() : SettingReader(input: input).read()
+        return try input.skip("ALTER", "VIEW") ? alterView() : nil
     }
 
     /// Takes the end of a `DROP`, and returns whether it has `CASCADE`.

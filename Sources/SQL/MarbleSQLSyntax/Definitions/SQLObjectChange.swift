@@ -1,4 +1,4 @@
-/// A statement about schemas, views, sequences or the session's settings. Views have their stored names.
+/// A statement about schemas, views or sequences. Views have their stored names.
 package enum SQLObjectChange: Sendable, Equatable {
     /// What `CREATE` does if the name is taken.
     package enum IfExists: Sendable { case fail, keep, replace }
@@ -17,11 +17,39 @@ package enum SQLObjectChange: Sendable, Equatable {
     case refreshMaterializedView(String)
     case refreshBuckets(String, SQLBucketRange)
     case sequence(SQLSequenceChange)
-    /// Sets the schemas that the session searches before `main`.
-    case use([String])
-    /// Sets the session's time zone to the value of an expression; nil for UTC.
-    case setTimeZone(expression: String?)
-    case setWaitForViews(Bool)
+
+    var kind: StatementKind {
+        switch self {
+        case .createSchema: .createSchema
+        case .dropSchema: .dropSchema
+        case .createView: .createView
+        case .dropView: .dropView
+        case .renameView: .alterView
+        case .createMaterializedView: .createMaterializedView
+        case .dropMaterializedView: .dropMaterializedView
+        case .alterMaterializedView, .pauseMaterializedView: .alterMaterializedView
+        case .refreshMaterializedView: .refresh
+        case .refreshBuckets: .refreshRange
+        case .sequence(let change):
+            switch change.action {
+            case .create: .createSequence
+            case .restart: .alterSequence
+            case .drop: .dropSequence
+            }
+        }
+    }
+
+    var isReplacing: Bool {
+        switch self {
+        case .createSchema(_, let ifExists), .createView(_, let ifExists),
+            .createMaterializedView(_, let ifExists):
+            ifExists == .replace
+        case .sequence(let change): change.isReplacing
+        case .dropSchema, .dropView, .renameView, .dropMaterializedView, .alterMaterializedView,
+            .pauseMaterializedView, .refreshMaterializedView, .refreshBuckets:
+            false
+        }
+    }
 
     /// The view that changes; nil for any other statement.
     package var view: String? {
@@ -32,7 +60,7 @@ package enum SQLObjectChange: Sendable, Equatable {
         case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
         case .dropView(let name, _, _), .renameView(let name, _, _), .refreshBuckets(let name, _):
             name
-        case .createSchema, .dropSchema, .sequence, .use, .setTimeZone, .setWaitForViews: nil
+        case .createSchema, .dropSchema, .sequence: nil
         }
     }
 }

@@ -16,6 +16,5 @@ package struct SQLSequenceChange: Sendable, Equatable {
     package var isConditional: Bool
 
     package var creates: Bool { if case .create = action { true } else { false } }
-    /// Whether it leaves existing sequences as they are.
-    package var onlyCreates: Bool { if case .create(_, false) = action { true } else { false } }
+    var isReplacing: Bool { if case .create(_, true) = action { true } else { false } }
 }

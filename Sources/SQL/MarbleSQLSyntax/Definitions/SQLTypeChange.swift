@@ -14,8 +14,7 @@ package struct SQLTypeChange: Sendable, Equatable {
 
     package var isDrop: Bool { if case .drop = action { true } else { false } }
 
-    /// Whether it leaves existing types as they are.
-    package var onlyCreates: Bool { if case .create(_, _, false) = action { true } else { false } }
+    var isReplacing: Bool { if case .create(_, _, true) = action { true } else { false } }
 
     /// Reads what follows `CREATE TYPE`.
     init(_ input: DefinitionCursor, isTemporary: Bool) throws(SQLError) {

@@ -14,6 +14,8 @@ package struct SQLResolvedText: Sendable {
     /// Whether it returns only the columns of its relations.
     package var isDescription: Bool { tokens.isWord(0, "DESCRIBE", "DESC", "SHOW") }
 
+    package var isShow: Bool { tokens.isWord(0, "SHOW") }
+
     private typealias Replacement = SQLTokens.Replacement
 
     /// These take the name of a table as their first argument.

@@ -2,6 +2,7 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLSyntax
 internal import NIOCore
 
 /// What a node logs of single calls: those that took long, and those that changed more than rows.
@@ -121,7 +122,13 @@ struct CallLog: Sendable {
     private static func text(_ request: ByteBuffer) -> String {
         let bytes = request.readableBytesView
         let json = bytes[(bytes.firstIndex(of: UInt8(ascii: "{")) ?? bytes.startIndex)...]
-        let text = String(decoding: json.prefix(textByteCountMax), as: UTF8.self)
+        let beginning = String(decoding: bytes.prefix(textByteCountMax), as: UTF8.self)
+        // In a message without JSON, a brace may stand in a password.
+        if case let shown = SQLCredentials.hidden(in: beginning), shown != beginning {
+            return shown
+        }
+        let text = SQLCredentials.hidden(
+            in: String(decoding: json.prefix(textByteCountMax), as: UTF8.self))
         return json.count > textByteCountMax ? "\(text)…" : text
     }
 }

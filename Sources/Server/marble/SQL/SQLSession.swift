@@ -22,16 +22,11 @@ final class SQLSession {
 
     /// Runs a statement, and prints its result.
     func run(_ statement: String) async throws {
-        let text = SQLText(statement)
-        // ROLLBACK TO leaves the transaction open.
-        let word =
-            if case .savepoint? = try? SessionStatement(text) { "SAVEPOINT" } else {
-                text.firstWord ?? ""
-            }
-        let ends = ["COMMIT", "END", "ROLLBACK", "ABORT"].contains(word)
-        let rollsBack = transaction != nil && ["ROLLBACK", "ABORT"].contains(word)
+        let kind = try? StatementTree(session: SQLText(statement))?.kind
+        let ends = kind == .commit || kind == .rollback
+        let rollsBack = transaction != nil && kind == .rollback
         do {
-            try await run(statement, begins: word == "BEGIN" || word == "START")
+            try await run(statement, begins: kind == .begin || kind == .startTransaction)
             if ends { transaction = nil }
         } catch let partial as FlightError where rollsBack && partial.code == .failedPrecondition {
             transaction = nil

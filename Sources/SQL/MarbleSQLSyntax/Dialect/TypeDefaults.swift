@@ -1,5 +1,5 @@
 /// The types that keep fewer digits in DuckDB than in PostgreSQL if they have no precision.
-package enum TypeDefaults {
+enum TypeDefaults {
     /// No decimal type is unbounded. Scales add up in a product, and this one leaves 20 integer digits in that of two values.
     private static let numeric: String = "DECIMAL(38, 9)"
     private static let numericNames: Set<String> = ["NUMERIC", "DECIMAL", "DEC"]
@@ -15,8 +15,7 @@ package enum TypeDefaults {
     static func mayHaveNumerics(_ text: SQLTokens) -> Bool { has(numericNames, text) }
 
     /// Replaces `numeric`, after the casts of literals have got their own digits. A parameter gets its own when it is bound.
-    static func wideningNumerics(in sql: String) -> String {
-        let text = SQLTokens(sql)
+    static func wideningNumerics(in text: SQLTokens) -> SQLTokens {
         var replacements: [SQLTokens.Replacement] = []
         for (range, _) in bareTypes(named: numericNames, in: text) {
             let value: Int = range.lowerBound - (text.isCast(range.lowerBound - 2) ? 3 : 2)
@@ -24,12 +23,11 @@ package enum TypeDefaults {
             else { continue }
             replacements.append((range, text.spaced(numeric, at: range)))
         }
-        return text.text(replacing: replacements)
+        return text.replacing(replacements)
     }
 
     /// The warnings about the columns of a client's definition that would store other values in PostgreSQL.
-    package static func warnings(for sql: String) -> [String] {
-        let text = SQLTokens(sql)
+    static func warnings(for text: SQLTokens) -> [String] {
         var warnings: [String] = bareTypes(named: numericNames, in: text).compactMap { $0.column }
             .map {
                 "column \"\($0)\" is a \(numeric), and rounds values to 9 decimals; to keep more, declare its precision and scale"

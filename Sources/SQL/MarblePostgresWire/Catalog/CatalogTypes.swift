@@ -4,18 +4,10 @@ internal import MarbleQuery
 internal import MarbleSQLService
 internal import MarbleSQLSyntax
 
-/// Has a statement call the macros that `CatalogPrelude` defines when it runs.
-enum CatalogRewrite {
-    static func rewrite(_ sql: String, settings: SessionSettings, session: SQLSession) -> String {
-        CatalogLibrary.vocabulary.rewrite(
-            sql, database: settings.login.database, objects: SessionObjects(session)
-        ) {
-            SchemaNames(session.host).main == SchemaNames.alias
-        }
-    }
-
-    /// The result of a rewritten statement with the types `oid`, `"char"` and `int2vector`, on which drivers rely.
-    static func typed(_ schema: ArrowSchema, of sql: String) -> ArrowSchema {
+/// Gives the result of a query on the catalog the types `oid`, `"char"` and `int2vector`, on which drivers rely.
+enum CatalogTypes {
+    /// - Parameter sql: the translated statement.
+    static func applied(to schema: ArrowSchema, of sql: String) -> ArrowSchema {
         let macros = CatalogVocabulary.macros(in: sql)
         guard macros.contains(where: CatalogRelations.all.keys.contains),
             let char = PostgresType(named: "\"char\"")

@@ -1,5 +1,5 @@
 /// An option of `COPY` or `SUBSCRIBE`.
-package struct SQLStreamOption: Sendable {
+package struct SQLStreamOption: Sendable, Equatable {
     package enum Value: Sendable, Equatable {
         case omitted
         /// A string, a number, a quoted name, or a word in lowercase.

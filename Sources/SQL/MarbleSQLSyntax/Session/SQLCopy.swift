@@ -1,21 +1,19 @@
 /// PostgreSQL's `COPY` between the client and a table or query.
-package struct SQLCopy: Sendable {
+package struct SQLCopy: Sendable, Equatable {
     /// A table has the parts of its name, and no columns if the statement lists none.
-    package enum Transfer: Sendable {
+    package enum Transfer: Sendable, Equatable {
         case intoTable([String], columns: [String])
         case fromTable([String], columns: [String])
         case fromQuery(String)
+        case fromSubscription(SQLSubscribe)
     }
 
-    package let transfer: Transfer
+    package internal(set) var transfer: Transfer
     /// Those of the old syntax have the names of the new one.
     package let options: [SQLStreamOption]
 
-    /// Nil for any other statement.
-    package init?(_ sql: SQLText) throws(SQLError) {
-        guard sql.whole.isWord(sql.range.lowerBound, "COPY") else { return nil }
-        let cursor = DefinitionCursor(
-            PostgresSpellings.replacingEscapes(in: sql.tokens), path: SQLSearchPath())
+    init(_ tokens: SQLTokens) throws(SQLError) {
+        let cursor = DefinitionCursor(tokens, path: SQLSearchPath())
         guard !cursor.tokens.isUnbalanced else {
             throw .syntax("COPY has an unmatched quote or parenthesis")
         }

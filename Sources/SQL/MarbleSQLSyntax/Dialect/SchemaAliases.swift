@@ -13,7 +13,8 @@ struct SchemaAliases {
     private let ownNames: OwnNames
     private let queryStart: Int?
 
-    init(_ tokens: SQLTokens, database: String, objects: some SQLOwnObjects, isPublicMain: Bool) {
+    init(_ tokens: SQLTokens, database: String, objects: some SQLOwnObjects) {
+        let isPublicMain = objects.isPublicMain
         (self.tokens, self.database) = (tokens, database.lowercased())
         queryStart = SQLResolvedText.start(of: tokens) ?? tokens.first(["SELECT"])
         let found = TableReferences(tokens, from: 0)

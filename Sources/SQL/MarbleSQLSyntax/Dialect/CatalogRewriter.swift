@@ -56,7 +56,14 @@ struct CatalogRewriter {
     private static let schemas: Set<String> = ["pg_catalog", "information_schema"]
     private static let prefix: String = CatalogVocabulary.prefix
 
-    init(_ tokens: SQLTokens, vocabulary: CatalogVocabulary, objects: some SQLOwnObjects) {
+    static func rewritten(
+        _ tokens: SQLTokens, vocabulary: CatalogVocabulary, objects: some SQLOwnObjects
+    ) -> String {
+        var rewriter = CatalogRewriter(tokens, vocabulary: vocabulary, objects: objects)
+        return rewriter.rewrite()
+    }
+
+    private init(_ tokens: SQLTokens, vocabulary: CatalogVocabulary, objects: some SQLOwnObjects) {
         (self.tokens, self.vocabulary) = (tokens, vocabulary)
         outline = ExpressionOutline(tokens)
         // The statements that enclose a query have it rewritten by itself.
@@ -67,7 +74,7 @@ struct CatalogRewriter {
 
     private var readsOnlyCatalog: Bool { readsCatalog && ownNames.tables.isEmpty }
 
-    mutating func rewrite() -> String {
+    private mutating func rewrite() -> String {
         replaceRelations()
         for position in tokens.tokens.indices {
             if edits[position]?.text == nil, !tables.contains(position) { read(position) }
@@ -144,6 +151,11 @@ struct CatalogRewriter {
         {
             return replace(position..<close + 1, by: " \(tokens.text(position + 4..<close)) ")
         }
+        if isCall, let synonym = Self.synonyms[own], !tokens.isLabel(first),
+            !ownNames.definitions.contains(position)
+        {
+            return replace(first..<position + 1, by: synonym)
+        }
         guard position >= queryStart else { return }
         if readsOwnCatalog, !readsCatalog, Self.placeFunctions.contains(own) { return }
         if isCall, ownNames.definitions.contains(position) { return }
@@ -165,7 +177,6 @@ struct CatalogRewriter {
     private mutating func readCall(_ first: Int, name position: Int, close: Int) {
         var own = name(position)
         let isInFrom = tableCalls.contains(position + 1)
-        if let synonym = Self.synonyms[own] { return replace(first..<position + 1, by: synonym) }
         if Self.homonyms.contains(own), !readsOnlyCatalog, first == position { return }
         if own == "current_setting", close == position + 3,
             let setting = tokens.string(position + 2)?.lowercased(),

@@ -3,6 +3,15 @@ package protocol SQLOwnObjects {
     /// Nil unless there is such a table or view.
     func columns(of relation: [String]) -> [String]?
     func hasType(_ name: [String]) -> Bool
+    /// Whether `public` stands for `main`, because no schema has that name.
+    var isPublicMain: Bool { get }
+}
+
+/// For DuckDB's dialect, whose statements are read without the catalog.
+struct NoObjects: SQLOwnObjects {
+    func columns(of relation: [String]) -> [String]? { nil }
+    func hasType(_ name: [String]) -> Bool { false }
+    var isPublicMain: Bool { true }
 }
 
 /// The names that a statement or its tables define. They take precedence over the words of PostgreSQL's catalog.

@@ -38,21 +38,23 @@ package struct ValueSites {
     private var text: SQLTokens
     /// The result for a statement without sites, whose tokens are then released.
     private var unedited: String?
+    package let notices: DialectNotices
+    private let remainder: SQLTranslation.Remainder
     /// The selected sites.
     package private(set) var all: [ValueSite] = []
 
     /// - Parameter selects: is called for each parameter, string, and value with a cast, and returns whether to keep its site.
     ///   A site takes far more memory than its text.
-    package init(_ sql: String, selects: (ValueSite) throws -> Bool) rethrows {
-        var text = PostgresSpellings.replacingEscapes(in: SQLTokens(sql))
-        text = PostgresSpellings.wideningInsertCasts(in: text)
-        text = TypeDefaults.wideningFloats(in: text)
-        text = LikePatterns(text).escaped
-        try self.init(respelled: text, selects: selects)
+    package init(_ translation: SQLTranslation, selects: (ValueSite) throws -> Bool) rethrows {
+        try self.init(
+            translation.tokens, translation.notices, translation.remainder, selects: selects)
     }
 
-    private init(respelled: SQLTokens, selects: (ValueSite) throws -> Bool) rethrows {
-        text = respelled
+    private init(
+        _ tokens: SQLTokens, _ notices: DialectNotices, _ remainder: SQLTranslation.Remainder,
+        selects: (ValueSite) throws -> Bool
+    ) rethrows {
+        (text, self.notices, self.remainder) = (tokens, notices, remainder)
         guard !text.isUnbalanced else { return }
         var position = 0
         while position < text.tokens.count {
@@ -99,17 +101,14 @@ package struct ValueSites {
 
     /// The statement for DuckDB, with edits of its sites, given by their indices.
     package func statement(editing edit: (Int) -> Edit?) -> String {
-        if let unedited { return unedited }
-        var sql = edited(by: edit)
-        if TypeDefaults.mayHaveNumerics(text) { sql = TypeDefaults.wideningNumerics(in: sql) }
-        return PostgresSpellings.mayHaveAliases(text)
-            ? PostgresSpellings.replacingAliases(in: sql) : sql
+        unedited ?? remainder.applied(to: edited(by: edit))
     }
 
     /// The sites of the parameters after some edits, with the client's names of types.
     package func editing(_ edits: [Int: Edit]) -> ValueSites {
         edits.isEmpty
-            ? self : ValueSites(respelled: SQLTokens(edited { edits[$0] })) { $0.isParameter }
+            ? self
+            : ValueSites(SQLTokens(edited { edits[$0] }), notices, remainder) { $0.isParameter }
     }
 
     private func edited(by edit: (Int) -> Edit?) -> String {
@@ -132,10 +131,26 @@ package struct ValueSites {
         return text.text(replacing: separate.map { ($0.range, text.spaced($0.text, at: $0.range)) })
     }
 
-    /// The type of the column whose definition has a site as its default.
+    /// Whether a site is the value of an option in a definition's `WITH (…)` or `SET (…)`, which is no expression.
+    package func isOption(_ site: ValueSite) -> Bool {
+        let start = site.tokens.lowerBound
+        guard text.isWord(0, "CREATE", "ALTER", "EXPLAIN"), text.tokens[start].depth == 1,
+            text.isSymbol(start - 1, "="),
+            text.isSymbol(start - 3, "(") || text.isSymbol(start - 3, ",")
+        else { return false }
+        // A list has few options.
+        let open = (max(start - 100, 0)..<start).last { text.tokens[$0].depth == 0 }
+        return open.map { text.isWord($0 - 1, "WITH", "SET") } == true
+    }
+
+    /// The type of the column whose definition has a site as its whole default.
     package func columnType(ofDefault site: ValueSite) -> ValueSite.Cast? {
         var start = site.tokens.lowerBound - 1
-        guard text.isWord(start, "DEFAULT") else { return nil }
+        let end = site.tokens.upperBound
+        guard text.isWord(start, "DEFAULT"), !text.isWord(start - 1, "SET"),
+            end == text.tokens.count || text.isSymbol(end, ",") || text.isSymbol(end, ")")
+                || text.isIdentifier(end)
+        else { return nil }
         let depth = text.tokens[start].depth
         while start > 0, text.tokens[start].depth >= depth,
             text.tokens[start].depth > depth || !text.isSymbol(start, ","),

@@ -45,10 +45,6 @@ struct TransactionStatementReader {
             remedy)
     }
 
-    mutating func begin() throws(SQLError) -> SQLTransactionMode {
-        try options().applied(to: SQLTransactionMode())
-    }
-
     /// `DEFERRABLE` has no effect, because a read-only transaction never conflicts.
     mutating func options() throws(SQLError) -> SQLTransactionOptions {
         var isolation: SQLTransactionMode.Isolation?

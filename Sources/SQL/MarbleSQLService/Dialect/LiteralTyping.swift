@@ -3,30 +3,26 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarblePostgresValues
 internal import MarbleQuery
-internal import MarbleSQLService
 internal import MarbleSQLSyntax
 
 /// Respells the literals that drivers put into statements, where DuckDB would read another value than PostgreSQL, or none.
 ///
 /// The meaning of a string such as `'\x00ff'` or `'{1,2}'` depends on its type. Without a cast, that is found by describing the
-/// statement with a parameter in the string's place.
-struct LiteralRewrite {
-    let session: SQLSession
-    let transaction: String?
+/// statement with a parameter in the string's place. For a definition, its `TypingQuery` is described.
+struct LiteralTyping {
+    let translator: StatementTranslator
+
+    private var session: SQLSession { translator.session }
 
     /// The memory of a site together with its edit and its described type.
     private static let siteByteCount: Int = 1 << 10
+    /// Limits the descriptions of a statement that has an error.
+    private static let separateSiteCountMax: Int = 32
 
-    func rewrite(_ sql: String) async throws -> String {
-        let sites = try sites(in: sql)
-        let edits = try await edits(of: sites)
-        return sites.statement { edits[$0] }
-    }
-
-    /// The sites of the parameters in the rewritten statement.
-    func parameterSites(in sql: String) async throws -> ValueSites {
-        let sites = try sites(in: sql)
-        return sites.editing(try await edits(of: sites))
+    /// The sites of a client's statement, and the edits of its literals by the sites' indices.
+    func edits(of written: String) async throws -> (ValueSites, [Int: ValueSites.Edit]) {
+        let sites = try sites(in: written)
+        return (sites, try await edits(of: sites, in: written))
     }
 
     /// The parameters, and the literals that may need an edit. Their memory is reserved as they are found.
@@ -34,7 +30,9 @@ struct LiteralRewrite {
         let memory = StatementMemory.isFree(sql) ? nil : session.host.caller?.memory
         // A statement with sites keeps these tokens while the SQL service reads its own.
         var byteCount = 8 * sql.utf8.count
-        return try ValueSites(sql) { site in
+        let translation = try SQLTranslation(
+            sql, from: session.caller.dialect, objects: SessionObjects(session))
+        return try ValueSites(translation) { site in
             var isNeeded = site.isParameter || site.cast?.isOpenNumeric == true
             var ownByteCount = Self.siteByteCount
             if case .list(let items) = site.value {
@@ -60,7 +58,9 @@ struct LiteralRewrite {
         }
     }
 
-    private func edits(of sites: ValueSites) async throws -> [Int: ValueSites.Edit] {
+    private func edits(of sites: ValueSites, in written: String) async throws -> [Int: ValueSites
+        .Edit]
+    {
         var (edits, open) = ([Int: ValueSites.Edit](), [Int: String]())
         for (index, site) in sites.all.enumerated() {
             if let cast = site.cast, let edit = try Self.edit(of: site.value, castTo: cast) {
@@ -68,8 +68,9 @@ struct LiteralRewrite {
             } else if case .string(let text) = site.value,
                 site.cast?.name == "bytea" || Self.dependsOnType(text)
             {
-                guard let cast = site.cast ?? sites.columnType(ofDefault: site) else {
-                    open[index] = text
+                let column = sites.columnType(ofDefault: site).flatMap { $0.type == nil ? nil : $0 }
+                guard let cast = site.cast ?? column else {
+                    if !sites.isOption(site) { open[index] = text }
                     continue
                 }
                 let field = (0..<cast.dimensionCount).reduce(
@@ -80,7 +81,15 @@ struct LiteralRewrite {
             }
         }
         guard !open.isEmpty else { return edits }
-        for (index, field) in try await types(of: Set(open.keys), in: sites, edits) {
+        var found = try await types(of: Set(open.keys), in: sites, edits, of: written)
+        if found == nil, (2...Self.separateSiteCountMax).contains(open.count) {
+            // One place that needs a constant must not change the meaning of the other literals.
+            found = []
+            for index in open.keys {
+                found? += try await types(of: [index], in: sites, edits, of: written) ?? []
+            }
+        }
+        for (index, field) in found ?? [] {
             try open[index].flatMap(Self.array)?.checkCast(to: field)
             guard let new = open[index].flatMap({ Self.respelled($0, as: field) }) else { continue }
             let type =
@@ -90,9 +99,11 @@ struct LiteralRewrite {
         return edits
     }
 
-    /// The types of some sites' contexts; none if the statement can't have parameters there.
-    private func types(of open: Set<Int>, in sites: ValueSites, _ edits: [Int: ValueSites.Edit])
-        async throws -> [(Int, ArrowField)]
+    /// The types of some sites' contexts; nil if the statement can't have parameters there.
+    private func types(
+        of open: Set<Int>, in sites: ValueSites, _ edits: [Int: ValueSites.Edit], of written: String
+    )
+        async throws -> [(Int, ArrowField)]?
     {
         var indices: [Int] = []
         let sql = sites.statement { index in
@@ -101,14 +112,20 @@ struct LiteralRewrite {
             return .value("$\(indices.count)")
         }
         do {
-            let prepared = try await session.prepare(SQLTicket(sql: sql, transaction: transaction))
-            guard prepared.isQuery || prepared.changesRows else { return [] }
+            let explained = try? SQLExplanation(SQLText(sql))?.statement.description
+            var ticket = SQLTicket(sql: explained ?? sql, transaction: translator.transaction)
+            ticket.origin = SQLTicket.Origin(text: written, notices: DialectNotices())
+            let prepared = try await session.prepare(ticket)
+            guard prepared.isQuery || prepared.changesRows else {
+                return try await session.sql.describer.parameters(ofDefinition: prepared).compactMap
+                {
+                    indices.indices.contains($0 - 1) ? (indices[$0 - 1], $1) : nil
+                }
+            }
             return Array(zip(indices, try await session.describe(prepared).parameterSchema.fields))
         } catch let error as FlightError
             where error.code == .invalidArgument || error.code == .unimplemented
-        {
-            return []
-        }
+        { return nil }
     }
 
     // MARK: Casts

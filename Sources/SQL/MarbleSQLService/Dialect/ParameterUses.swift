@@ -33,6 +33,8 @@ struct ParameterUses {
             + repeatElement(nil, count: missingCount)
     }
 
+    var notices: DialectNotices { sites.notices }
+
     /// The declared type, or else the one that its first site is cast to.
     private func oid(_ index: Int) -> UInt32? {
         declared[positions[index]] ?? uses[index][0].cast?.type?.oid

@@ -24,36 +24,9 @@ package struct CatalogVocabulary: Sendable {
                         + DefinitionSpellings.triggers))
     }
 
-    /// A statement that calls the macros, and has this server's names for the database and its schemas.
-    ///
-    /// - Parameter isPublicMain: whether `public` stands for `main`.
-    package func rewrite(
-        _ sql: String, database: String, objects: some SQLOwnObjects, isPublicMain: () -> Bool
-    ) -> String {
-        guard triggers.mayOccur(in: sql, or: database), case var tokens = SQLTokens(sql),
-            !tokens.isUnbalanced
-        else { return sql }
-        // Each step releases the tokens of the previous one.
-        tokens = DefinitionSpellings.replaced(in: tokens, objects: objects)
-        tokens =
-            SchemaAliases(
-                tokens, database: database, objects: objects, isPublicMain: isPublicMain()
-            ).resolved
-        var rewriter = CatalogRewriter(tokens, vocabulary: self, objects: objects)
-        return rewriter.rewrite()
-    }
-
-    /// Throws if a statement would store a reference to the user, which DuckDB evaluates to a constant.
-    package static func checkDefinition(_ sql: SQLText) throws(SQLError) {
-        let tokens = sql.tokens
-        for position in 0..<(SQLResolvedText.start(of: tokens) ?? tokens.tokens.count)
-        where tokens.isWord(position, "CURRENT_USER", "SESSION_USER", "CURRENT_ROLE")
-            && !tokens.isLabel(position)
-        {
-            throw .unsupported(
-                "\(tokens[position..<position + 1]) in a definition",
-                "use it in a query or a change of rows")
-        }
+    /// False if a text has none of the names that the catalog's passes replace.
+    func mayOccur(in sql: String, database: String) -> Bool {
+        triggers.mayOccur(in: sql, or: database)
     }
 
     private static let prefixBytes: [UInt8] = Array(prefix.utf8)

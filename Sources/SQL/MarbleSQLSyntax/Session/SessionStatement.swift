@@ -1,4 +1,4 @@
-/// A statement about the transaction, cursors or prepared statements of a connection with PostgreSQL's protocol.
+/// A statement about a session's transaction, or about the cursors or prepared statements of a connection with PostgreSQL's protocol.
 package enum SessionStatement: Sendable, Equatable {
     package struct Cursor: Sendable, Equatable {
         package let name: String
@@ -16,7 +16,9 @@ package enum SessionStatement: Sendable, Equatable {
         case backward
     }
 
-    case begin(SQLTransactionOptions), setTransaction(SQLTransactionOptions)
+    /// The standard spelling is `START TRANSACTION`.
+    case begin(SQLTransactionOptions, isStandard: Bool)
+    case setTransaction(SQLTransactionOptions)
     /// `SET SESSION CHARACTERISTICS`.
     case setDefaultMode(SQLTransactionOptions)
     case end(commits: Bool, chains: Bool)
@@ -29,25 +31,46 @@ package enum SessionStatement: Sendable, Equatable {
     case close(cursor: String?), deallocate(String?)
     case discardAll, discardTemporary
     /// One statement for each name in a list.
-    case drop([String]), truncate([String])
-    /// It has a part without effect, which the client may rely on. The rest is nil if nothing remains.
-    case reduced(to: String?, notice: String)
-    /// It has nothing to do here, such as `UNLISTEN`.
-    case ignored
+    case drop([String], StatementKind), truncate([String])
+    /// It has nothing to do here, such as `UNLISTEN`. It has a notice if the client may rely on an effect.
+    case ignored(StatementKind, notice: String? = nil)
 
-    /// Nil for any other statement.
-    package init?(_ sql: SQLText) throws(SQLError) {
-        var reader = SessionStatementReader(sql.tokens)
-        guard let statement = try reader.read() else { return nil }
-        self = statement
+    var kind: StatementKind {
+        switch self {
+        case .begin(_, let isStandard): isStandard ? .startTransaction : .begin
+        case .setTransaction, .setDefaultMode: .setTransaction
+        case .end(let commits, _): commits ? .commit : .rollback
+        case .savepoint(let change):
+            switch change.action {
+            case .define: .savepoint
+            case .release: .release
+            case .rollBack: .rollbackTo
+            }
+        case .declare: .declare
+        case .fetch(_, _, let isMove): isMove ? .move : .fetch
+        case .prepare: .prepare
+        case .execute: .execute
+        case .close(let cursor): cursor == nil ? .closeAll : .close
+        case .deallocate(let name): name == nil ? .deallocateAll : .deallocate
+        case .discardAll: .discardAll
+        case .discardTemporary: .discardTemporary
+        case .truncate: .truncate
+        case .drop(_, let kind), .ignored(let kind, _): kind
+        }
     }
 }
 
-private struct SessionStatementReader {
+/// Reads a `SessionStatement`.
+struct SessionStatementReader {
     private let tokens: SQLTokens
     private var position: Int = 1
 
-    init(_ tokens: SQLTokens) { self.tokens = tokens }
+    /// Whether the client's connection keeps cursors, prepared statements and the mode of its transactions.
+    private let hasConnectionState: Bool
+
+    init(_ tokens: SQLTokens, dialect: SQLDialect) {
+        (self.tokens, hasConnectionState) = (tokens, dialect.vocabulary != nil)
+    }
 
     private var end: Int { tokens.tokens.count }
 
@@ -68,12 +91,15 @@ private struct SessionStatementReader {
     }
 
     private mutating func statement() throws(SQLError) -> SessionStatement? {
+        if tokens.isWord(0, "BEGIN", "START") {
+            return .begin(try options(), isStandard: tokens.isWord(0, "START"))
+        }
+        guard hasConnectionState else { return try plainEnd() }
         switch tokens.word(0) {
-        case "BEGIN", "START": return .begin(try options())
         // No constraint is deferrable.
         case "SET" where tokens.areWords(1, ["CONSTRAINTS", "ALL"]):
             position = 3
-            return skip("IMMEDIATE") || skip("DEFERRED") ? .ignored : nil
+            return skip("IMMEDIATE") || skip("DEFERRED") ? .ignored(.setConstraints) : nil
         case "SET":
             _ = skip("LOCAL") || skip("SESSION")
             if skip("CHARACTERISTICS", "AS") { return .setDefaultMode(try options()) }
@@ -99,24 +125,34 @@ private struct SessionStatementReader {
         case "DISCARD":
             if skip("ALL") { return .discardAll }
             if skip("TEMP") || skip("TEMPORARY") { return .discardTemporary }
-            guard skip("PLANS") || skip("SEQUENCES") else { throw unexpected }
-            return .ignored
+            if skip("PLANS") { return .ignored(.discardPlans) }
+            guard skip("SEQUENCES") else { throw unexpected }
+            return .ignored(.discardSequences)
         case "DROP", "TRUNCATE": return several()
-        case "CREATE": return withoutFillFactor()
+
         case "VACUUM", "ANALYZE":
             position = end
-            return .reduced(
-                to: nil,
+            return .ignored(
+                tokens.isWord(0, "VACUUM") ? .vacuum : .analyze,
                 notice:
                     "VACUUM and ANALYZE have no effect, because compaction and statistics are automatic"
             )
         case "UNLISTEN":
             position = end
-            return .ignored
+            return .ignored(.unlisten)
         case "LISTEN", "NOTIFY":
             throw .unsupported(tokens.word(0) ?? "", "use SUBSCRIBE to receive a table's changes")
         default: return nil
         }
+    }
+
+    /// A `COMMIT` or `ROLLBACK` that begins no other transaction.
+    private mutating func plainEnd() throws(SQLError) -> SessionStatement? {
+        guard tokens.isWord(0, "COMMIT", "END", "ROLLBACK", "ABORT") else { return nil }
+        var reader = TransactionStatementReader(tokens)
+        try reader.end()
+        position = end
+        return .end(commits: tokens.isWord(0, "COMMIT", "END"), chains: false)
     }
 
     private static var twoPhaseCommit: SQLError {
@@ -149,18 +185,8 @@ private struct SessionStatementReader {
             (0..<names[0].lowerBound).compactMap(tokens.word), (last..<end).compactMap(tokens.word)
         )
         let texts = names.map { (head + [tokens.text($0)] + tail).joined(separator: " ") }
-        return tokens.isWord(0, "DROP") ? .drop(texts) : .truncate(texts)
-    }
-
-    /// pgbench creates its tables with this option, which only concerns PostgreSQL's pages.
-    private mutating func withoutFillFactor() -> SessionStatement? {
-        guard tokens.isWord(1, "TABLE"), let with = tokens.first(["WITH"]), with == end - 6,
-            tokens.isParenthesized(with + 1..<end), tokens.isWord(with + 2, "FILLFACTOR")
-        else { return nil }
-        position = end
-        return .reduced(
-            to: tokens.text(0..<with), notice: "fillfactor is ignored, because tables have no pages"
-        )
+        guard tokens.isWord(0, "DROP") else { return .truncate(texts) }
+        return .drop(texts, tokens.isWord(1, "VIEW") ? .dropView : .dropTable)
     }
 
     /// The items in optional parentheses.

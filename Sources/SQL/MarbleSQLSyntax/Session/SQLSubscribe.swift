@@ -1,14 +1,11 @@
 /// `SUBSCRIBE [TO] name [WITH (options)]`.
-package struct SQLSubscribe: Sendable {
+package struct SQLSubscribe: Sendable, Equatable {
     /// The parts of the name.
     package let table: [String]
     package let options: [SQLStreamOption]
 
-    /// Nil for any other statement.
-    package init?(_ sql: SQLText) throws(SQLError) {
-        guard sql.whole.isWord(sql.range.lowerBound, "SUBSCRIBE") else { return nil }
-        let cursor = DefinitionCursor(
-            PostgresSpellings.replacingEscapes(in: sql.tokens), path: SQLSearchPath())
+    init(_ tokens: SQLTokens) throws(SQLError) {
+        let cursor = DefinitionCursor(tokens, path: SQLSearchPath())
         guard !cursor.tokens.isUnbalanced else {
             throw .syntax("SUBSCRIBE has an unmatched quote or parenthesis")
         }

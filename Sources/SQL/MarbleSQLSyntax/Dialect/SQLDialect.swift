@@ -1,0 +1,62 @@
+/// The language in which a client writes its statements. The SQL service runs and stores only DuckDB's.
+package enum SQLDialect: Sendable {
+    case duckdb
+    /// DuckDB's, with the spellings and the catalog that PostgreSQL's drivers and tools rely on.
+    case postgresSpellings(CatalogVocabulary, database: String)
+
+    /// The steps that turn a statement into DuckDB's dialect, in their order.
+    var passes: [DialectPass] {
+        switch self {
+        case .duckdb: []
+        case .postgresSpellings:
+            [
+                .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog, .escapeStrings,
+                .insertCasts, .floats, .likeEscapes, .values, .numerics, .typeAliases,
+            ]
+        }
+    }
+
+    /// Nil unless the client's connection has PostgreSQL's catalog, configuration parameters, cursors and streams.
+    var vocabulary: CatalogVocabulary? {
+        switch self {
+        case .duckdb: nil
+        case .postgresSpellings(let vocabulary, _): vocabulary
+        }
+    }
+
+    /// The name that the client uses for the catalog.
+    var database: String {
+        switch self {
+        case .duckdb: SQLSearchPath.catalogName
+        case .postgresSpellings(_, let database): database
+        }
+    }
+}
+
+/// One step of a translation. It applies to every kind of statement, so that an expression means the same wherever it stands.
+enum DialectPass: Sendable {
+    /// Refuses a definition that would store `current_user` and the like, for which only a query has the session's values.
+    case sessionValues
+    /// Removes pgbench's `WITH (fillfactor = …)`.
+    case fillFactor
+    /// Replaces `serial`, `ONLY` and `USING btree`.
+    case definitions
+    /// Replaces `public`, `pg_temp` and the name of the database.
+    case schemaAliases
+    /// Replaces the relations, functions and types of `pg_catalog`.
+    case catalog
+    /// Replaces `E'…'` by a plain string.
+    case escapeStrings
+    /// Keeps the cast of an inserted value to `numeric` from rounding it.
+    case insertCasts
+    /// Gives `float` eight bytes.
+    case floats
+    /// Lets a backslash escape in a pattern.
+    case likeEscapes
+    /// Respells literals and parameters according to their types. Only the SQL service can find those; see `ValueSites`.
+    case values
+    /// Gives `numeric` a precision and a scale, once the casts of values have their own.
+    case numerics
+    /// Replaces `jsonb` and `varbit`.
+    case typeAliases
+}

@@ -1,0 +1,25 @@
+/// Keeps the passwords and keys that a statement may have out of listings and logs.
+package enum SQLCredentials {
+    /// A text without the strings of a statement such as `CREATE SECRET`, or anything after them.
+    ///
+    /// The text may be the beginning of a script, or a request that encloses a statement in JSON or Protobuf.
+    package static func hidden(in text: String) -> String {
+        // The regular expression is too slow to try on every statement of a listing.
+        guard case let lowercase = text.lowercased().utf8,
+            ["create", "alter", "attach"].contains(where: { lowercase.contains($0.utf8) })
+        else { return text }
+        let statement =
+            #/
+            (?i)
+            (?:create|alter) (?:(?:\s|\\[nrt])+ (?:or|replace|temp|temporary|persistent))* (?:\s|\\[nrt])+
+              (?:secret|user|role|source|sink|server|subscription|connection) (?![a-z0-9_])
+            | attach (?:\s+database)? \s* (?=')
+            /#
+        guard let match = text.firstMatch(of: statement.matchingSemantics(.unicodeScalar)),
+            let quote = text.utf8[match.range.upperBound...].firstIndex(where: {
+                $0 == 0x27 || $0 == 0x24
+            })
+        else { return text }
+        return String(decoding: text.utf8[..<quote], as: UTF8.self) + "…"
+    }
+}
