@@ -11,7 +11,7 @@ SELECTED_AREA := $(if $(findstring command,$(origin AREA)),$(AREA))
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
-	@echo "CONTRIBUTING.md describes the variables of each target."
+	@echo "docs/internals/testing.md describes the variables of each target."
 
 demo: ## run three local nodes, without TLS and authentication
 	@exec Scripts/demo.sh $(ARGS)

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced: the quick build, which the demo and the tests share. CONTRIBUTING.md has the reasons.
+# Sourced: the quick build, which the demo and the tests share. docs/internals/building.md has the reasons.
 
 # Modules in which the demo and the tests spend little time. Most work per request or batch, and leave rows to other modules.
 export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration Crypto \
