@@ -41,7 +41,11 @@ enum StoredStatus {
 
     private static func shortened(_ text: String, to length: Int) -> String {
         let scalars = text.unicodeScalars
-        return scalars.count <= length ? text : String(scalars.prefix(length - 1)) + "…"
+        // Characters of four bytes would exceed the position's limit.
+        let limit =
+            text.utf8.count > 3 * length && scalars.contains { $0.value > 0xFFFF }
+            ? length * 3 / 4 : length
+        return scalars.count <= limit ? text : String(scalars.prefix(limit - 1)) + "…"
     }
 }
 
