@@ -18,7 +18,7 @@ package struct ConnectorRunner: Sendable {
         progress = ConnectorProgress(name: name, kind: connector.kind, role: role, log: log)
     }
 
-    /// Returns once the task is cancelled, or after `ConnectorProgress.finish`. Throws an `ConnectorError` that needs the operator.
+    /// Returns once the task is cancelled, or after `ConnectorProgress.finish`. Throws a `ConnectorError` that needs the operator.
     package func run() async throws {
         var (failureCount, logged): (Int, String?) = (0, nil)
         while !Task.isCancelled, !progress.isFinished {

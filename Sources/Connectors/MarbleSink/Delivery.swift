@@ -34,7 +34,6 @@ final class Delivery: @unchecked Sendable {
     /// Each transaction also costs a commit in the cluster, so their rate is limited.
     private static let commitInterval: Duration = .milliseconds(20)
     /// The waits for another table double up to this limit, which makes about five seconds in all.
-    /// Its pauses add up to the time for which a transaction waits for another table's rows.
     private static let conflictBackoff: FlightBackoff = .doubling(
         from: commitInterval, to: .seconds(3))
     private static let confirmationDelay: Duration = .milliseconds(400)

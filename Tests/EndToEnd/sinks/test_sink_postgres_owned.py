@@ -192,6 +192,15 @@ def test_a_new_column_overwrites_no_value_of_the_target(mirror, change, note):
     assert mirror.is_equal()
 
 
+def test_a_renamed_column_does_not_excuse_overwriting_another(mirror):
+    mirror.deliver("create table @ (id int primary key, mail text)", "insert into @ values (1, 'a')")
+    mirror.postgres("create index by_mail on @ (mail)")
+    mirror.marble("alter table @ rename mail to email", "alter table @ add age int")
+    mirror.once(code=1)
+    mirror.postgres("alter table @ rename mail to email", "alter table @ add age int default 5")
+    assert "would overwrite" in mirror.once(code=1)
+
+
 @pytest.mark.parametrize(
     "action, valid, invalid",
     [

@@ -33,7 +33,7 @@ final class SchemaRegistry {
         (self.url, settings) = (url.hasSuffix("/") ? url : url + "/", properties.registry)
     }
 
-    /// Throws a `FileError` if the message is at fault, and an `ConnectorError` if the registry is.
+    /// Throws a `FileError` if the message is at fault, and a `ConnectorError` if the registry is.
     func reader(id: SchemaID) throws -> any TypedReader {
         if let reader = readers[id] { return reader }
         if let failure = failures[id], .now < failure.expiry { throw failure.error }

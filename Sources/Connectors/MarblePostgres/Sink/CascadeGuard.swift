@@ -25,7 +25,7 @@ struct CascadeGuard {
         let value = try await statement()
         guard try await changeCount() - before <= expected else {
             throw refusal(
-                "the action of the foreign key \(key.identifier) would change rows of \(target.sql) that the source has kept; remove that action, or correct the source and \(SinkPlan.remedy)"
+                "the action of the foreign key \(key.identifier)\(rules.hasTriggers ? ", or a trigger," : "") would change rows of \(target.sql) that the source has kept; remove that action, or correct the source and \(SinkPlan.remedy)"
             )
         }
         return value

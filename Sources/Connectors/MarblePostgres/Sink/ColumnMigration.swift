@@ -30,9 +30,9 @@ struct ColumnMigration {
         var others = Dictionary(table?.columns.map { ($0.name.exact, $0) } ?? []) { $1 }
         var delivered = Dictionary(old?.columns.map { ($0.name.exact, $0.type) } ?? []) { $1 }
         // A delivered column that both sides have lost may be in the target under its new name.
-        let mayBeRenamed = delivered.keys.contains { name in
+        var lostTypes = delivered.filter { name, _ in
             others[name] == nil && !fields.contains { $0.name.exact == name }
-        }
+        }.map(\.value)
         for field in fields {
             let (name, type) = (field.name.identifier, SinkColumn.typeName(of: field))
             let earlier = delivered.removeValue(forKey: field.name.exact)
@@ -50,7 +50,9 @@ struct ColumnMigration {
                 throw ConnectorError(
                     "column \(name) of \(target.sql) is generated; make it an ordinary column")
             }
-            guard earlier != nil || found.hasValues != true || mayBeRenamed else {
+            if earlier == nil, found.hasValues == true,
+                lostTypes.firstIndex(of: type).map({ lostTypes.remove(at: $0) }) == nil
+            {
                 throw ConnectorError(
                     "the source has a new column \(name), which would overwrite the values that \(target.sql) has under that name; rename one of these columns, or \(SinkPlan.remedy)"
                 )
