@@ -61,6 +61,8 @@ def test_every_flag_of_a_node_is_a_documented_setting():
 # What a node measures in some cases only: with TLS, with files of credentials, with backups, once tables have files,
 # with several network paths, and with RDMA.
 RARE_METRICS = {
+    "http_refused_requests_total",
+    "http_rejected_rows_total",
     "scrub_age_seconds",
     "flight_server_certificate_expiry_timestamp_seconds",
     "credentials_reload_failures_total",

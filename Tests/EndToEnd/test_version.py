@@ -41,5 +41,6 @@ def test_a_release_is_an_earlier_commit_with_its_version(commit, version):
     if not (ROOT / ".git").exists() or git("rev-parse", "--is-shallow-repository") == "true":
         pytest.skip("needs a clone with the whole history")
     assert git("merge-base", commit, "HEAD") == git("rev-parse", commit)
-    source = git("show", f"{commit}:Sources/Server/MarbleServer/MarbleVersion.swift")
+    (path,) = [each for each in git("ls-tree", "-r", "--name-only", commit, "Sources").split() if each.endswith("/MarbleVersion.swift")]
+    source = git("show", f"{commit}:{path}")
     assert re.findall(r'let current\b.* = "(.+)"', source) == [version]

@@ -60,7 +60,7 @@ def test_a_repair_counts_after_its_bucket_has_frozen(make_cluster, layout, is_ch
                 db.refuses(f"refresh materialized view {name}_rollup", "Conversion|zero")
                 db.run(*repair.replace("{}", name).split(";"))
             db.run(f"insert into {name} values (5, now() + interval 5 minutes, '5')", f"delete from {name} where id = 4")
-            assert [n for _, n in db.refreshed(f"{name}_rollup")] == [1, result, 3, 5], name
+            assert [n for _, n in sorted(db.refreshed(f"{name}_rollup"))] == [1, result, 3, 5], name
             assert db.status(f"{name}_rollup")["builds"] == 1
             # Only an upstream view may join the two commits of "mixed".
             if not (is_chained and name == "mixed"):

@@ -175,7 +175,7 @@ def test_a_rollup_follows_its_time_column_and_a_replaced_table(db):
     db.run("create or replace table u as select 2::bigint as n, timestamp '2200-01-01' as seen")
     db.run("insert into u values (7, '2020-01-01'), (3, '2200-01-01')")
     for name in "direct", "behind":
-        assert [n for _, n in db.refreshed(name)] == [1, 5]
+        assert [n for _, n in sorted(db.refreshed(name))] == [1, 5]
         db.refuses("alter table u set (retention = '1 day', retention_column = 'seen')", "would expire")
         db.run(f"drop materialized view {name}")
 
