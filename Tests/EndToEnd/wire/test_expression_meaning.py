@@ -146,16 +146,26 @@ def test_a_literal_in_a_view_has_the_type_of_the_table_in_the_views_schema(db, t
     assert db.execute(f"table {table}.own").fetchall() == [(1,)]
 
 
-def test_a_literal_that_must_be_a_constant_does_not_affect_the_others(db, table):
-    query = r"select strftime(date '2024-01-01', '{%Y}') from (select from_hex('00ff') as b) where b = '\x00ff'"
-    db.execute(f"create view {table} as {query}")
-    assert db.execute(query).fetchall() == db.execute(f"table {table}").fetchall() == [("{2024}",)]
+@pytest.mark.parametrize(
+    "query",
+    [
+        r"select '{a}'::enum('{a}') = '{a}' and b = '\x00ff' from @",
+        r"select b = '\x00ff' from @ group by b = '\x00ff'",
+        r"select '\x00ff' = b and min(s) = '\x00ff' from @ group by '\x00ff' = b",
+        r"select '{a}'::enum('{a}') is not null and b in (" + ", ".join(rf"'\x00{each:02x}'" for each in range(200, 256)) + ") from @",
+    ],
+    ids=["label", "key", "two types", "many"],
+)
+def test_a_place_that_takes_no_parameter_does_not_affect_other_literals(db, table, query):
+    query = query.replace("@", table)
+    db.execute(rf"create table {table} as select from_hex('00ff') as b, '\x00ff' as s; create view {table}_v as {query}")
+    assert db.execute(query).fetchall() == db.execute(f"table {table}_v").fetchall() == [(True,)]
 
 
 def test_a_function_has_the_same_name_in_a_view_or_the_view_is_refused(db, table):
     db.execute(f"create view {table} as select json_build_array(1)::text")
     assert db.execute(f"table {table}").fetchall() == [("[1]",)]
-    with pytest.raises(psycopg.errors.FeatureNotSupported, match=r"current_schema\(\) in a definition"):
+    with pytest.raises(psycopg.errors.FeatureNotSupported, match="current_schema in a definition"):
         db.execute(f"create view {table}_other as select current_schema()")
 
 

@@ -10,10 +10,10 @@ import Testing
     private static let key: [UInt8] = [0x87]
 
     /// A source that has returned the keys 5 and 7.
-    private static var progress: ConnectorProgress {
+    private static var progress: SourceProgress {
         var rows = ArrowRecordBatchBuilder(schema: ArrowSchema([ArrowField("id", .int8)]))
         for key: Int64 in [5, 7] { rows.columns[0].append(.int(key)) }
-        var progress = ConnectorProgress()
+        var progress = SourceProgress()
         progress.add(rows.finish())
         return progress
     }
@@ -38,7 +38,7 @@ import Testing
 
     @Test func `a scan in a replica's own order can only be repeated before its first row`() {
         let request = ScanRequest(table: "t")
-        #expect(ConnectorProgress().remainder(of: request, in: .stored) == request)
+        #expect(SourceProgress().remainder(of: request, in: .stored) == request)
         #expect(Self.progress.remainder(of: request, in: .stored) == nil)
     }
 }

@@ -7,8 +7,7 @@ internal import MarbleSQLSyntax
 
 /// Respells the literals that drivers put into statements, where DuckDB would read another value than PostgreSQL, or none.
 ///
-/// The meaning of a string such as `'\x00ff'` or `'{1,2}'` depends on its type. Without a cast, that is found by describing the
-/// statement with a parameter in the string's place. For a definition, its `TypingQuery` is described.
+/// The meaning of a string such as `'\x00ff'` or `'{1,2}'` depends on its type. Without a cast, `LiteralContexts` finds that.
 struct LiteralTyping {
     let translator: StatementTranslator
 
@@ -16,8 +15,6 @@ struct LiteralTyping {
 
     /// The memory of a site together with its edit and its described type.
     private static let siteByteCount: Int = 1 << 10
-    /// Limits the descriptions of a statement that has an error.
-    private static let separateSiteCountMax: Int = 32
 
     /// The sites of a client's statement, and the edits of its literals by the sites' indices.
     func edits(of written: String) async throws -> (ValueSites, [Int: ValueSites.Edit]) {
@@ -81,15 +78,9 @@ struct LiteralTyping {
             }
         }
         guard !open.isEmpty else { return edits }
-        var found = try await types(of: Set(open.keys), in: sites, edits, of: written)
-        if found == nil, (2...Self.separateSiteCountMax).contains(open.count) {
-            // One place that needs a constant must not change the meaning of the other literals.
-            found = []
-            for index in open.keys {
-                found? += try await types(of: [index], in: sites, edits, of: written) ?? []
-            }
-        }
-        for (index, field) in found ?? [] {
+        let contexts = LiteralContexts(
+            translator: translator, written: written, sites: sites, edits: edits)
+        for (index, field) in try await contexts.types(of: open.keys.sorted()) {
             try open[index].flatMap(Self.array)?.checkCast(to: field)
             guard let new = open[index].flatMap({ Self.respelled($0, as: field) }) else { continue }
             let type =
@@ -97,35 +88,6 @@ struct LiteralTyping {
             edits[index] = .value(type.map { "CAST(\(new) AS \($0))" } ?? new)
         }
         return edits
-    }
-
-    /// The types of some sites' contexts; nil if the statement can't have parameters there.
-    private func types(
-        of open: Set<Int>, in sites: ValueSites, _ edits: [Int: ValueSites.Edit], of written: String
-    )
-        async throws -> [(Int, ArrowField)]?
-    {
-        var indices: [Int] = []
-        let sql = sites.statement { index in
-            guard open.contains(index) || sites.all[index].use != nil else { return edits[index] }
-            indices.append(index)
-            return .value("$\(indices.count)")
-        }
-        do {
-            let explained = try? SQLExplanation(SQLText(sql))?.statement.description
-            var ticket = SQLTicket(sql: explained ?? sql, transaction: translator.transaction)
-            ticket.origin = SQLTicket.Origin(text: written, notices: DialectNotices())
-            let prepared = try await session.prepare(ticket)
-            guard prepared.isQuery || prepared.changesRows else {
-                return try await session.sql.describer.parameters(ofDefinition: prepared).compactMap
-                {
-                    indices.indices.contains($0 - 1) ? (indices[$0 - 1], $1) : nil
-                }
-            }
-            return Array(zip(indices, try await session.describe(prepared).parameterSchema.fields))
-        } catch let error as FlightError
-            where error.code == .invalidArgument || error.code == .unimplemented
-        { return nil }
     }
 
     // MARK: Casts

@@ -38,17 +38,29 @@ enum DefinitionSpellings {
     /// Throws if a statement would store a value of the session, for which DuckDB has a constant of its own.
     static func checkNoSessionValues(in tokens: SQLTokens) throws(SQLError) {
         guard tokens.isWord(0, "CREATE", "ALTER") else { return }
+        let isView = tokens.first(["VIEW"]) != nil
+        let readsTables = tokens.tokens.indices.contains { tokens.isWord($0, "FROM") }
         for position in 0..<(SQLResolvedText.start(of: tokens) ?? tokens.tokens.count) {
-            let isKeyword =
-                tokens.isWord(position, "CURRENT_USER", "SESSION_USER", "CURRENT_ROLE")
-                && !tokens.isLabel(position)
-            let isCall =
-                tokens.isWord(
-                    position, "CURRENT_DATABASE", "CURRENT_CATALOG", "CURRENT_SCHEMA", "VERSION")
-                && tokens.isSymbol(position + 1, "(") && tokens.isSymbol(position + 2, ")")
-            guard isKeyword || isCall else { continue }
+            let isCall = tokens.isSymbol(position + 1, "(")
+            // DuckDB doesn't reserve all of these words, so they can name a new column.
+            let mayBeColumn =
+                !isView && tokens.isIdentifier(position + 1)
+                && !tokens.isWord(position - 1, "DEFAULT")
+            let isValue =
+                switch tokens.word(position) {
+                case "CURRENT_USER", "SESSION_USER", "CURRENT_ROLE": true
+                case "CURRENT_SCHEMA", "CURRENT_CATALOG": !mayBeColumn
+                case "CURRENT_SCHEMAS": isCall
+                case "CURRENT_DATABASE", "VERSION": isCall && tokens.isSymbol(position + 2, ")")
+                case "USER":
+                    tokens.isWord(position - 1, "DEFAULT")
+                        || isView && !readsTables && position > tokens.first(["AS"]) ?? .max
+                default: false
+                }
+            guard isValue, !tokens.isLabel(position) || tokens.isSymbol(position - 1, ".") && isCall
+            else { continue }
             throw .unsupported(
-                "\(tokens[position..<position + (isCall ? 3 : 1)]) in a definition",
+                "\(tokens[position..<position + 1]) in a definition",
                 "use it in a query or a change of rows")
         }
     }

@@ -19,20 +19,21 @@ enum PostgresSpellings {
         return text.replacing(replacements)
     }
 
-    /// Removes the casts of an `INSERT … SELECT p0::NUMERIC FROM (VALUES …)`, as ORMs write it. In PostgreSQL they keep all digits, and
-    /// the target's columns cast the values anyway.
+    /// SQLAlchemy inserts rows by `SELECT p0::NUMERIC FROM (VALUES …) AS imp_sen`, whose casts must not round them.
+    ///
+    /// Only its alias proves that the casts repeat the types of the target's columns. In another statement, they can change the result.
     static func wideningInsertCasts(in text: SQLTokens) -> SQLTokens {
-        guard text.isWord(0, "INSERT"), !text.isUnbalanced, let from = text.first(["FROM"]),
+        guard text.isWord(0, "INSERT"), let from = text.first(["FROM"]),
             text.isSymbol(from + 1, "("),
-            text.isWord(from + 2, "VALUES"), let select = text.first(["SELECT"]), select < from,
-            text.first(["UNION", "EXCEPT", "INTERSECT", "GROUP"], from: from) == nil
+            let close = text.closing(from + 1), text.areWords(close + 1, ["AS", "IMP_SEN"])
         else { return text }
         return text.replacing(
-            text.items(select + 1..<from).compactMap { item in
-                item.count == 4 && text.isIdentifier(item.lowerBound)
-                    && text.isCast(item.lowerBound + 1)
-                    && text.isWord(item.upperBound - 1, "NUMERIC", "DECIMAL")
-                    ? (item.dropFirst(), " ") : nil
+            (0..<from).compactMap { type in
+                guard text.isSymbol(type - 1, ":"), text.isSymbol(type - 2, ":"),
+                    !text.isSymbol(type + 1, "(")
+                else { return nil }
+                return text.isWord(type, "NUMERIC", "DECIMAL") && !text.isSymbol(type + 1, "[")
+                    ? (type - 2..<type + 1, "") : nil
             })
     }
 

@@ -47,7 +47,7 @@ enum DialectPass: Sendable {
     case catalog
     /// Replaces `E'…'` by a plain string.
     case escapeStrings
-    /// Keeps the cast of an inserted value to `numeric` from rounding it.
+    /// Keeps SQLAlchemy's casts of inserted values to `numeric` from rounding them.
     case insertCasts
     /// Gives `float` eight bytes.
     case floats

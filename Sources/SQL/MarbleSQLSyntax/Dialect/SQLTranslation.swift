@@ -83,9 +83,11 @@ package struct SQLTranslation {
     private static func mayChange(_ tokens: SQLTokens, by pass: DialectPass) -> Bool {
         switch pass {
         case .values: false
+        case .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog, .escapeStrings,
+            .insertCasts, .floats, .likeEscapes:
+            true
         case .numerics: TypeDefaults.mayHaveNumerics(tokens)
         case .typeAliases: PostgresSpellings.mayHaveAliases(tokens)
-        default: true
         }
     }
 }

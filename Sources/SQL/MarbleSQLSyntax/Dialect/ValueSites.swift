@@ -131,6 +131,24 @@ package struct ValueSites {
         return text.text(replacing: separate.map { ($0.range, text.spaced($0.text, at: $0.range)) })
     }
 
+    /// A site's text with the operator and the operand beside it, which equal expressions share.
+    package func operation(of site: ValueSite) -> String {
+        let (start, end) = (site.tokens.lowerBound, site.tokens.upperBound)
+        func isOperator(_ position: Int) -> Bool {
+            "=<>!@&|~+-".contains { text.isSymbol(position, $0) }
+        }
+        var range = max(start - 2, 0)..<end
+        if isOperator(start - 1) {
+            while range.lowerBound > 0, isOperator(range.lowerBound) {
+                range = range.lowerBound - 1..<end
+            }
+        } else if isOperator(end) {
+            let operand = (end..<text.tokens.count).first { !isOperator($0) } ?? end
+            range = start..<operand + 1
+        }
+        return range.map { text.word($0) ?? text.text($0..<$0 + 1) }.joined(separator: " ")
+    }
+
     /// Whether a site is the value of an option in a definition's `WITH (…)` or `SET (…)`, which is no expression.
     package func isOption(_ site: ValueSite) -> Bool {
         let start = site.tokens.lowerBound

@@ -68,17 +68,26 @@ struct SettingReader {
     private func takeAssignment() throws(SQLError) -> Assignment? {
         let isSet = input.skip("SET")
         guard isSet || input.skip("RESET") else { return nil }
-        let scope: Scope = input.skip("GLOBAL") ? .global : input.skip("LOCAL") ? .local : .session
-        if !tokens.isWord(input.position + 1, "AUTHORIZATION") { _ = input.skip("SESSION") }
-        guard !isSet || !input.isAt("TRANSACTION", "CHARACTERISTICS", "CONSTRAINTS"),
-            !input.isAt("VARIABLE"),
-            let name = takeName()
+        // Any keyword can begin an application's own name, such as `session.user_id`.
+        var isKeyword: Bool { !tokens.isSymbol(input.position + 1, ".") }
+        let scope: Scope =
+            !isKeyword
+            ? .session : input.skip("GLOBAL") ? .global : input.skip("LOCAL") ? .local : .session
+        if isKeyword, !tokens.isWord(input.position + 1, "AUTHORIZATION") {
+            _ = input.skip("SESSION")
+        }
+        let isOther =
+            input.isAt("VARIABLE")
+            || isSet && input.isAt("TRANSACTION", "CHARACTERISTICS", "CONSTRAINTS")
+        guard !isKeyword || !isOther, let name = takeName()
         else { return nil }
         let head = tokens.text(0..<input.position)
         if isSet { _ = input.skip(symbol: "=") || input.skip("TO") }
         let hasValue =
             isSet && !input.skip("DEFAULT") && !(name == "timezone" && input.skip("LOCAL"))
-        if !hasValue { try input.expectEnd(of: "resetting \(name)") }
+        guard hasValue || input.isAtEnd else {
+            throw .syntax("expected the end of the statement at \(input.rest)")
+        }
         return Assignment(name: name, scope: scope, hasValue: hasValue, head: head)
     }
 

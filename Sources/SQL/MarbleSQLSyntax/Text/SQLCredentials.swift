@@ -6,18 +6,22 @@ package enum SQLCredentials {
     package static func hidden(in text: String) -> String {
         // The regular expression is too slow to try on every statement of a listing.
         guard case let lowercase = text.lowercased().utf8,
-            ["create", "alter", "attach"].contains(where: { lowercase.contains($0.utf8) })
+            ["secret", "password", "token", "attach", "create", "alter"].contains(where: {
+                lowercase.contains($0.utf8)
+            })
         else { return text }
         let statement =
             #/
             (?i)
             (?:create|alter) (?:(?:\s|\\[nrt])+ (?:or|replace|temp|temporary|persistent))* (?:\s|\\[nrt])+
-              (?:secret|user|role|source|sink|server|subscription|connection) (?![a-z0-9_])
-            | attach (?:\s+database)? \s* (?=')
+              (?:secret|source|sink|server|subscription|connection) (?:\s|\\[nrt])+ (?!set\b|drop\b|type\b)
+            | password (?:\s|\\[nrt])* (?=e?['$])
+            | (?:^|[;"\x00-\x1F]) \s* set \s+ (?:(?:global|session|local) \s+)? \w{0,50} (?:secret|password|token) \w{0,50} \s* (?:=|to)
+            | attach (?:\s+ (?:database|if|not|exists|or|replace))* \s* (?=')
             /#
         guard let match = text.firstMatch(of: statement.matchingSemantics(.unicodeScalar)),
             let quote = text.utf8[match.range.upperBound...].firstIndex(where: {
-                $0 == 0x27 || $0 == 0x24
+                $0 == 0x27 || $0 == 0x24 || $0 == 0x22
             })
         else { return text }
         return String(decoding: text.utf8[..<quote], as: UTF8.self) + "…"

@@ -23,7 +23,7 @@ struct SourceNodes: Sendable {
         self.access = access
     }
 
-    /// - Throws: an `ConnectorError`, which is transient if waiting can help.
+    /// - Throws: a `ConnectorError`, which is transient if waiting can help.
     func next() async throws -> FlightClientConfiguration {
         let isFirst: Bool = !hasConnected.withLockedValue { $0 }
         var configuration: FlightClientConfiguration

@@ -11,13 +11,13 @@ final class ShardedScan {
     let plan: ShardedScanPlan
     let cut: ShardCut
     private let reads: ReadView
-    private let sourceOrder: ConnectorProgress.Order
+    private let sourceOrder: SourceProgress.Order
     /// The sources that have been started, in the plan's order.
     private var sources: [ScanSource] = []
     /// The positions of the started sources that haven't ended, in the order in which they are read.
     private var unfinished: [Int] = []
     /// By the position of the source.
-    private var progress: [ConnectorProgress]
+    private var progress: [SourceProgress]
     /// The scans that continue failed sources, by their positions.
     private var replacements: [Int: ShardedScan] = [:]
     private var merge: KeyMerge?
@@ -55,7 +55,7 @@ final class ShardedScan {
             } else {
                 key.isEmpty ? .log : .stored
             }
-        progress = plan.sources.map { _ in ConnectorProgress() }
+        progress = plan.sources.map { _ in SourceProgress() }
         merge = plan.combination == .keyOrder ? plan.keyMerge() : nil
         (skipCount, leftCount) = (plan.offset, plan.limit ?? .max)
         try await startSources(all: request.isExplained)

@@ -3,7 +3,7 @@ internal import MarbleDB
 internal import MarbleStore
 
 /// The rows that a source of a scan has returned, so that another replica can continue after them.
-struct ConnectorProgress {
+struct SourceProgress {
     /// The order of a source's rows.
     enum Order {
         /// By the key in these columns of the source's batches.
