@@ -20,12 +20,16 @@ struct JSONSieve {
     ) {
         var fields = try evolved(table, for: rows)
         var causes = try flaws(in: rows, for: fields)
-        guard !causes.isEmpty, fields != table else { return (fields, causes) }
+        let rejected = causes.keys.sorted()
+        guard !rejected.isEmpty,
+            try fields != table
+                || evolved(table, for: rejected.map { rows[$0] }, isSelective: false) != table
+        else { return (fields, causes) }
         let trialCount = Self.trialValueCountMax / max(ArrowSchema(fields).nestedColumnCount, 20)
         fields = try evolved(table, for: rows.indices.filter { causes[$0] == nil }.map { rows[$0] })
-        // An event may have failed only because of the types of a bad one.
-        for place in causes.keys.sorted().prefix(trialCount) {
-            let trial = try evolved(fields, for: [rows[place]])
+        // An event may have failed only because of the types of a bad one. Otherwise, its flaw is what no widening repairs.
+        for place in rejected.prefix(trialCount) {
+            let trial = try evolved(fields, for: [rows[place]], isSelective: false)
             causes[place] = try flaws(in: [rows[place]], for: trial)[0]
             if causes[place] == nil { fields = trial }
         }
@@ -61,13 +65,15 @@ struct JSONSieve {
         return flaws
     }
 
-    private func evolved(_ table: [ArrowField], for rows: [JSONRowConverter.Row]) throws
+    private func evolved(
+        _ table: [ArrowField], for rows: [JSONRowConverter.Row], isSelective: Bool = true
+    ) throws
         -> [ArrowField]
     {
         try stride(from: 0, to: rows.count, by: Self.rowCountMax).reduce(table) { fields, start in
             try converter.evolved(
                 fields, key: key, for: Array(rows[start...].prefix(Self.rowCountMax)),
-                isSelective: true)
+                isSelective: isSelective)
         }
     }
 
