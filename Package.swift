@@ -464,6 +464,9 @@ let package = Package(
             name: "MarbleSQLSyntaxTests", dependencies: ["MarbleArrow", "MarbleSQLSyntax"],
             swiftSettings: testSettings),
         .testTarget(
+            name: "MarbleViewsTests", dependencies: ["MarbleArrow", "MarbleViews"],
+            swiftSettings: testSettings),
+        .testTarget(
             name: "MarbleSQLTests",
             dependencies: [
                 "MarbleArrow", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON", "MarbleProtobuf",
@@ -513,7 +516,7 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleFlightSQL",
                 "MarbleJSON",
-                "MarbleRaft", "MarbleSQLProcess", "MarbleSQLService", "MarbleServer", "MarbleViews",
+                "MarbleRaft", "MarbleSQLProcess", "MarbleSQLService", "MarbleServer",
                 "TestPorts", locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),

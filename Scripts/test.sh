@@ -109,7 +109,7 @@ has_unit_tests() {
 list_unit_tests() { unit_tests --list-tests >"$unit_list" && { [ -z "$module_names" ] || has_unit_tests "$modules"; }; }
 
 # The unit tests that only compute run in parallel.
-computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|Simulator|Store)Tests\.'
+computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Postgres|Query|Raft|SQL|SQLSyntax|Simulator|Store|Views)Tests\.'
 # Except for suites with a time limit, which would include minutes of waiting for a cooperative thread.
 computing+='(?!RemoteRowsTests|MetricsRegistryTests|DatabaseFilesTests)'
 compute() {
