@@ -18,12 +18,12 @@ ROWS = r"""(1, from_hex('00ff'), ['a', 'b'], [1, 2], 'a_b', date '0044-03-15 (BC
     (2, from_hex('00') || 'ff'::blob, [], [], 'axb', '0044-03-15', '2024-01-01 05:00+00', interval 90 minutes, 0.5),
     (3, from_hex('01'), ['a b'], [3], 'a\_b', '2024-02-29', '2023-12-31 22:00+00', interval 1 month, 1e-10)"""
 SHARED = {
-    "b": [r"'\x00ff'", r"'\x01'", "'ff'"], "tags": ["['a']"], "ns": ["[1, 2]"], "s": [r"'\x00ff'", "'{a}'", r"E'a\x5fb'"],
+    "b": [r"'\x00ff'", r"'\x01'", "'ff'"], "tags": ["['a']"], "ns": ["[1, 2]"], "s": [r"'\x00ff'", "'{a}'"],
     "d": ["'2024-02-29'", "'0044-03-15 (BC)'"], "ts": ["'2024-01-01 02:00+02'"], "i": ["'90 minutes'"], "x": ["0.1::float", "0.5"],
 }
 OWN = {
     "b": [r"'\000\377'", r"'\x00ff'::bytea"], "tags": ["'{a,b}'", "'{}'", """'{"a b"}'"""], "ns": ["'{1,2}'", "'{}'", "'{3}'::int[]"],
-    "d": ["'0044-03-15 BC'"], "ts": ["'2024-01-01 00:00 -5'"], "i": ["'P1D'", "'PT1H30M'"], "x": ["1e-10::numeric"],
+    "d": ["'0044-03-15 BC'"], "s": [r"E'a\x5fb'"], "ts": ["'2024-01-01 00:00 -5'"], "i": ["'P1D'", "'PT1H30M'"], "x": ["1e-10::numeric"],
 }
 
 
@@ -76,7 +76,9 @@ def draw_condition(generator, literals, depth=2):
     name = generator.choice(list(COLUMNS))
     value, other = generator.choices(literals[name], k=2)
     forms = [f"{name} = {value}", f"{value} < {name}", f"{name} in ({value}, {other})", f"coalesce(nullif({name}, {value}), {other}) = {name}"]
-    forms += {"s": [r"s like 'a\_b'"], "tags": [f"tags @> {value}", f"'a' = any({value})"], "ns": [f"id = any({value})"]}.get(name, [])
+    forms += {"s": [r"s like 'a\_b'"], "tags": [f"tags @> {value}"]}.get(name, [])
+    if literals is not SHARED and name == "s":
+        forms += [f"s = any(array[{value}, {other}])", f"s <> all((array[{value}, {other}])::text[])"]
     return f"({generator.choice(forms)})"
 
 
@@ -160,6 +162,26 @@ def test_a_place_that_takes_no_parameter_does_not_affect_other_literals(db, tabl
     query = query.replace("@", table)
     db.execute(rf"create table {table} as select from_hex('00ff') as b, '\x00ff' as s; create view {table}_v as {query}")
     assert db.execute(query).fetchall() == db.execute(f"table {table}_v").fetchall() == [(True,)]
+
+
+def test_the_checks_and_defaults_of_a_dump_work(db, table):
+    db.execute(f"create type {table}_mood as enum ('a', 'b'); create type {table}_bytes as bytea")
+    db.execute(
+        rf"""create table {table} (moods public.{table}_mood[] default '{{a}}'::public.{table}_mood[], b bytea default '\x00ff'::{table}_bytes,
+            s varchar check ((s)::text = any ((array['new'::character varying, 'paid'::character varying])::text[])), n int check (n <> all (array[1, 2])))"""
+    )
+    assert db.execute(f"insert into {table} (s, n) values ('new', 3) returning moods::text, b").fetchall() == [("[a]", b"\x00\xff")]
+    assert db.execute(f"select n from {table} where n = any('{{1,3}}')").fetchall() == [(3,)]
+    for values in "'old', 3", "'paid', 2":
+        with pytest.raises(psycopg.errors.CheckViolation):
+            db.execute(f"insert into {table} (s, n) values ({values})")
+
+
+def test_the_arguments_of_execute_are_read_only_with_their_transaction(db, table):
+    db.execute(f"create sequence {table}; prepare p (bigint) as select $1")
+    db.execute("begin read only")
+    with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+        db.execute(f"execute p(nextval('{table}'))")
 
 
 def test_a_function_has_the_same_name_in_a_view_or_the_view_is_refused(db, table):

@@ -118,6 +118,8 @@ struct SessionStatementRun {
                 "wrong number of parameters for the prepared statement, which has \(statement.parameterTypes.count)"
             )
         }
+        // The arguments belong to the statement's transaction, which may be read-only.
+        if !arguments.isEmpty, case .sql = statement.kind { _ = try block.join(isLast: run.isLast) }
         portal.executed = try await binder.bind(
             statement, to: binder.values(of: arguments), formats: portal.formats)
     }

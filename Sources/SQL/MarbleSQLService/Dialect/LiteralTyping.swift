@@ -66,7 +66,12 @@ struct LiteralTyping {
                 site.cast?.name == "bytea" || Self.dependsOnType(text)
             {
                 let column = sites.columnType(ofDefault: site).flatMap { $0.type == nil ? nil : $0 }
-                guard let cast = site.cast ?? column else {
+                // Only the catalog knows what a named type stands for.
+                let isNamed = site.cast.map {
+                    $0.type == nil && $0.dimensionCount == 0
+                        && SessionObjects(session).hasType($0.parts)
+                }
+                guard isNamed != true, let cast = site.cast ?? column else {
                     if !sites.isOption(site) { open[index] = text }
                     continue
                 }

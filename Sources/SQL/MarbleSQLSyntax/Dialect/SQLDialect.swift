@@ -11,7 +11,8 @@ package enum SQLDialect: Sendable {
         case .postgresSpellings:
             [
                 .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog, .escapeStrings,
-                .insertCasts, .floats, .likeEscapes, .values, .numerics, .typeAliases,
+                .quantifiedLists, .insertCasts, .floats, .likeEscapes, .values, .numerics,
+                .typeAliases,
             ]
         }
     }
@@ -47,6 +48,8 @@ enum DialectPass: Sendable {
     case catalog
     /// Replaces `E'…'` by a plain string.
     case escapeStrings
+    /// Spells `= ANY (ARRAY[…])` in a way that DuckDB accepts in a check.
+    case quantifiedLists
     /// Keeps SQLAlchemy's casts of inserted values to `numeric` from rounding them.
     case insertCasts
     /// Gives `float` eight bytes.

@@ -51,7 +51,8 @@ package struct SQLTranslation {
                 guard let vocabulary else { break }
                 tokens = SQLTokens(
                     CatalogRewriter.rewritten(tokens, vocabulary: vocabulary, objects: objects))
-            case .escapeStrings, .insertCasts, .floats, .likeEscapes, .values, .numerics,
+            case .escapeStrings, .quantifiedLists, .insertCasts, .floats, .likeEscapes, .values,
+                .numerics,
                 .typeAliases:
                 tokens = Self.respelling(tokens, by: pass)
             }
@@ -68,6 +69,7 @@ package struct SQLTranslation {
     private static func respelling(_ tokens: SQLTokens, by pass: DialectPass) -> SQLTokens {
         switch pass {
         case .escapeStrings: PostgresSpellings.replacingEscapes(in: tokens)
+        case .quantifiedLists: QuantifiedLists.replaced(in: tokens)
         case .insertCasts: PostgresSpellings.wideningInsertCasts(in: tokens)
         case .floats: TypeDefaults.wideningFloats(in: tokens)
         case .likeEscapes: LikePatterns(tokens).escaped
@@ -84,7 +86,7 @@ package struct SQLTranslation {
         switch pass {
         case .values: false
         case .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog, .escapeStrings,
-            .insertCasts, .floats, .likeEscapes:
+            .quantifiedLists, .insertCasts, .floats, .likeEscapes:
             true
         case .numerics: TypeDefaults.mayHaveNumerics(tokens)
         case .typeAliases: PostgresSpellings.mayHaveAliases(tokens)

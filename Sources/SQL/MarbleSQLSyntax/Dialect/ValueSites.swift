@@ -7,8 +7,10 @@ package struct ValueSite {
     }
 
     package struct Cast {
-        /// In lowercase, without modifiers and brackets.
+        /// In lowercase, without modifiers and brackets. It has any schema other than `pg_catalog`.
         package var name: String
+        /// The parts of the name as it is written.
+        package var parts: [String]
         package var hasModifier: Bool = false
         package var dimensionCount: Int = 0
         var nameTokens: Range<Int>
@@ -255,12 +257,12 @@ package struct ValueSites {
     }
 
     private func type(at start: Int) -> ValueSite.Cast? {
-        var end =
-            text.isWord(start, "PG_CATALOG") && text.isSymbol(start + 1, ".")
-            ? start + 3 : start + 1
-        guard let name = text.name(end - 1) else { return nil }
+        guard case (let parts, var end)? = text.dottedName(at: start) else { return nil }
+        let own =
+            parts.count == 2 && text.isWord(start, "PG_CATALOG") ? parts.suffix(1) : parts[...]
         var cast = ValueSite.Cast(
-            name: name.lowercased(), nameTokens: start..<end, tokens: start..<end)
+            name: own.joined(separator: ".").lowercased(), parts: parts, nameTokens: start..<end,
+            tokens: start..<end)
         while true {
             if text.isSymbol(end, "(") || text.isSymbol(end, "["), let close = text.closing(end) {
                 if text.isSymbol(end, "(") {
