@@ -99,7 +99,7 @@ final class PostgresConnection: @unchecked Sendable {
     func run(_ sql: String, parameters: [[UInt8]]) async throws -> [[String]] {
         try await blocking { [self] in
             let lengths = parameters.map { Int32($0.count) }
-            let status = Array(parameters.joined()).withUnsafeBytes { bytes in
+            let status = parameters.reduce(into: [UInt8](), +=).withUnsafeBytes { bytes in
                 var next = bytes.baseAddress?.assumingMemoryBound(to: CChar.self)
                 let values = parameters.map { exchange(&next, with: next?.advanced(by: $0.count)) }
                 return libpq.sendQueryParams(

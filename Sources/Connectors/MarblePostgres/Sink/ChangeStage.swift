@@ -44,7 +44,9 @@ struct ChangeStage {
                     let length = Int32(
                         bigEndian: bytes.loadUnaligned(fromByteOffset: start, as: Int32.self))
                     let end = start + 4 + max(Int(length), 0)
+                    // Without optimization, only a typed buffer is copied in one step.
                     parameters[place] += UnsafeRawBufferPointer(rebasing: bytes[start..<end])
+                        .assumingMemoryBound(to: UInt8.self)
                     start = end
                 }
             }
