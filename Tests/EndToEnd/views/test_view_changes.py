@@ -311,6 +311,7 @@ def test_options_are_set_and_reset(db):
     db.run(f"{alter} reset (retention)")
 
 
+@pytest.mark.slow
 def test_other_nodes_finish_after_the_leader_dies(make_cluster):
     cluster = make_cluster(size=3)
     leader = cluster.leader()

@@ -164,6 +164,26 @@ def test_a_place_that_takes_no_parameter_does_not_affect_other_literals(db, tabl
     assert db.execute(query).fetchall() == db.execute(f"table {table}_v").fetchall() == [(True,)]
 
 
+ALONE = [
+    "select case when id = 1 then ? else ? end from @", "select case when id = 1 then (case id when 1 then ? end) end from @",
+    "select coalesce(null, ?)", "select ? union select ?", "select ? as a union all select ? b union all select ? limit 1",
+    "(select ?) union (select null where false)", "select v from @ where false union all select ?", "select ? union select v from @ where id = %s",
+    "select v from @ intersect select case when true then ? end", "with q as (select ? as v) select ? union select v from @ where false",
+]
+
+
+@pytest.mark.parametrize("query", ALONE)
+@pytest.mark.parametrize(("kind", "literal"), [("bytea", r"'\x00ff'"), ("timestamp", "'0044-03-15 00:00:00 BC'"), ("text", r"'\x00ff'")])
+def test_a_literal_alone_in_a_branch_has_the_type_of_its_place(db, table, query, kind, literal):
+    db.execute(f"create table {table} (id int, v {kind}, vs {kind}[]); insert into {table} (id, v) values (1, {literal})")
+    query = query.replace("@", table).replace("?", literal)
+    db.execute(f"insert into {table} (v) {query}", [7] if "%s" in query else None)
+    db.execute(f"update {table} set vs = array[{literal}, coalesce(null, {literal})]")
+    assert db.execute(f"select count(*), count(distinct v), bool_and(vs = [v, v]) from {table}").fetchall() == [(2, 1, True)]
+    db.execute(f"create view {table}_v as select id, v from {table} where id = 1 except select 1, {literal}")
+    assert db.execute(f"table {table}_v").fetchall() == []
+
+
 def test_the_checks_and_defaults_of_a_dump_work(db, table):
     db.execute(f"create type {table}_mood as enum ('a', 'b'); create type {table}_bytes as bytea")
     db.execute(

@@ -26,8 +26,7 @@ struct CopyRun {
         case .fromTable(let table, let columns):
             return try await send(context.query(query(of: table, columns)))
         case .fromQuery(let sql): return try await send(context.query(sql))
-        case .fromSubscription(let syntax):
-            let subscribe = try statement.subscribe ?? SubscribeStatement(syntax)
+        case .fromSubscription(let subscribe):
             let subscription = try await Subscription(subscribe, context)
             return try await send((subscription.schema, subscription))
         }

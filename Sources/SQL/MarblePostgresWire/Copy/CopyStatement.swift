@@ -4,18 +4,27 @@ internal import MarbleSQLSyntax
 
 /// A `COPY` with valid options.
 struct CopyStatement: Sendable {
-    let transfer: SQLCopy.Transfer
+    enum Transfer: Sendable {
+        case intoTable([String], columns: [String])
+        case fromTable([String], columns: [String])
+        case fromQuery(String)
+        case fromSubscription(SubscribeStatement)
+    }
+
+    let transfer: Transfer
     let options: CopyOptions
-    /// Nil unless it copies from a subscription.
-    private(set) var subscribe: SubscribeStatement?
 
     init(_ copy: SQLCopy) throws {
-        transfer = copy.transfer
-        let isInput = if case .intoTable = transfer { true } else { false }
+        let isInput = if case .intoTable = copy.transfer { true } else { false }
         options = try CopyOptions(copy.options, isInput: isInput)
-        if case .fromSubscription(let statement) = transfer {
-            subscribe = try SubscribeStatement(statement)
-        }
+        transfer =
+            switch copy.transfer {
+            case .intoTable(let table, let columns): .intoTable(table, columns: columns)
+            case .fromTable(let table, let columns): .fromTable(table, columns: columns)
+            case .fromQuery(let sql): .fromQuery(sql)
+            case .fromSubscription(let statement):
+                .fromSubscription(try SubscribeStatement(statement))
+            }
     }
 }
 

@@ -67,7 +67,7 @@ final class Portal: NamedObject {
     var waitsForChanges: Bool {
         switch statement.kind {
         case .subscribe: true
-        case .copy(let copy): copy.subscribe != nil
+        case .copy(let copy): if case .fromSubscription = copy.transfer { true } else { false }
         case .session(.fetch): (rows as? CursorRows)?.cursor.waitsForChanges == true
         default: false
         }

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarblePostgresValues
 internal import MarbleSQLSyntax
 
 /// Finds the types of literals without a cast, by describing their statement with parameters in their places.
@@ -15,6 +16,9 @@ struct LiteralContexts {
     /// These limit the work for a statement whose every description fails.
     private static let descriptionCountMax: Int = 100
     private static let describedByteCountMax: Int = 1 << 20
+
+    private static let advice: String =
+        "\nIf the statement is correct, cast its literals, because their types could not be found."
 
     private var session: SQLSession { translator.session }
 
@@ -36,8 +40,7 @@ struct LiteralContexts {
         while let part = waiting.popLast() {
             guard remainingCount > 0 else {
                 var error = failure
-                error.message +=
-                    "\nIf the statement is correct, cast its literals, because their types could not be found."
+                error.message += Self.advice
                 throw error
             }
             remainingCount -= 1
@@ -52,6 +55,20 @@ struct LiteralContexts {
         return found
     }
 
+    /// The types of those literals that stand alone in a construct which passes no type to a parameter.
+    /// A literal in a list gets the type of the items.
+    func types(around literals: [Int]) async throws -> [(Int, ArrowField)] {
+        guard let (sql, groups) = sites.statement(surrounding: literals, editing: edits) else {
+            return []
+        }
+        switch try await describe(sql, groups) {
+        case .success(let found): return found.map { ($0, $1.leaf) }
+        case .failure(var error):
+            error.message += Self.advice
+            throw error
+        }
+    }
+
     /// - Parameter groups: the sites that share a parameter.
     private func describe(_ groups: [[Int]]) async throws -> Result<
         [(Int, ArrowField)], FlightError
@@ -63,6 +80,12 @@ struct LiteralContexts {
             })
         let sql = sites.statement { index in numbers[index].map { .value("$\($0)") } ?? edits[index]
         }
+        return try await describe(sql, groups)
+    }
+
+    private func describe(_ sql: String, _ groups: [[Int]]) async throws -> Result<
+        [(Int, ArrowField)], FlightError
+    > {
         let explained = try? SQLExplanation(SQLText(sql))?.statement.description
         var ticket = SQLTicket(sql: explained ?? sql, transaction: translator.transaction)
         ticket.origin = SQLTicket.Origin(text: written, notices: DialectNotices())

@@ -85,7 +85,15 @@ struct LiteralTyping {
         guard !open.isEmpty else { return edits }
         let contexts = LiteralContexts(
             translator: translator, written: written, sites: sites, edits: edits)
-        for (index, field) in try await contexts.types(of: open.keys.sorted()) {
+        var types = Dictionary(try await contexts.types(of: open.keys.sorted())) { first, _ in first
+        }
+        let doubtful = open.filter { index, text in
+            Self.hasTwoMeanings(text) && types[index].map { ValueKind($0) == .text } != false
+        }
+        for (index, field) in try await contexts.types(around: doubtful.keys.sorted()) {
+            types[index] = field
+        }
+        for (index, field) in types.sorted(by: { $0.key < $1.key }) {
             try open[index].flatMap(Self.array)?.checkCast(to: field)
             guard let new = open[index].flatMap({ Self.respelled($0, as: field) }) else { continue }
             let type =
@@ -145,6 +153,11 @@ struct LiteralTyping {
             return date(text) != nil || interval(text) != nil
                 || bytes.contains(0x5C) && blob(text) != nil
         }
+    }
+
+    /// Whether DuckDB may cast it to another value than PostgreSQL. Its casts of the other spellings fail.
+    private static func hasTwoMeanings(_ text: String) -> Bool {
+        date(text) != nil || text.utf8.starts(with: "\\x".utf8) && blob(text) != nil
     }
 
     /// An expression that DuckDB casts to the value that PostgreSQL reads; nil if the string can stay.

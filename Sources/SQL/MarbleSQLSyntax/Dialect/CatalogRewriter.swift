@@ -58,7 +58,7 @@ struct CatalogRewriter {
 
     static func rewritten(
         _ tokens: SQLTokens, vocabulary: CatalogVocabulary, objects: some SQLOwnObjects
-    ) -> String {
+    ) -> SQLTokens {
         var rewriter = CatalogRewriter(tokens, vocabulary: vocabulary, objects: objects)
         return rewriter.rewrite()
     }
@@ -74,18 +74,21 @@ struct CatalogRewriter {
 
     private var readsOnlyCatalog: Bool { readsCatalog && ownNames.tables.isEmpty }
 
-    private mutating func rewrite() -> String {
+    private mutating func rewrite() -> SQLTokens {
         replaceRelations()
         for position in tokens.tokens.indices {
             if edits[position]?.text == nil, !tables.contains(position) { read(position) }
             if position >= queryStart { label(itemEndingAt: position) }
         }
-        return tokens.text(
+        // A second set of tokens would take several times the memory of a long text.
+        guard !edits.isEmpty else { return tokens }
+        let text = tokens.text(
             replacing: edits.sorted { $0.key < $1.key }.map { position, edit in
                 let range = position..<position + 1
                 let text = edit.text ?? tokens.text(range)
                 return (range, edit.before.reversed().joined() + text + edit.after)
             })
+        return SQLTokens(text)
     }
 
     private func name(_ position: Int) -> String { tokens.name(position)?.lowercased() ?? "" }

@@ -5,15 +5,19 @@ package enum SQLDialect: Sendable {
     case postgresSpellings(CatalogVocabulary, database: String)
 
     /// The steps that turn a statement into DuckDB's dialect, in their order.
-    var passes: [DialectPass] {
+    ///
+    /// Between the two lists, literals and parameters are respelled according to their types. Only the SQL service can find those; see `ValueSites`.
+    var passes: (beforeValues: [DialectPass], afterValues: [TypeNamePass]) {
         switch self {
-        case .duckdb: []
+        case .duckdb: ([], [])
         case .postgresSpellings:
-            [
-                .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog, .escapeStrings,
-                .quantifiedLists, .insertCasts, .floats, .likeEscapes, .values, .numerics,
-                .typeAliases,
-            ]
+            (
+                [
+                    .sessionValues, .fillFactor, .definitions, .schemaAliases, .catalog,
+                    .escapeStrings,
+                    .quantifiedLists, .insertCasts, .floats, .likeEscapes,
+                ], [.numerics, .typeAliases]
+            )
         }
     }
 
@@ -56,10 +60,18 @@ enum DialectPass: Sendable {
     case floats
     /// Lets a backslash escape in a pattern.
     case likeEscapes
-    /// Respells literals and parameters according to their types. Only the SQL service can find those; see `ValueSites`.
-    case values
-    /// Gives `numeric` a precision and a scale, once the casts of values have their own.
-    case numerics
+}
+
+/// A step that replaces names of types, once the casts of values have been read.
+struct TypeNamePass: Sendable {
+    /// Gives `numeric` a precision and a scale.
+    static let numerics: TypeNamePass = TypeNamePass(
+        mayChange: TypeDefaults.mayHaveNumerics, apply: TypeDefaults.wideningNumerics)
     /// Replaces `jsonb` and `varbit`.
-    case typeAliases
+    static let typeAliases: TypeNamePass = TypeNamePass(
+        mayChange: PostgresSpellings.mayHaveAliases, apply: PostgresSpellings.replacingAliases)
+
+    /// False if the pass can be skipped, which saves reading the text again.
+    let mayChange: @Sendable (SQLTokens) -> Bool
+    let apply: @Sendable (SQLTokens) -> SQLTokens
 }

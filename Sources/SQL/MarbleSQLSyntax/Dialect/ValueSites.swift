@@ -113,8 +113,42 @@ package struct ValueSites {
             : ValueSites(SQLTokens(edited { edits[$0] }), notices, remainder) { $0.isParameter }
     }
 
-    private func edited(by edit: (Int) -> Edit?) -> String {
-        var replacements: [SQLTokens.Replacement] = []
+    /// A statement that has parameters in place of the constructs in which some literals stand alone; see `LiteralSurroundings`.
+    /// The client's parameters become nulls.
+    ///
+    /// - Returns: the statement, and for each of its parameters the indices of its sites; nil if no literal stands alone.
+    package func statement(surrounding literals: [Int], editing edits: [Int: Edit]) -> (
+        sql: String, groups: [[Int]]
+    )? {
+        let surroundings = LiteralSurroundings(
+            text, literals: Set(literals.map { all[$0].tokens.lowerBound }))
+        var (replacements, groups) = ([SQLTokens.Replacement](), [[Int]]())
+        var numbers: [Range<Int>: Int] = [:]
+        for index in literals {
+            guard let standIn = surroundings.standIn(for: all[index].tokens.lowerBound) else {
+                continue
+            }
+            if let number = numbers[standIn.range] {
+                groups[number - 1].append(index)
+                continue
+            }
+            groups.append([index])
+            numbers[standIn.range] = groups.count
+            replacements.append(
+                (standIn.range, "\(standIn.before)$\(groups.count)\(standIn.after)"))
+            if let omitted = standIn.omitted { replacements.append((omitted, "")) }
+        }
+        guard !groups.isEmpty else { return nil }
+        let sql = edited(replacing: replacements) {
+            all[$0].isParameter ? .value("NULL") : edits[$0]
+        }
+        return (remainder.applied(to: sql), groups)
+    }
+
+    private func edited(replacing others: [SQLTokens.Replacement] = [], by edit: (Int) -> Edit?)
+        -> String
+    {
+        var replacements = others
         for (index, site) in all.enumerated() {
             switch (edit(index), site.cast) {
             case (.value(let new)?, _): replacements.append((site.tokens, new))
@@ -123,7 +157,7 @@ package struct ValueSites {
             default: break
             }
         }
-        // Edits overlap only in an invalid statement.
+        // Of two edits that overlap, the outer one applies.
         var end = 0
         let separate = replacements.sorted { $0.range.lowerBound < $1.range.lowerBound }.filter {
             guard $0.range.lowerBound >= end else { return false }

@@ -160,18 +160,42 @@ package struct ParameterSites {
     /// For each select list of an `INSERT … SELECT` with parameters as items: the same insert with `VALUES`, for which DuckDB
     /// infers their types, and the indices of their sites.
     package var insertions: [(sql: String, indices: [Int])] {
-        guard let insert = text.first(["INSERT"]),
-            let query = text.first(["SELECT", "FROM", "WITH"], from: insert)
-        else { return [] }
+        guard let insert = text.first(["INSERT"]) else { return [] }
+        let plain = text.first(["SELECT", "FROM", "WITH"], from: insert)
+        // The query, or each of its branches, may be in parentheses.
+        let enclosed =
+            plain != nil
+            ? []
+            : text.outermost(
+                in:
+                    insert..<(text.first(["VALUES", "ON", "RETURNING"], from: insert)
+                    ?? text.tokens.count)
+            )
+            .filter { text.isSymbol($0, "(") && text.isWord($0 + 1, "SELECT") }
+        guard let query = plain ?? enclosed.first else { return [] }
+        let levels: [[Int]] =
+            plain.map { [text.outermost(in: $0..<text.tokens.count) + [text.tokens.count]] }
+            ?? enclosed.compactMap { open in
+                text.closing(open).map { text.outermost(in: open + 1..<$0) + [$0] }
+            }
         let starts = [Int: Int](uniqueKeysWithValues: zip(all.map(\.tokens.lowerBound), 0...))
         let ends: [String] = ["FROM", "WHERE", "UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT"]
         let isByName: Bool = text.areWords(query - 2, ["BY", "NAME"])
-        var (found, end): ([(sql: String, indices: [Int])], Int) = ([], query)
-        while let select = text.first(["SELECT"], from: end) {
+        var found: [(sql: String, indices: [Int])] = []
+        for (level, number) in levels.flatMap({ level in
+            level.indices.dropLast().map { (level, $0) }
+        })
+        where text.isWord(level[number], "SELECT") && !text.isLabel(level[number]) {
+            let select = level[number]
             let start: Int = select + (text.isWord(select + 1, "DISTINCT", "ALL") ? 2 : 1)
-            end = text.first(ends, from: start) ?? text.tokens.count
+            let end =
+                level[number...].first { position in
+                    position == level.last
+                        || ends.contains { text.isWord(position, $0) } && !text.isLabel(position)
+                            && !text.isWord(position - 1, "DISTINCT")
+                } ?? start
             var (indices, values, names): ([Int], [String], [String]) = ([], [], [])
-            for item in text.items(start..<end) {
+            for item in text.items(start..<max(start, end), depth: text.tokens[select].depth) {
                 if let index = starts[item.lowerBound],
                     case let next = all[index].tokens.upperBound,
                     next == item.upperBound || text.isWord(next, "AS")
