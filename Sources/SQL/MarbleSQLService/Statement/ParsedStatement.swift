@@ -5,8 +5,13 @@ internal import MarbleSQLSyntax
 
 /// What a statement does, and the ways in which it may run without the SQL process.
 final class ParsedStatement: Sendable {
-    /// With stored names.
-    let text: String
+    private enum Source {
+        case text(String)
+        /// The tree of a change of rows retains these tokens anyway, and a long text would be a further copy.
+        case tokens(SQLResolvedText)
+    }
+
+    private let source: Source
     let names: StatementNames
     /// See `SQLResolvedText.isQualified`.
     let isQualified: Bool
@@ -28,10 +33,18 @@ final class ParsedStatement: Sendable {
     /// Whether it needs no read barrier, and so also runs on a node that lags or has no leader.
     let readsOnlyActivity: Bool
 
+    /// With stored names.
+    var text: String {
+        switch source {
+        case .text(let text): text
+        case .tokens(let sql): sql.text
+        }
+    }
+
     init(_ sql: SQLResolvedText, change: StatementTree, names: StatementNames, catalogVersion: Int?)
     {
         let calls = change == .query ? BackendCalls(sql) : nil
-        text = calls?.describedText ?? sql.text
+        source = change.changesRows ? .tokens(sql) : .text(calls?.describedText ?? sql.text)
         isQualified = sql.isQualified
         backendCalls = sql.isDescription ? nil : calls
         readsOnlyActivity = change == .query && sql.readsOnlyActivity(with: calls)
@@ -52,7 +65,7 @@ final class ParsedStatement: Sendable {
 
     /// - Parameter text: the `EXPLAIN` of the query that finds the statement's rows.
     init(text: String, explaining statement: ParsedStatement, by explanation: SQLExplanation) {
-        (self.text, names, catalogVersion) = (text, statement.names, statement.catalogVersion)
+        (source, names, catalogVersion) = (.text(text), statement.names, statement.catalogVersion)
         isQualified = statement.isQualified
         readsRows = explanation.isAnalyzed
         backendCalls = nil

@@ -50,7 +50,8 @@ struct StatementParser: Sendable {
             statement.change == .query && statement.explained == nil
             ? 4 : StatementMemory.shortTextFactor
         let byteCount =
-            factor * statement.text.utf8.count + statement.names.viewByteCount + 64
+            factor * (statement.change.changesRows ? text : statement.text).utf8.count
+            + statement.names.viewByteCount + 64
             * statement.names.tables.count
         cache.remember(
             statement, byteCount: byteCount, of: text, for: host.access, catalogVersion: version)
@@ -92,12 +93,14 @@ struct StatementParser: Sendable {
         _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?
     ) throws(FlightError) -> ParsedStatement {
         let resolver = NameResolver(host, snapshot: snapshot)
-        let (path, whole) = (resolver.path, SQLText(written))
-        let (explanation, text, change) = try parsing { () throws(SQLError) in
+        let path = resolver.path
+        // The tokens of the written text are released before the tree is built.
+        let (explanation, text) = try parsing { () throws(SQLError) in
+            let whole = SQLText(written)
             let explanation = try SQLExplanation(whole)
-            let text = try SQLResolvedText(explanation?.statement ?? whole, path: path)
-            return (explanation, text, try StatementTree(text, path: path))
+            return (explanation, try SQLResolvedText(explanation?.statement ?? whole, path: path))
         }
+        let change = try parsing { () throws(SQLError) in try StatementTree(text, path: path) }
         if case .rows(.edit(let edit)) = change, !edit.isMerge { try checkExists(edit.table) }
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
