@@ -98,6 +98,7 @@ package enum StatementTree: Sendable, Equatable {
     package init(_ text: SQLResolvedText, path: SQLSearchPath) throws(SQLError) {
         let tokens: SQLTokens = text.tokens
         try Self.checkShape(tokens)
+        try StreamingSyntax.check(tokens)
         if let tree = try StatementTree(session: SQLText(tokens)) {
             self = tree
             return
@@ -115,7 +116,10 @@ package enum StatementTree: Sendable, Equatable {
         case .word("MERGE"):
             rows = RowChangeReader(MergeReader.numberingParameters(tokens), at: start)
             self = .rows(.edit(try rows.merge()))
-        default: self = try DefinitionReader(tokens, path: path).read() ?? .query
+        default:
+            self =
+                try DefinitionReader(WatermarkClause.replaced(in: tokens), path: path).read()
+                ?? .query
         }
         // DuckDB reports this for a query. A change is cut into pieces, which could hide it.
         guard self == .query || !tokens.isUnbalanced else {

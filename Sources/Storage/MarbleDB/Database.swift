@@ -89,7 +89,7 @@ public final class Database: RaftStateMachine {
             catalog, byteCountMax: configuration.budget.definitionByteCountMax)
         commands = CommandBuilder(
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
-            pins: pins, features: features)
+            pins: pins, features: features, now: { [changeFeed] in changeFeed.wallTime ?? .now })
         reader = TableReader(
             configuration: configuration, catalog: catalog, storage: storage, pins: pins,
             progress: progress, conditions: conditions)

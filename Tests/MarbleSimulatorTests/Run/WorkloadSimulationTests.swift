@@ -15,7 +15,7 @@ import Testing
             "statements with lost answers", "views that rejoined their group", "clock steps",
             "compared update of view with a clock", "paused views", "resumed views",
             "refreshes of shards", "builds of shards", "partial results of shards",
-            "round passed on",
+            "round passed on", "compared watermarks", "watermarks with rows ahead",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)

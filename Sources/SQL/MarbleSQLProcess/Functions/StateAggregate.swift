@@ -2,13 +2,14 @@ internal import CMarbleDuckDB
 internal import MarbleFlight
 internal import MarbleViews
 
-/// An aggregate function of DuckDB that returns the bytes of a `FloatSum` or a `Reserve`.
+/// An aggregate function of DuckDB that returns the bytes of a `FloatSum`, a `QuantileSketch` or a `Reserve`.
 ///
 /// In a window or with `ORDER BY`, DuckDB's C API passes fewer states than rows, and many large states overflow a block.
 /// `SQLAllowList` therefore refuses clients' calls.
 final class StateAggregate {
     enum Kind {
         case sum
+        case quantiles
         case reserve(isDescending: Bool, byteCountMax: Int)
     }
 
@@ -49,6 +50,13 @@ final class StateAggregate {
                 }
             }
         }
+        if case .quantiles = kind {
+            duckdb.aggregate_function_set_destructor(function) { states, count in
+                for case let state? in UnsafeBufferPointer(start: states, count: Int(count)) {
+                    StateAggregate.sketch(state).deinitialize(count: 1)
+                }
+            }
+        }
         guard duckdb.register_aggregate_function(connection.handle, function) == 0 else {
             throw FlightError(.internal, "DuckDB failed to register the function \(name)")
         }
@@ -65,8 +73,13 @@ final class StateAggregate {
         state.assumingMemoryBound(to: FloatAccumulator.self)
     }
 
+    private static func sketch(_ state: State) -> UnsafeMutablePointer<QuantileSketch> {
+        state.assumingMemoryBound(to: QuantileSketch.self)
+    }
+
     private var stateByteCount: Int {
         switch kind {
+        case .quantiles: MemoryLayout<QuantileSketch>.stride
         case .sum: MemoryLayout<FloatAccumulator>.stride
         case .reserve(_, let size): ReserveAccumulator.headerByteCount + size
         }
@@ -74,6 +87,7 @@ final class StateAggregate {
 
     private func initialize(_ state: State) {
         switch kind {
+        case .quantiles: state.initializeMemory(as: QuantileSketch.self, to: QuantileSketch())
         case .sum: state.initializeMemory(as: FloatAccumulator.self, to: FloatAccumulator())
         case .reserve(let isDescending, let size):
             ReserveAccumulator(state, byteCountMax: size).initialize(isDescending: isDescending)
@@ -96,7 +110,9 @@ final class StateAggregate {
         guard case .reserve(let isDescending, let size) = kind else {
             for row in 0..<count where first.has(row) && last.has(row) {
                 guard let state = states[row] else { continue }
-                if isUnary {
+                if case .quantiles = kind {
+                    Self.sketch(state).pointee.add(first.double(at: row))
+                } else if isUnary {
                     Self.sum(state).pointee.add(first.double(at: row))
                 } else {
                     Self.sum(state).pointee.add(first.double(at: row), times: last.double(at: row))
@@ -135,6 +151,7 @@ final class StateAggregate {
         for row in 0..<count {
             guard let source = sources?[row], let target = targets?[row] else { continue }
             switch kind {
+            case .quantiles: Self.sketch(target).pointee.add(Self.sketch(source).pointee)
             case .sum: Self.sum(target).pointee.add(Self.sum(source).pointee)
             case .reserve(_, let size):
                 ReserveAccumulator(target, byteCountMax: size).add(
@@ -153,6 +170,7 @@ final class StateAggregate {
                     result, row, bytes.baseAddress, idx_t(bytes.count))
             }
             switch kind {
+            case .quantiles: Self.sketch(state).pointee.bytes.withUnsafeBytes(assign)
             case .sum: Self.sum(state).pointee.sum.bytes.withUnsafeBytes(assign)
             case .reserve(_, let size): assign(ReserveAccumulator(state, byteCountMax: size).bytes)
             }

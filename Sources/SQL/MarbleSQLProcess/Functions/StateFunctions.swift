@@ -43,6 +43,20 @@ enum StateFunctions {
                         rowCount: Int(all[3].int64(at: row))))
             }
         }
+        try register(StateFunction.mergeQuantiles, [.blob, .blob, .blob], .blob, on: connection) {
+            StateFunctions.fill($2, from: $1, count: 3, in: $0) { all, row in
+                QuantileSketch(old: all[0][row], new: all[1][row], removed: all[2][row]).map {
+                    .blob($0.bytes)
+                }
+            }
+        }
+        try register(StateFunction.quantile, [.blob, .double], .double, on: connection) {
+            StateFunctions.fill($2, from: $1, count: 2, in: $0) { all, row in
+                QuantileSketch(all[0][row]).map {
+                    .double($0.quantile(all[1].double(at: row)) ?? .nan)
+                }
+            }
+        }
         // A view is rebuilt when DuckDB's version changes.
         let isVersion1 = duckdb.library_version().map { String(cString: $0).hasPrefix("v1.") }
         try connection.run(
@@ -53,6 +67,8 @@ enum StateFunctions {
         try StateAggregate(.sum, [.double]).register(as: StateFunction.sum, on: connection)
         try StateAggregate(.sum, [.double, .double]).register(
             as: StateFunction.products, on: connection)
+        try StateAggregate(.quantiles, [.double]).register(
+            as: StateFunction.quantiles, on: connection)
         let sizes = [
             ("", Reserve.byteCountMax),
             (StateFunction.refilledSuffix, Reserve.refilledByteCountMax),
@@ -104,7 +120,7 @@ enum StateFunctions {
                     output, idx_t(row), bytes, idx_t(bytes.count))
             case nil:
                 return duckdb.scalar_function_set_error(
-                    info, "the argument is not the state of a sum in a materialized view")
+                    info, "the argument is not the state of an aggregate in a materialized view")
             }
         }
     }

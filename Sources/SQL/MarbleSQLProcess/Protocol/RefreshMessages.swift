@@ -33,6 +33,8 @@ package struct RefreshRequest: Codable, Sendable {
     package var partials: Changes?
     package var expiry: UpstreamExpiry?
     package var aging: AgingWatch?
+    /// Nil unless the view follows watermarks.
+    package var epoch: WindowEpoch?
     /// Whether it needs the threads and the memory of large statements.
     package var isLarge: Bool = false
 
@@ -81,6 +83,8 @@ package enum RefreshStep: Codable, Sendable {
     /// The reply is a new `RefreshState`, which closes the previous one.
     case reopen
     case finish(ignoredChangeCount: Int, lateTimes: ClosedRange<Int64>?, skipsRows: Bool)
+    /// Takes the place of `finish` for a request with an epoch.
+    case finishEpoch(WindowEpoch)
 }
 
 extension FlightData {

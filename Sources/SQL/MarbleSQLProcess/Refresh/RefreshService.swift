@@ -24,21 +24,27 @@ struct RefreshService: Sendable {
             relations: view.relations)
         do {
             try await workspace.addChanges(of: request, sent: &sent)
-            let (count, skipsRows) = try await run.refresh(
-                in: workspace, times: request.times,
-                scattersIdenticalRows: request.scattersIdenticalRows,
-                expiry: request.expiry, aging: request.aging, share: request.share)
-            let lateTimes =
-                count == 0
-                ? nil
-                : try await run.lateTimes(
-                    in: workspace, expiry: request.expiry)
+            let end: RefreshStep
+            if let epoch = request.epoch,
+                let windows = WindowRun(
+                    run, in: workspace, scattersIdenticalRows: request.scattersIdenticalRows)
+            {
+                end = .finishEpoch(try await windows.apply(epoch))
+            } else {
+                let (count, skipsRows) = try await run.refresh(
+                    in: workspace, times: request.times,
+                    scattersIdenticalRows: request.scattersIdenticalRows, expiry: request.expiry,
+                    aging: request.aging, share: request.share)
+                let lateTimes =
+                    count == 0
+                    ? nil : try await run.lateTimes(in: workspace, expiry: request.expiry)
+                end = .finish(ignoredChangeCount: count, lateTimes: lateTimes, skipsRows: skipsRows)
+            }
             view.vacate()
             // After an error, the connection is discarded with whatever state it has.
             try Task.checkCancellation()
             memory.keep(view, of: request.viewID)
-            try await call.send(
-                .finish(ignoredChangeCount: count, lateTimes: lateTimes, skipsRows: skipsRows))
+            try await call.send(end)
         } catch let error as FlightError {
             if let file = error.cause as? UnreadableFile { try await node.verify(file.path) }
             throw error.namingMemorySettings

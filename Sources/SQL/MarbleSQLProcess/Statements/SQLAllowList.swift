@@ -35,11 +35,7 @@ enum SQLAllowList {
         ["json_serialize_plan", "write_log"] + BackendSignal.allCases.map(\.function))
     /// What replaces the windowing table functions of Flink and RisingWave.
     private static let windowRemedies: [String: String] = [
-        "tumble": "group by time_bucket(INTERVAL '1 minute', column)",
-        "hop":
-            "join with range() to repeat each row for its windows, and group by time_bucket() minus the offset",
-        "cumulate": "group by time_bucket(), and accumulate the buckets with a window function",
-        "session": "find the gaps with lag(), and number the sessions with a running sum()",
+        "cumulate": "group by time_bucket(), and accumulate the buckets with a window function"
     ]
     private static let queryNodeTypes: Set = [
         "SELECT_NODE", "SET_OPERATION_NODE", "RECURSIVE_CTE_NODE", "CTE_NODE",

@@ -111,9 +111,8 @@ extension MaterializedView {
     fileprivate var settings: [String] {
         var settings: [String] = isIncremental ? [] : ["refresh = 'full'"]
         if interval != .seconds(1) { settings.append("refresh_interval = \(interval.optionText)") }
-        if let freeze, let bucket = (try? ViewProgram(self))?.plan?.freeze?.bucketSeconds {
-            let age: Duration = .seconds(freeze.retentionSecondsMin - bucket)
-            settings.append("freeze_after = \(age.optionText)")
+        if freeze != nil, let age = (try? ViewProgram(self))?.plan?.freeze?.optionMicroseconds {
+            settings.append("freeze_after = \(Duration.microseconds(age).optionText)")
         }
         return settings
     }

@@ -66,7 +66,8 @@ struct LocalTimeWarnings {
             found.append(use(of: retention.column, in: table.name, by: nil, retention.period))
         }
         for view in views.withDownstream(owner.map { [$0] } ?? views.readers(of: table.name)) {
-            guard view.isPublished, let freeze = view.freeze, let source = view.sources.first,
+            guard view.isPublished, !view.followsWatermarks, let freeze = view.freeze,
+                let source = view.sources.first,
                 sql.host.access.allows(.reader, table: view.name),
                 let age = (try? ViewProgram(view))?.plan?.freeze?.microseconds
             else { continue }

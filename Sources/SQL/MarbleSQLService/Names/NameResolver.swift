@@ -41,6 +41,13 @@ struct NameResolver: Sendable {
                 || !objects.materializedViews.named(stored).isEmpty
         }
 
+        func columnNames(of stored: String) -> [String] {
+            if case (_, let definition?)? = try? view(stored) {
+                return definition.columns.map(\.name)
+            }
+            return outline(stored)?.schema.fields.map(\.name) ?? []
+        }
+
         func hasSystemTable(_ name: String) -> Bool {
             systemTables.definitions(for: access).contains { $0.name.name.sqlKey == name.sqlKey }
         }

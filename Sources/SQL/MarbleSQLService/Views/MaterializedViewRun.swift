@@ -44,6 +44,12 @@ struct MaterializedViewRun: Sendable {
                 "materialized view \"\(view.name)\" has no freeze_after, so each refresh includes all rows; omit FROM and TO"
             )
         }
+        guard freeze.hasRanges(in: plan) else {
+            throw FlightError(
+                .failedPrecondition,
+                "materialized view \"\(view.name)\" doesn't return the bounds of its windows, so no range can select its rows; select window_start and window_end"
+            )
+        }
         let times = try await times(of: range, isZoned: freeze.isZoned(in: plan))
         try await refresh(name)
         do {

@@ -47,6 +47,8 @@ struct OriginalCatalog: SQLNameCatalog {
         (tables + view.views).contains { $0.sqlKey == stored.sqlKey }
     }
     func hasObject(_ stored: String, in namespace: SQLNamespace) -> Bool { false }
+    func columnNames(of stored: String) -> [String] { [] }
+
     func hasSystemTable(_ name: String) -> Bool { false }
     func isOutOfSight(_ stored: String, in namespace: SQLNamespace) -> Bool { false }
     func droppableMaterializedView(_ stored: String) -> String? { nil }

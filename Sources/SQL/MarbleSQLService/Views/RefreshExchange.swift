@@ -14,6 +14,9 @@ final class RefreshExchange {
     /// The scratch tables that are complete, and the journals that are read in place.
     private var states: [String: DatabaseState] = [:]
 
+    /// Nil unless the view follows watermarks.
+    private var epoch: WindowEpoch?
+
     /// The SQL process scans larger changes, instead of receiving them at once.
     private static let sentByteCountMax: Int = 8 << 20
     private static let foundByteCountMax: Int = 16 << 20
@@ -28,7 +31,22 @@ final class RefreshExchange {
         refresh.countScannedRows { log.examinedRowCount { !$0.hasPrefix("marble:scratch") } }
     }
 
-    func run(isLarge: Bool) async throws {
+    /// - Parameter isLenient: see `WindowEpoch`.
+    func run(isLarge: Bool, isLenient: Bool = false) async throws {
+        guard let windows = refresh.windows else { return try await exchange(isLarge: isLarge) }
+        epoch = WindowEpoch(
+            from: windows.times.old.microseconds, to: windows.times.new.microseconds,
+            openMicroseconds: windows.openMicroseconds, isLenient: isLenient)
+        while epoch?.isFinished == false {
+            (scratch, states) = ([:], [:])
+            try await exchange(isLarge: isLarge)
+        }
+        windows.openMicroseconds = epoch?.openMicroseconds
+        refresh.ignoredChangeCount = epoch?.ignoredCount ?? 0
+        refresh.lateTimes = LateSQL.range(covering: epoch?.lateTimes, refresh.lateTimes)
+    }
+
+    private func exchange(isLarge: Bool) async throws {
         let opening = try await opening(isLarge: isLarge)
         try await sql.host.callProcess(for: nil) { client in
             let call = client.doExchange()
@@ -61,6 +79,7 @@ final class RefreshExchange {
             ExpiryAnalysis.upstreamExpiry(in: refresh, of: sql.host.database), isLarge
         )
         request.times = [refresh.times.old.microseconds, refresh.times.new.microseconds]
+        request.epoch = epoch
         request.aging = refresh.watch.map {
             AgingWatch(
                 sinceMicroseconds: $0.since.microseconds, agingSources: $0.aging.sources,
@@ -149,6 +168,9 @@ final class RefreshExchange {
                     try await writer.write(
                         FlightData(message: seek.table, rows: rows(for: seek, in: data)))
                 case .reopen: return true
+                case .finishEpoch(let next):
+                    epoch = next
+                    return false
                 case .finish(let count, let lateTimes, let skipsRows):
                     (refresh.ignoredChangeCount, refresh.lateTimes) = (count, lateTimes)
                     refresh.skipsRows = skipsRows

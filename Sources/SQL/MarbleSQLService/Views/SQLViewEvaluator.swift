@@ -89,8 +89,12 @@ package final class SQLViewEvaluator: ViewEvaluator {
         -> CommitTime?
     {
         let (program, name) = (try ViewProgram(view), "marble_changes")
-        guard let plan = program.plan, let freeze = plan.freeze else { return nil }
-        let readsView = !sql.host.database.catalog.views.sourceViews(of: view).isEmpty
+        guard let plan = program.plan, let freeze = plan.freeze,
+            changes.schema.index(of: freeze.timeColumn) != nil
+        else { return nil }
+        let readsView =
+            !view.followsWatermarks
+            && !sql.host.database.catalog.views.sourceViews(of: view).isEmpty
         let times = try await sql.process.texts(
             of: freeze.lastLostTime(among: name, areOfView: readsView, in: plan),
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
@@ -112,6 +116,14 @@ package final class SQLViewEvaluator: ViewEvaluator {
 
     private func advance(_ refresh: ViewRefresh) async throws {
         do { try await applyChanges(of: refresh) } catch let error as FlightError {
+            if refresh.windows != nil {
+                // The correction of a bad row is late once the watermark has passed that row.
+                guard error.isCausedByValues, let changes = refresh.changes,
+                    changes.values.contains(where: { $0.removedCount > 0 })
+                else { throw error }
+                try refresh.restart(with: changes)
+                return try await applyChanges(of: refresh, isLenient: true)
+            }
             guard let repair = try await RollupRepair(of: refresh, after: error, sql: sql) else {
                 throw error
             }
@@ -119,7 +131,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
     }
 
-    private func applyChanges(of refresh: ViewRefresh) async throws {
+    private func applyChanges(of refresh: ViewRefresh, isLenient: Bool = false) async throws {
         let (id, remaining) = (refresh.view.id, largeCounts[refresh.view.id] ?? 0)
         var isExhausted = false
         defer {
@@ -133,7 +145,9 @@ package final class SQLViewEvaluator: ViewEvaluator {
             refresh.examinedRowCount >= Self.largeRowCountMin
             || refresh.appended.values.contains(where: \.isLarge)
             || remaining > 0
-        do { try await RefreshExchange(refresh, sql: sql).run(isLarge: isLarge) } catch let error
+        do {
+            try await RefreshExchange(refresh, sql: sql).run(isLarge: isLarge, isLenient: isLenient)
+        } catch let error
             as FlightError where error.reason == .outOfMemory && !isLarge
         {
             isExhausted = true
@@ -157,9 +171,17 @@ package final class SQLViewEvaluator: ViewEvaluator {
             return try await workspace.replace(
                 view.table, with: "SELECT * FROM \(StoredQuery.name.sqlName)")
         }
-        let findings = try await PlanRun(
-            plan, view: try refresh.table(view.table), stageTables: view.stageTables
-        ).build(
+        let run = PlanRun(plan, view: try refresh.table(view.table), stageTables: view.stageTables)
+        if let windows = refresh.windows, let build = WindowBuild(run, in: workspace) {
+            let (old, new) = (windows.times.old.microseconds, windows.times.new.microseconds)
+            windows.openMicroseconds = try await build.build(
+                from: old, to: new, history: refresh.history.map { try refresh.table($0.table) })
+            guard windows.hasGap else { return }
+            refresh.lateTimes = LateSQL.range(
+                covering: try await build.closingTimes(from: old, to: new), refresh.lateTimes)
+            return
+        }
+        let findings = try await run.build(
             in: workspace, at: refresh.times.new.microseconds,
             rollup: plan.freeze == nil ? nil : try rollupBuild(of: refresh, in: workspace),
             pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)

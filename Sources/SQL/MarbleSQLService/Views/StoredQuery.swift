@@ -46,6 +46,10 @@ package struct StoredQuery {
 
     /// The query as its client has written it, unless changes of its sources have given that text another meaning.
     package static func shown(of view: MaterializedView, in catalog: SharedCatalog) -> String {
+        query(of: view, in: catalog) + (view.freeze?.isFinal == true ? " EMIT ON WINDOW CLOSE" : "")
+    }
+
+    private static func query(of view: MaterializedView, in catalog: SharedCatalog) -> String {
         func hasOtherColumns(_ source: ViewSource) -> Bool {
             guard let original = source.original else { return false }
             return original.names

@@ -59,7 +59,8 @@ struct ViewCompiler {
         var view: MaterializedView = MaterializedView(
             id: RandomID.make(), name: name, stagingTable: StagingTable.name(RandomID.make()))
         view.isReplacing = isReplacing
-        var options = ViewOptions(layout: statement.partitionKey.map(ViewLayout.Request.init))
+        var options = ViewOptions(
+            isFinal: statement.isFinal, layout: statement.partitionKey.map(ViewLayout.Request.init))
         try options.apply(statement.options)
         let names: StatementNames = try sql.resolver.names(ofNew: statement.view)
         let sources: [DatabaseState.TableOutline] = names.tables.compactMap { try? sql.table($0) }
@@ -111,11 +112,12 @@ struct ViewCompiler {
         let all = "SELECT * FROM \(draft.queries.last?.name.sqlName ?? "")"
         let (process, bound) = try (process(), process(with: draft.queries))
         let isUpgraded = isUpgraded(draft)
-        let planner = try await planner(process, versionMax: isUpgraded ? 2 : 1)
+        let planner = try await planner(
+            process, versionMax: !isUpgraded ? 1 : hasVersion3(draft) ? 3 : 2)
         var result: ViewPlan?
         if view.isIncremental {
             let types: [String] = try await columnTypes(of: all, by: bound)
-            var plan: ViewPlan
+            let plan: ViewPlan
             do {
                 plan = try await self.plan(draft.queries, types: types, by: planner)
             } catch let error as FlightError where error.code == .unimplemented {
@@ -124,9 +126,7 @@ struct ViewCompiler {
                 try await checkFullRefresh(of: "\(all) LIMIT 0", by: bound)
                 throw error
             }
-            if let age = draft.options.freezeAfter {
-                try await freeze(&plan, of: &view, after: age, by: planner)
-            }
+
             (view.isVolatile, result) = (plan.readsClock, plan)
             view.sources = try plan.sources.map { table, columns in
                 guard
@@ -166,9 +166,12 @@ struct ViewCompiler {
         view.sources.sort { $0.table < $1.table }
         let names = SourceNames(toCurrent: view.sources)
         result?.rename(tables: names.table, columns: names.column)
+        if view.isIncremental, let plan = result {
+            result = try await FreezePlanner(sql: sql, planner: planner, draft: draft).freezing(
+                plan, of: &view)
+        }
         if let freeze = result?.freeze {
-            view.freeze?.timeColumn = freeze.timeColumn
-            if isUpgraded {
+            if isUpgraded, freeze.hasOutput {
                 view.freeze?.bucketColumn = draft.schema.fields[freeze.outputPosition].name
             }
         }
@@ -176,6 +179,12 @@ struct ViewCompiler {
             for number in view.sources.indices { view.sources[number].original = nil }
         }
         return (view, result)
+    }
+
+    /// An existing view keeps its kind of states, which its stages have.
+    private func hasVersion3(_ draft: Draft) -> Bool {
+        draft.basis.map { (try? ViewProgram($0))?.plan?.version == 3 }
+            ?? sql.host.database.membersHave(.watermarks)
     }
 
     /// A revision proves the feature while that of a member is unknown.
@@ -258,9 +267,12 @@ struct ViewCompiler {
         view.plan = String(
             buffer: try ByteBuffer(json: SourceNames(toOriginal: view.sources).applied(to: program))
         )
-        let rules: [RetentionRule] = try await RetentionRuleFinder(
-            catalog: catalog, process: process()
-        ).rules(of: view, program: program)
+        let rules: [RetentionRule] =
+            view.followsWatermarks
+            ? view.streams
+            : try await RetentionRuleFinder(
+                catalog: catalog, process: process()
+            ).rules(of: view, program: program)
         if isUpgraded || sql.host.database.membersHave(.rollupRules), let plan = program.plan {
             record(rules, in: &view, isAdditive: plan.isAdditive) {
                 draft.basis?.freeze?.yields(to: $0) ?? !creator.allows(.writer, table: $0)
@@ -457,24 +469,4 @@ struct ViewCompiler {
         }
     }
 
-    private func freeze(
-        _ plan: inout ViewPlan, of view: inout MaterializedView, after age: Duration,
-        by planner: ViewPlanner
-    ) async throws {
-        // The quotient of two durations is inexact.
-        let microseconds: Double = (age / .milliseconds(1)).rounded() * 1000
-        guard
-            let frozen = try await planner.freezing(
-                plan, afterMicroseconds: Int64(microseconds)), let freeze = frozen.freeze
-        else {
-            throw FlightError(
-                .invalidArgument,
-                "freeze_after requires a query of one table that groups by time_bucket(), date_trunc() or the date of a column, and returns that bucket; join other tables in a second view"
-            )
-        }
-        plan = frozen
-        view.freeze = MaterializedView.Freeze(
-            timeColumn: freeze.timeColumn,
-            retentionSecondsMin: (microseconds + (freeze.bucketSeconds * 1e6).rounded()) / 1e6)
-    }
 }

@@ -7,6 +7,8 @@ struct ViewOptions {
     var isIncremental: Bool = true
     var intervalMilliseconds: UInt32 = 1000
     var freezeAfter: Duration?
+    /// True for `EMIT ON WINDOW CLOSE`.
+    var isFinal: Bool = false
     /// Nil for a view that every node stores.
     var layout: ViewLayout.Request?
     /// The changes of the options that belong to its table.
@@ -42,6 +44,10 @@ struct ViewOptions {
                 freezeAfter = duration
             default: ofTable.append(option)
             }
+        }
+        guard isIncremental || !isFinal else {
+            throw Self.refusal(
+                "refresh", "full", "'incremental', which EMIT ON WINDOW CLOSE requires")
         }
         guard isIncremental || freezeAfter == nil else {
             throw Self.refusal("refresh", "full", "'incremental', which freeze_after requires")

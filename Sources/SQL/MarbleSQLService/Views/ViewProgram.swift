@@ -43,7 +43,8 @@ extension ViewProgram {
         let fields = table.schema.fields
         guard let freeze = other?.freeze, freeze.keepsFrozenBuckets(of: earlier),
             self.timeZone == timeZone,
-            schema.fields[freeze.outputPosition].name == fields[earlier.outputPosition].name,
+            !freeze.hasOutput
+                || schema.fields[freeze.outputPosition].name == fields[earlier.outputPosition].name,
             fields.allSatisfy({ field in
                 schema.fields.contains {
                     $0.name == field.name

@@ -40,7 +40,8 @@ struct ViewReplanner {
         table = try self.sql.table(view.table)
         options = ViewOptions(
             isIncremental: view.isIncremental, intervalMilliseconds: view.intervalMilliseconds,
-            freezeAfter: program.plan?.freeze.map { .microseconds($0.microseconds) },
+            freezeAfter: program.plan?.freeze?.optionMicroseconds.map { .microseconds($0) },
+            isFinal: view.freeze?.isFinal == true,
             layout: table.partitioning.map { .kept($0.rowHash) })
     }
 

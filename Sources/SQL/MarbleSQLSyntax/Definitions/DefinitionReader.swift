@@ -156,10 +156,15 @@ struct DefinitionReader {
         guard !tokens.areWords(input.end - 3, ["WITH", "NO", "DATA"]) else {
             throw .unsupported("WITH NO DATA", "a materialized view is filled when it is created")
         }
-        let query = input.rest(before: "WITH", "DATA") ?? input.rest
+        var query = input.rest(before: "WITH", "DATA") ?? input.rest
+        let emission = ["EMIT", "ON", "WINDOW", "CLOSE"]
+        let isFinal =
+            query.range.count > emission.count
+            && tokens.areWords(query.range.upperBound - emission.count, emission)
+        if isFinal { query = tokens[query.range.dropLast(emission.count)] }
         let view = SQLView(name: name, aliases: aliases, query: query.description)
         return .createMaterializedView(
-            SQLMaterializedView(view, key: key, options: options), ifExists)
+            SQLMaterializedView(view, key: key, options: options, isFinal: isFinal), ifExists)
     }
 
     private func alterView() throws(SQLError) -> SQLObjectChange {

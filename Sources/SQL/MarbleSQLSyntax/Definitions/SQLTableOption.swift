@@ -7,10 +7,13 @@ package struct SQLTableOption: Sendable, Equatable {
     /// Nil in `RESET`.
     package var value: String?
 
-    private static let columnOptions: Set<String> = ["retention_column", "version_column"]
+    private static let columnOptions: Set<String> = [
+        "retention_column", "version_column", "watermark_column",
+    ]
     package static let names: [String] = [
         "retention", "retention_column", "keep_changes", "keep_changes_bytes", "compression",
-        "add_columns", "version_column",
+        "add_columns", "version_column", "watermark_column", "watermark_delay",
+        "watermark_max_ahead", "idle_after",
     ]
 
     /// Reads an item of the list: `name = 'value'`, or only a name. A number, `true` and `false` need no quotes.
@@ -21,6 +24,12 @@ package struct SQLTableOption: Sendable, Equatable {
         guard equals > item.lowerBound else { throw .syntax("expected an option name before =") }
         let given: String? = equals == item.lowerBound + 1 ? tokens.name(item.lowerBound) : nil
         guard let name = names.first(where: { $0.sqlKey == given?.sqlKey }) else {
+            if ["connector", "kafka_topic"].contains(given?.lowercased()) {
+                throw .unsupported(
+                    "a table with a connector",
+                    "create a plain table, and run marble ingest as its source, or marble sink; see docs/usage/kafka.md"
+                )
+            }
             throw .unsupported(
                 "the table option \(tokens.text(item.lowerBound..<equals))",
                 "the options are partition_by, \(names.joined(separator: ", "))")

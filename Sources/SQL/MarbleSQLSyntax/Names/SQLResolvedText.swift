@@ -33,6 +33,7 @@ package struct SQLResolvedText: Sendable {
     ) throws(SQLError) {
         tokens = try SequenceReferences.resolved(in: written, path: path)
         guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
+        tokens = try WindowFunctions.expanded(in: tokens, from: start, path: path)
         tokens = ViewWaitSetting.resolved(
             in: tokens, from: start, path: path, spellings: &spellings)
         let found = TableReferences(tokens, from: start)

@@ -13,6 +13,8 @@ package protocol SQLNameCatalog: Sendable {
     func hasObject(_ stored: String, in namespace: SQLNamespace) -> Bool
     /// Whether the schema `marble` has a table that the caller may read.
     func hasSystemTable(_ name: String) -> Bool
+    /// Empty unless a table or view has that stored name.
+    func columnNames(of stored: String) -> [String]
     /// Whether the caller has grants, and nothing that it may read has a stored name.
     func isOutOfSight(_ stored: String, in namespace: SQLNamespace) -> Bool
     /// The name of the materialized view with a stored name, in any case; nil unless the caller may drop it.

@@ -24,6 +24,8 @@ struct AggregateState: Codable, Sendable {
         case argMin = "arg_min", argMax = "arg_max"
         /// The `Reserve` of another state.
         case reserve = "reserve"
+        /// A `QuantileSketch`.
+        case quantiles = "quantiles"
     }
 
     /// A time or a number in the input whose order, best first, is also that of a reserve.
@@ -60,7 +62,7 @@ struct AggregateState: Codable, Sendable {
     /// What a group must lose to be read again; nil if merging always suffices.
     var loss: String? {
         switch merge {
-        case .exactSum, .bitSet, .unroundedSum, .reserve, nil: nil
+        case .exactSum, .bitSet, .unroundedSum, .reserve, .quantiles, nil: nil
         case .floatSum: "a term of a floating-point sum"
         case .min, .max, .argMin, .argMax:
             reserve == nil ? "its minimum or maximum" : "all its stored lowest or highest values"

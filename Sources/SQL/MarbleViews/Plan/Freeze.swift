@@ -1,4 +1,4 @@
-/// The option `freeze_after`.
+/// How the buckets of a view freeze, by the option `freeze_after` or by `EMIT ON WINDOW CLOSE`.
 package struct Freeze: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case timeColumn = "timeColumn"
@@ -8,6 +8,7 @@ package struct Freeze: Codable, Sendable {
         case microseconds = "microseconds"
         case bucketSeconds = "bucketSeconds"
         case inheritedMicroseconds = "inheritedMicroseconds"
+        case eventTime = "eventTime"
     }
 
     /// Its name in the source.
@@ -15,18 +16,38 @@ package struct Freeze: Codable, Sendable {
     var column: Column
     /// An expression of `column`.
     var bucket: String
-    /// The view's column that has the bucket.
+    /// The view's column that has the bucket, or `noOutput`.
     package var outputPosition: Int
     package var microseconds: Int64
     /// The longest that a bucket can be.
     package var bucketSeconds: Double
     /// Another query has computed the buckets that were frozen at this time, in microseconds since 1970.
     package var inheritedMicroseconds: Int64?
+    /// Nil if commit times freeze the buckets.
+    package var eventTime: EventTime?
+
+    /// Only final results can omit their window.
+    static let noOutput: Int = -1
+
+    package var hasOutput: Bool { outputPosition != Self.noOutput }
+
+    /// The option `freeze_after`; nil for final results without it.
+    package var optionMicroseconds: Int64? {
+        let own = microseconds - (eventTime?.holdbackMicroseconds ?? 0)
+        return own == 0 && eventTime?.isFinal == true ? nil : own
+    }
+
+    /// Whether the view's columns show which of its rows belong to a range of times.
+    package func hasRanges(in plan: ViewPlan) -> Bool {
+        hasOutput && (plan.closingSessions == nil || eventTime?.startPosition != nil)
+    }
 
     /// Whether the buckets that another view has frozen are frozen here too.
     package func keepsFrozenBuckets(of other: Freeze) -> Bool {
         bucket.substituting([column: other.column]) == other.bucket
-            && microseconds <= other.microseconds
+            && microseconds <= other.microseconds && hasOutput == other.hasOutput
+            && (eventTime != nil || other.eventTime == nil)
+            && eventTime?.spreadMicroseconds ?? 0 == other.eventTime?.spreadMicroseconds ?? 0
     }
 }
 
@@ -39,7 +60,7 @@ extension Freeze {
 
     /// Whether the time column holds instants, rather than dates or times without a zone.
     package func isZoned(in plan: ViewPlan) -> Bool {
-        plan.type(of: column).contains("ZONE") || plan.type(of: column).contains("TZ")
+        plan.isZoned(column)
     }
 
     /// The earliest bucket that isn't frozen at a time, in microseconds since 1970.
@@ -49,10 +70,14 @@ extension Freeze {
 
     /// The bucket of a time in microseconds since 1970.
     func bucket(of time: String, in plan: ViewPlan) -> String {
-        let function = isZoned(in: plan) ? "make_timestamptz" : "make_timestamp"
-        return bucket.substituting([
-            column: "CAST(\(function)(\(time)) AS \(plan.type(of: column)))"
-        ])
+        bucket.substituting([column: self.time(of: time, in: plan)])
+    }
+
+    /// A time in microseconds since 1970 as a value that compares with the column.
+    func time(of microseconds: String, in plan: ViewPlan) -> String {
+        let time = "\(isZoned(in: plan) ? "make_timestamptz" : "make_timestamp")(\(microseconds))"
+        // A watermark must not be rounded, and begins before the range of nanoseconds.
+        return eventTime == nil ? "CAST(\(time) AS \(plan.type(of: column)))" : time
     }
 
     /// The query for the latest time, in microseconds since 1970, among the changes that may take rows from a frozen bucket.

@@ -19,8 +19,9 @@ package struct KeyDerivation {
     ///
     /// - Parameter sourceKeys: by table, for the sources that have a key.
     package static func key(of plan: ViewPlan, sourceKeys: [String: [String]]) -> [Int]? {
-        // Frozen buckets show earlier states of the source, so its key can recur.
-        let derivation = KeyDerivation(plan, sourceKeys: plan.freeze == nil ? sourceKeys : [:])
+        // Frozen buckets show earlier states of the source, so its key can recur. A window shows one state of its sources.
+        let keepsKeys = plan.freeze.map { $0.eventTime != nil && $0.hasOutput } ?? true
+        let derivation = KeyDerivation(plan, sourceKeys: keepsKeys ? sourceKeys : [:])
         guard let key = derivation.known.last?.keys.first else { return nil }
         let columns = plan[plan.root].columns
         return columns.indices.filter {
@@ -47,6 +48,11 @@ package struct KeyDerivation {
         case .join(let join): return joining(join)
         case .aggregate(let input, let keys, _):
             var result = known[input].restricted(to: keys)
+            if let session = own.session {
+                result.keys += [session.start, session.end].map { Set(keys + [$0]) }
+
+                return result
+            }
             result.keys.append(Set(keys))
             return result
         case .window(let window): return numbering(window)
@@ -67,6 +73,12 @@ package struct KeyDerivation {
         result = result.restricted(to: passed)
         if definitions.contains(where: \.expands) { result.keys = [] }
         for definition in definitions {
+            // The start and the end of a window determine each other.
+            if let operand = definition.sql.shiftedColumn, passed.contains(operand),
+                plan.type(of: operand) == plan.type(of: definition.column)
+            {
+                result.equate(operand, definition.column)
+            }
             guard let operand = definition.sql.castOperand else { continue }
             if passed.contains(operand), plan.isExact(operand, definition.column) {
                 result.equate(operand, definition.column)

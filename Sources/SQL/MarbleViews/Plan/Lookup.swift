@@ -65,7 +65,7 @@ struct Lookup {
             }) {
                 return .nothing
             }
-            let passed = passing(to: input) { key in
+            var passed = passing(to: input) { key in
                 var key = key
                 guard let expression = Self.trace(key.expression, through: definitions) else {
                     return nil
@@ -75,7 +75,15 @@ struct Lookup {
                 return expression.isColumn
                     || TimeBucket.isDerived(expression, result: key.values, in: plan) ? key : nil
             }
-            return passed.isEmpty ? .filter : .inputs([passed])
+            for key in keys where !key.matchesNulls {
+                guard let (last, spread) = definitions.byColumn[key.expression]?.hop else {
+                    continue
+                }
+                passed.bounds = Bounds(
+                    column: last, low: key.values,
+                    high: "\(key.values) + to_microseconds(\(spread))")
+            }
+            return passed.isEmpty && passed.bounds == nil ? .filter : .inputs([passed])
         case .union(let inputs): return .inputs(inputs.map { passing(to: $0, \.self) })
         case .join(var join):
             let left = passing(to: join.left) {

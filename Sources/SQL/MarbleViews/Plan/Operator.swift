@@ -6,6 +6,8 @@ struct Operator: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case kind = "kind"
         case columns = "columns"
+        case session = "session"
+        case closing = "closing"
     }
 
     enum Kind: Codable, Sendable {
@@ -73,6 +75,10 @@ struct Operator: Codable, Sendable {
 
     var kind: Kind
     var columns: [Column]
+    /// Set for an aggregate whose groups are the sessions of its keys.
+    var session: Session?
+    /// Set for a stage whose groups a watermark closes.
+    var closing: Closing?
 
     var inputs: [Node] {
         switch kind {
@@ -106,6 +112,11 @@ struct Operator: Codable, Sendable {
         case .aggregate(_, _, let states): states.contains(where: \.requiresVersion2)
         case .window(let window): window.isStoredInView == true || window.reach != nil
         }
+    }
+
+    var requiresVersion3: Bool {
+        guard case .aggregate(_, _, let states) = kind else { return closing != nil }
+        return closing != nil || session != nil || states.contains { $0.merge == .quantiles }
     }
 
     /// The same operator with other inputs.

@@ -46,7 +46,8 @@ package struct PlanAccess {
             case .join(let join):
                 if plan[join.left].columns.contains(column) { return isKey(column, of: join.left) }
                 return join.isOuter ? nil : isKey(column, of: join.right)
-            case .aggregate(_, let keys, _): return keys.contains(column)
+            case .aggregate(_, let keys, _):
+                return keys.contains(column) || plan[node].session?.start == column
             case .window(let window):
                 return plan[window.input].columns.contains(column)
                     ? isKey(column, of: window.input).map { $0 || window.keys.contains(column) }
@@ -66,6 +67,12 @@ package struct PlanAccess {
                     ? reads(by: Lookup(rightOf: join, in: plan)) : [])
         case .aggregate(_, _, let states) where !states.readInput: []
         case .window(let window) where window.reach != nil: []
+        // A range of times finds a session's rows, so it needs no index.
+        case .aggregate where plan[node].session != nil:
+            reads(
+                by: Lookup(
+                    plan: plan, node: plan[node].inputs[0], keys: [],
+                    bounds: plan[node].session.map { Bounds(column: $0.time) }))
         case .aggregate, .window: reads(by: Lookup(inputOf: node, in: plan))
         default: []
         }
@@ -125,7 +132,7 @@ package struct PlanAccess {
     func scans(_ node: Node) -> [Read] {
         switch plan[node].kind {
         case .source(let table, _): return [Read(table: .source(table))]
-        case .aggregate(_, [], _): return []
+        case .aggregate(_, [], _) where plan[node].session == nil: return []
         case .window(let window) where window.keys.isEmpty && window.limit != nil: return []
         case .join(let join) where join.passedBounds != nil:
             return reads(by: Lookup(leftOf: join, in: plan))

@@ -25,7 +25,11 @@ package struct PlanDescription {
                     + ", \(name): \(text)")
             lines += access.reads(of: node).map { "  " + Self.text(of: $0) }.distinct
         }
-        return (lines + ["Result: filters and projects the changed rows"]).joined(separator: "\n")
+        let result =
+            plan.freeze?.eventTime?.isFinal == true
+            ? "emits the windows that the watermark closes, and frees their state"
+            : "filters and projects the changed rows"
+        return (lines + ["Result: \(result)"]).joined(separator: "\n")
     }
 
     static func name(of table: PlanAccess.Table) -> String {
@@ -51,6 +55,14 @@ package struct PlanDescription {
         switch own.kind {
         case .join(let join): return Self.method(of: join)
         case .aggregate(_, _, let states):
+            if own.session != nil {
+                return (
+                    "sessions",
+                    states.areRecomputed
+                        ? "recomputes each session that changes"
+                        : "merges new rows into the stored sessions, and recomputes a session that loses a row"
+                )
+            }
             guard !states.areRecomputed else {
                 return ("group recomputation", "recomputes each group that changes")
             }

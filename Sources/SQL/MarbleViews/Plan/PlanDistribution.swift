@@ -151,6 +151,7 @@ package struct PlanDistribution {
         case .union(let inputs): return uniting(inputs.map { spreads[$0] }, columns: own.columns)
         case .join(let join): return joining(join, columns: own.columns)
         case .window(let window) where window.reach != nil: return .gathered
+        case .aggregate where own.session != nil: return .gathered
         case .aggregate, .window:
             // A stage's primary key has further columns, so it is never hashed like a whole key.
             guard let key = spreads[own.inputs[0]].key, !key.keepsBlocks,

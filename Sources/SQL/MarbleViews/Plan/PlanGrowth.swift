@@ -27,7 +27,7 @@ package struct PlanGrowth {
     private func cause(of node: Node) async -> String? {
         switch plan[node].kind {
         case .join(let join) where !join.checksThreshold: return await cause(of: join, at: node)
-        case .aggregate(_, _, let states) where states.areRecomputed:
+        case .aggregate(_, _, let states) where states.areRecomputed && plan[node].session == nil:
             return "\(states.recomputedFunctions.list) reads all rows of each changed group"
         case .window(let window) where window.limit == nil && !window.isArrangement:
             let functions = window.definitions.map { "\($0.sql.prefix { $0 != "(" })()" }.distinct

@@ -4,6 +4,7 @@ extension ViewPlan {
     ///
     /// - Parameter isRevised: whether that is true of a source.
     package func revisesRows(isRevised: (_ table: String) -> Bool) -> Bool {
+        guard freeze?.eventTime?.isFinal != true else { return false }
         var revises: [Bool] = []
         for own in operators {
             var result: Bool = own.inputs.contains { revises[$0] }
@@ -11,7 +12,7 @@ extension ViewPlan {
             case .source(let table, _): result = isRevised(table)
             case .constant, .clock, .project, .union: break
             case .window(let window): result = result || !window.onlyArranges
-            case .aggregate: result = result || usesStates(own)
+            case .aggregate: result = result || usesStates(own) || own.session != nil
             case .join(let join):
                 // A filter that waits for the clock is taken to select final rows.
                 result =

@@ -42,6 +42,29 @@ extension String {
         return rest.count == 1 ? rest.first : nil
     }
 
+    /// The column of an expression that adds a constant number of microseconds to it, as for the end of a window.
+    var shiftedColumn: Column? {
+        let words = operandWords
+        guard words.count == 4, words[0].isColumn, words[1...2] == ["+", "to_microseconds"],
+            Int64(words[3]) != nil
+        else { return nil }
+        return words[0]
+    }
+
+    /// For the start of a hopping window: the column with the last start of a row, and how much earlier the first one is.
+    var hop: (last: Column, microseconds: Int64)? {
+        let words = operandWords
+        guard words.count == 10, words[0].isColumn,
+            words[1...4] == ["-", "to_microseconds", "least", "abs"], words[6] == "*",
+            words[8] == ","
+        else { return nil }
+        return Int64(words[9]).map { (words[0], $0) }
+    }
+
+    private var operandWords: [String] {
+        words.filter { $0 != "(" && $0 != ")" }.map { $0.lowercased().filter { $0 != "\"" } }
+    }
+
     /// The words of each term of a `conjunction`, without parentheses.
     var conjunctWords: [[String]] {
         var (terms, depth): ([[String]], Int) = ([], 0)

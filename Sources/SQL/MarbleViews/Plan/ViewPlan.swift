@@ -5,6 +5,7 @@ package struct ViewPlan: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case operators = "operators"
         case operatorsOfVersion2 = "operators2"
+        case operatorsOfVersion3 = "operators3"
         case types = "types"
         case freeze = "freeze"
     }
@@ -20,26 +21,34 @@ package struct ViewPlan: Codable, Sendable {
         "SMALLINT", "INTEGER", "BIGINT", "UINTEGER", "UBIGINT", "VARCHAR", "DATE", "TIMESTAMP",
     ]
 
+    /// By version, from 1.
+    private static let operatorKeys: [CodingKeys] = [
+        .operators, .operatorsOfVersion2, .operatorsOfVersion3,
+    ]
+
     init() {}
 
     package init(from decoder: any Decoder) throws {
         let members = try decoder.container(keyedBy: CodingKeys.self)
         operators = try members.decode(
             [Operator].self,
-            forKey: members.contains(.operators) ? .operators : .operatorsOfVersion2)
+            forKey: Self.operatorKeys.first(where: members.contains) ?? .operators)
         types = try members.decode([Column: String].self, forKey: .types)
         freeze = try members.decodeIfPresent(Freeze.self, forKey: .freeze)
     }
 
     package func encode(to encoder: any Encoder) throws {
         var members = encoder.container(keyedBy: CodingKeys.self)
-        try members.encode(operators, forKey: version == 1 ? .operators : .operatorsOfVersion2)
+        try members.encode(operators, forKey: Self.operatorKeys[version - 1])
         try members.encode(types, forKey: .types)
         try members.encodeIfPresent(freeze, forKey: .freeze)
     }
 
-    /// Release 0.4.0 runs version 1. It fails to decode version 2, whose further members it would otherwise ignore.
-    package var version: Int { operators.contains(where: \.requiresVersion2) ? 2 : 1 }
+    /// A release fails to decode a later version than its own, whose further members it would otherwise ignore.
+    package var version: Int {
+        operators.contains(where: \.requiresVersion3)
+            ? 3 : operators.contains(where: \.requiresVersion2) ? 2 : 1
+    }
 
     /// The last operator that does more than rename columns, and its names for the view's columns.
     var result: (node: Node, columns: [Column]) {
@@ -93,6 +102,11 @@ package struct ViewPlan: Codable, Sendable {
     func isTime(_ column: Column) -> Bool {
         type(of: column) == "DATE"
             || type(of: column).hasPrefix("TIMESTAMP") && !type(of: column).hasSuffix("]")
+    }
+
+    /// Whether a time column holds instants, rather than dates or times without a zone.
+    func isZoned(_ column: Column) -> Bool {
+        type(of: column).contains("ZONE") || type(of: column).contains("TZ")
     }
 
     /// Whether comparisons, sorting and sort keys agree on its order. They don't for some other types, such as `BIT` and `INTERVAL`.
@@ -166,8 +180,8 @@ package struct ViewPlan: Codable, Sendable {
     package mutating func rename(
         tables: (String) -> String, columns: (_ table: String, _ column: String) -> String
     ) {
-        if let table = sources.keys.first, let column = freeze?.timeColumn {
-            freeze?.timeColumn = columns(table, column)
+        if let (table, name) = freeze.flatMap({ origin(of: $0.column) }) {
+            freeze?.timeColumn = columns(table, name)
         }
         for node in operators.indices {
             guard case .source(let table, let names) = self[node].kind else { continue }

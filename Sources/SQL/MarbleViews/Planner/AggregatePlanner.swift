@@ -6,6 +6,7 @@ struct AggregatePlanner {
         case count, sum, avg, min, max, first, last
         case argMin = "arg_min", argMax = "arg_max"
         case estimate = "approx_count_distinct"
+        case quantile = "approx_quantile"
         /// Any `Statistic`.
         case statistic = ""
 
@@ -27,6 +28,8 @@ struct AggregatePlanner {
         var filter: Column?
         var isDistinct: Bool
         var statistic: Statistic?
+        /// For a quantile: its fraction, or a list of them.
+        var fraction: String?
         var hasReserve: Bool = false
         var range: AggregateState.Range?
 
@@ -81,7 +84,9 @@ struct AggregatePlanner {
             }
         }
         let functions: [Function] = lifted.compactMap(Self.function).filter {
-            expressions.query.functions.usesVersion2 || $0 != .statistic && $0 != .estimate
+            $0 == .quantile
+                ? expressions.query.functions.usesVersion3
+                : expressions.query.functions.usesVersion2 || $0 != .statistic && $0 != .estimate
         }
         guard functions.count == lifted.count, query.functions.isIncremental,
             functions.count(where: { $0 == .statistic }) <= Self.statisticCountMax
@@ -91,11 +96,11 @@ struct AggregatePlanner {
         }
         var columns: ArraySlice<Column> = try await expressions.define(
             lifted.flatMap {
-                $0.arguments + $0.orders.compactMap { $0["expression"] }
+                Self.values(of: $0) + $0.orders.compactMap { $0["expression"] }
                     + ["filter"].compactMap($0.child)
             }, on: &node)[...]
         for (call, function) in zip(lifted, functions) {
-            var arguments: [Column] = call.arguments.map { _ in columns.removeFirst() }
+            var arguments: [Column] = Self.values(of: call).map { _ in columns.removeFirst() }
             let order: [Column] = call.orders.map { _ in columns.removeFirst() }
             let type: String = builder.plan.type(of: arguments.first ?? "")
             let isSum: Bool = function == .sum || function == .avg
@@ -104,7 +109,7 @@ struct AggregatePlanner {
             if function == .sum && type == "BOOLEAN" {
                 arguments = try await builder.define(
                     ["CAST(\(arguments[0]) AS INTEGER)"], on: &node)
-            } else if isSum && Self.sumMerge(of: type) == nil
+            } else if (isSum || function == .quantile) && Self.sumMerge(of: type) == nil
                 || Self.logical.contains(call.function) && type != "BOOLEAN"
                 || function == .statistic
                     && arguments.contains(where: {
@@ -117,13 +122,23 @@ struct AggregatePlanner {
                 arguments += try await builder.define([terms.sortKey], on: &node)
             }
             let filter: Column? = call.child("filter").map { _ in columns.removeFirst() }
+            let fraction =
+                function == .quantile
+                ? try await builder.binder.text(of: [call.arguments[1]])[0] : nil
             calls?.append(
                 Call(
                     function: function, arguments: arguments, filter: filter,
                     isDistinct: call.flag("distinct")
-                        && (isSum || function == .count || function == .statistic),
-                    statistic: Statistic(function: call.function), range: range))
+                        && (isSum || function == .count || function == .statistic
+                            || function == .quantile),
+                    statistic: Statistic(function: call.function), fraction: fraction, range: range)
+            )
         }
+    }
+
+    /// The arguments of a call that differ from row to row.
+    private static func values(of call: Syntax) -> [Syntax] {
+        function(of: call) == .quantile ? Array(call.arguments.prefix(1)) : call.arguments
     }
 
     private func range(of function: Function, arguments: [Column], order: OrderTerm?)
@@ -139,7 +154,17 @@ struct AggregatePlanner {
     }
 
     /// The calls for one grouping; nil if its groups are recomputed.
-    private func calls(by keys: [Column]) async -> [Call]? {
+    private func calls(by keys: [Column], isOfSessions: Bool) async -> [Call]? {
+        // A session has no further grouping, and is recomputed after any removal.
+        guard !isOfSessions else {
+            return calls?.contains(where: \.hasBranch) == true
+                ? nil
+                : calls?.map { call in
+                    var own = call
+                    own.range = nil
+                    return own
+                }
+        }
         let sketchCount = calls?.count { $0.function == .estimate } ?? 0
         // Sketches must leave room for the stages that the query can't do without.
         guard
@@ -174,7 +199,7 @@ struct AggregatePlanner {
         guard let function = Function(rawValue: call.function) ?? Function.synonyms[call.function],
             call.orders.isEmpty || [.first, .last].contains(function) && !call.flag("distinct")
         else { return nil }
-        let count: Int = function == .argMin || function == .argMax ? 2 : 1
+        let count: Int = [.argMin, .argMax, .quantile].contains(function) ? 2 : 1
         return call.arguments.count == count || function == .count && !call.flag("distinct")
             ? function : nil
     }
@@ -186,10 +211,12 @@ struct AggregatePlanner {
     }
 
     /// Groups an operator's rows, and returns an expression for each call.
-    func plan(_ node: inout Node, by own: [Column]) async throws -> [String] {
+    func plan(_ node: inout Node, by own: [Column], session: Session? = nil) async throws
+        -> [String]
+    {
         let keys: [Column] = (query.domain + own).distinct
         var (states, values): ([AggregateState], [String]) = ([], [])
-        if let calls = await calls(by: keys) {
+        if let calls = await calls(by: keys, isOfSessions: session != nil) {
             let all = zip(calls, try await inputs(of: calls, on: &node, by: keys))
             for (call, inputs) in all {
                 let value = try await value(of: call, inputs, &states)
@@ -202,7 +229,7 @@ struct AggregatePlanner {
             values = try await builder.newColumns(for: texts)
             states = zip(values, texts).map { AggregateState(column: $0, call: $1) }
         }
-        let count: Column = try builder.group(&node, by: keys, states: states)
+        let count: Column = try builder.group(&node, by: keys, states: states, session: session)
         guard own.isEmpty, let domain = query.correlation?.domain else { return values }
         // Without GROUP BY, a value of the domain that has no rows still has a result.
         let renamed: [Column] = try builder.rename(
@@ -325,6 +352,15 @@ struct AggregatePlanner {
             return own.hasReserve
                 ? try await state(list + "[1]", selection, extreme: best)
                 : try await state(list, selection, extreme: best) + "[1]"
+        case .quantile:
+            let call = "\(StateFunction.quantiles)(CAST(\(inputs[0]) AS DOUBLE))"
+            if !states.contains(where: { $0.call == call }) {
+                states.append(
+                    AggregateState(column: builder.newColumn("BLOB"), call: call, merge: .quantiles)
+                )
+            }
+            return try await SketchPlanner(builder: builder).quantile(
+                own.fraction ?? "", of: inputs[0], sketch: state(call, .quantiles))
         case .estimate:
             return try await SketchPlanner.estimate(
                 count: state("count(\(inputs[0]))", .exactSum),

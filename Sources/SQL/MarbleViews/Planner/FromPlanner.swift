@@ -7,6 +7,9 @@ struct FromPlanner {
     var conditions: [Conjunct] = []
     private(set) var entries: [Scope.Entry] = []
 
+    /// The last `SESSION(…)` among the items.
+    private(set) var sessions: SessionPlanner?
+
     private static let listFunctions: Set<String> = ["unnest", "range", "generate_series"]
 
     private var builder: PlanBuilder { query.builder }
@@ -100,6 +103,11 @@ struct FromPlanner {
         case "EMPTY": break
         case "BASE_TABLE": try await add(relation(named: table), as: table)
         case "SUBQUERY":
+            if let own = try await SessionPlanner(table.query, in: query) {
+                sessions = own
+                parts.append(own.relation.node)
+                return name(own.relation, as: table)
+            }
             let (relation, links): (Relation, [Conjunct]) = try await subquery(table)
             try add(relation, as: table, links: links)
             conditions += links

@@ -14,6 +14,7 @@ package struct FunctionCatalog: Sendable {
     var isIncremental: Bool = true
     /// Whether the plan may have version 2.
     var usesVersion2: Bool = false
+    var usesVersion3: Bool = false
 
     /// These have one value throughout a query.
     private static let clockFunctions: Set<String> = [

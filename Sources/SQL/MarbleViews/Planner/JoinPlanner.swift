@@ -115,7 +115,8 @@ struct JoinPlanner {
         while let input = preservedInput(of: domain),
             columns.allSatisfy(plan[input].columns.contains)
         { domain = input }
-        if case .aggregate(_, columns, let states) = plan[domain].kind, states.count == 1,
+        if case .aggregate(_, columns, let states) = plan[domain].kind, plan[domain].session == nil,
+            states.count == 1,
             !columns.isEmpty
         {
             return domain

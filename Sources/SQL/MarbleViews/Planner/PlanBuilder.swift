@@ -140,14 +140,17 @@ final class PlanBuilder {
 
     /// Groups an operator's rows, and returns the column that counts them.
     @discardableResult
-    func group(_ node: inout Node, by keys: [Column], states: [AggregateState] = []) throws
-        -> Column
-    {
+    func group(
+        _ node: inout Node, by keys: [Column], states given: [AggregateState] = [],
+        session: Session? = nil
+    ) throws -> Column {
+        let states = (session?.states ?? []) + given
         let count: AggregateState = AggregateState(
             column: newColumn("BIGINT"), call: "count(*)", merge: .exactSum)
         node = try add(
             .aggregate(input: node, keys: keys.distinct, states: [count] + states),
             columns: keys + ([count] + states).map(\.column))
+        plan.operators[node].session = session
         return count.column
     }
 

@@ -32,6 +32,15 @@ package struct PlanIndexer {
         switch own.kind {
         case .join(let join):
             return Operator(kind: .join(join: indexed(join)), columns: own.columns)
+        case .aggregate where own.session != nil:
+            let keys = (own.stageKeys ?? []).map {
+                Lookup.Key(expression: $0, values: $0, matchesNulls: true)
+            }
+            let bounds = own.session.map { Bounds(column: $0.time, low: $0.start, high: $0.end) }
+            let input = arranged(
+                for: Lookup(plan: plan, node: own.inputs[0], keys: keys, bounds: bounds),
+                isNarrow: true)
+            return own.reading { _ in input }
         case .aggregate(_, _, let states) where states.readInput: isRare = !states.areRecomputed
         case .window(let window) where window.reach == nil: isRare = window.limit != nil
         default: return own

@@ -39,7 +39,7 @@ struct PlanPruner {
             }
         case .aggregate(let input, let keys, let all):
             kept.formUnion(
-                keys + [all[0].column]
+                keys + [all[0].column] + (plan[node].session.map { [$0.start, $0.end] } ?? [])
                     + all.filter { kept.contains($0.column) }.flatMap(\.dependencies))
             let states: [AggregateState] = all.filter { kept.contains($0.column) }
             read = Set(keys + states.flatMap(\.inputs))

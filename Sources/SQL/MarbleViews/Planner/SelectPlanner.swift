@@ -59,7 +59,9 @@ struct SelectPlanner {
         isGrouped =
             isGrouped
             || !(outputs.qualify + select.list("modifiers")).parts(where: isAggregate).isEmpty
-        if isGrouped { try await group(&node, by: keys, &outputs, expressions) }
+        if isGrouped {
+            try await group(&node, by: keys, &outputs, expressions, sessions: from.sessions)
+        }
         for condition in outputs.having { try await expressions.filter(&node, by: condition) }
         let windows: [Syntax] = outputs.all.parts { $0.category == "WINDOW" }
         outputs.replace(
@@ -141,15 +143,41 @@ struct SelectPlanner {
         }
     }
 
+    /// Aggregates the rows of each session in the stage of the sessions.
+    private func group(
+        _ node: inout Node, by sessions: SessionPlanner, calls: [Syntax], _ outputs: inout Outputs,
+        _ expressions: ExpressionPlanner
+    ) async throws {
+        node = sessions.input
+        let own = try await query.builder.session(
+            of: sessions.session.time, gapMicroseconds: sessions.session.gapMicroseconds)
+        let values = try await AggregatePlanner(calls, on: &node, expressions).plan(
+            &node, by: sessions.keys, session: own)
+        let bounds = [sessions.session.start, sessions.session.end].map { Syntax(column: $0) }
+        let columns = try await query.builder.define(values, on: &node)
+        outputs.replace(calls, with: columns)
+        let references = outputs.all.parts { part in bounds.contains { $0.name == part.name } }
+        outputs.replace(
+            references,
+            with: references.map { $0.name == sessions.session.start ? own.start : own.end })
+    }
+
     /// Each grouping set is an aggregate of its own.
     private func group(
         _ node: inout Node, by keys: [Syntax], _ outputs: inout Outputs,
-        _ expressions: ExpressionPlanner
+        _ expressions: ExpressionPlanner, sessions: SessionPlanner?
     ) async throws {
         let (calls, groupings): ([Syntax], [Syntax]) = (
             outputs.all.parts(where: query.functions.isAggregate),
             outputs.all.parts { $0.type == "GROUPING_FUNCTION" }
         )
+        if let sessions, node == sessions.relation.node, groupings.isEmpty,
+            select.list("group_sets").count <= 1, query.domain.isEmpty,
+            case let names = keys.compactMap(\.name), names.count == keys.count,
+            sessions.isGrouped(by: names, calls: calls)
+        {
+            return try await group(&node, by: sessions, calls: calls, &outputs, expressions)
+        }
         let keyColumns: [Column] = try await expressions.define(keys, on: &node)
         let planner: AggregatePlanner = try await AggregatePlanner(calls, on: &node, expressions)
         let given: [[Column]] = select.list("group_sets").map {

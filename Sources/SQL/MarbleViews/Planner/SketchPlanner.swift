@@ -1,4 +1,4 @@
-/// Expresses DuckDB's HyperLogLog sketch by counts and sums, so that rows can also leave it.
+/// Expresses DuckDB's approximate aggregates by counts and sums, so that rows can also leave them.
 struct SketchPlanner {
     let builder: PlanBuilder
 
@@ -31,6 +31,27 @@ struct SketchPlanner {
                     column: ranks, call: "CAST(sum(\(cell[1])) AS BIGINT)", merge: .bitSet)
             ])
         return "CASE WHEN \(ranks) > 0 THEN \(Self.unit) >> length(bin(\(ranks))) END"
+    }
+
+    /// The expression for `approx_quantile`, with the type that DuckDB gives it.
+    ///
+    /// - Parameter fraction: a constant number, or a list of them.
+    func quantile(_ fraction: String, of value: Column, sketch: Column) async throws -> String {
+        let type =
+            try await builder.binder.describe(
+                builder.probe(["approx_quantile(\(value), \(fraction))"])
+            ).first?.type ?? "DOUBLE"
+        let item = type.hasSuffix("[]") ? String(type.dropLast(2)) : type
+        func estimate(_ fraction: String) -> String {
+            let number = "\(StateFunction.quantile)(\(sketch), CAST(\(fraction) AS DOUBLE))"
+            // The middle of the last bucket can exceed the range of the type.
+            return "coalesce(TRY_CAST(\(number) AS \(item)), CAST(\(number) * 0.995 AS \(item)))"
+        }
+        let result =
+            item == type
+            ? estimate(fraction)
+            : "list_transform(\(fraction), lambda marble_a: \(estimate("marble_a")))"
+        return "CASE WHEN octet_length(\(sketch)) > 0 THEN \(result) END"
     }
 
     /// Ertl's estimator, as in DuckDB, from the number of used registers and the sum of their weights.

@@ -18,6 +18,7 @@ package struct ViewPlanner {
     ) {
         (binder, self.functions, isUTC) = (Binder(run: run), functions, timeZone ?? "UTC" == "UTC")
         self.functions.usesVersion2 = versionMax >= 2
+        self.functions.usesVersion3 = versionMax >= 3
     }
 
     /// A planner whose plans are never run, and only yield keys. It accepts some queries that require a full refresh.
@@ -93,6 +94,7 @@ package struct ViewPlanner {
                 }
             case .aggregate, .window:
                 return plan[node].stageKeys?.contains(expression) == true
+                    && plan[node].session == nil
                     ? trace(expression, of: plan[node].inputs[0]) : nil
             case .union(let inputs):
                 let traced: Set<String?> = Set(inputs.map { trace(expression, of: $0) })
@@ -104,7 +106,8 @@ package struct ViewPlanner {
         for (position, output) in plan[plan.root].columns.enumerated() where plan.isTime(output) {
             guard let bucket = trace(output, of: plan.root), let column = bucket.columns.first,
                 plan.isTime(column), let name = names[column],
-                let seconds = try await seconds(ofBucket: bucket, type: plan.type(of: output))
+                let seconds = try await BucketWidth(binder: binder).seconds(
+                    ofBucket: bucket, type: plan.type(of: output))
             else { continue }
             var frozen: ViewPlan = plan
             frozen.freeze = Freeze(
@@ -115,24 +118,17 @@ package struct ViewPlanner {
         return nil
     }
 
-    /// The longest that a bucket can be; nil for another expression.
-    private func seconds(ofBucket sql: String, type: String) async throws -> Double? {
-        let call = try await binder.parse(expression: sql)
-        let width: String
-        if type == "DATE", (call.child("child") ?? call).name != nil {
-            width = "INTERVAL 1 DAY"
-        } else if ["time_bucket", "date_bin", "date_trunc", "datetrunc"].contains(call.function),
-            call.arguments.count(where: { $0.contains("COLUMN_REF") }) == 1,
-            call.arguments.dropFirst().first?.name != nil
-        {
-            width =
-                "TRY_CAST(\(call.function.hasSuffix("trunc") ? "'1 ' || " : "")\(try await binder.text(of: [call.arguments[0]])[0]) AS INTERVAL)"
-        } else {
-            return nil
-        }
-        // A day can have 25 hours, and a month 31 days.
-        return try await binder.value(of: "epoch(\(width))").flatMap { Double($0) }.map {
-            $0 < 86_400 ? $0 : $0 * 25 / 24
-        }
+    /// The plan with windows that watermarks close.
+    ///
+    /// - Parameters:
+    ///   - timeColumns: by table, the columns that have a watermark.
+    ///   - microseconds: how long after its end a window closes.
+    /// - Throws: `UnclosableQuery`.
+    package func closing(
+        _ plan: ViewPlan, by timeColumns: [String: String], afterMicroseconds microseconds: Int64,
+        isFinal: Bool
+    ) async throws -> WindowedPlan {
+        var planner = try await ClosingPlanner(plan, timeColumns: timeColumns, binder: binder)
+        return try await planner.closed(afterMicroseconds: microseconds, isFinal: isFinal)
     }
 }

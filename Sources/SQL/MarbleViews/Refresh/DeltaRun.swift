@@ -27,6 +27,16 @@ struct DeltaRun {
         }
     }
 
+    /// Where the changes of a view that closes windows begin.
+    enum Input {
+        /// By table. With `endsAtStages`, the operators after the last stages don't run.
+        case changes([String: ScratchTable], endsAtStages: Bool)
+        /// Rows that stages already have, and that only the operators after the last stages receive.
+        case groups([Node: ScratchTable])
+    }
+
+    /// Nil for the changes that the workspace has.
+    private var input: Input?
     private let sql: OperatorSQL
     private let workspace: any Workspace
     private let expiry: UpstreamExpiry?
@@ -46,11 +56,36 @@ struct DeltaRun {
         (self.sql, self.workspace, self.expiry, self.share) = (sql, workspace, expiry, share)
     }
 
+    init(_ sql: OperatorSQL, in workspace: any Workspace, input: Input) {
+        self.init(sql, in: workspace, expiry: nil)
+        self.input = input
+    }
+
+    /// The operators that `input` leaves out.
+    private var skipped: Set<Node> {
+        var reached: Set<Node> = []
+        switch input {
+        case nil, .changes(_, endsAtStages: false): return []
+        case .changes: reached = Set(plan.stages)
+        case .groups: reached = [plan.root]
+        }
+        for node in plan.operators.indices.reversed() where reached.contains(node) {
+            if case .groups = input, plan[node].hasStage { continue }
+            reached.formUnion(plan[node].dependencies)
+        }
+        return Set(plan.operators.indices).subtracting(reached)
+    }
+
     mutating func run() async throws {
+        let skipped = skipped
         for node in plan.operators.indices {
             let change: Change? =
-                if share?.skipped.contains(node) == true {
+                if share?.skipped.contains(node) == true || skipped.contains(node) {
                     nil
+                } else if case .groups(let groups) = input,
+                    plan[node].hasStage || plan[node].inputs.isEmpty
+                {
+                    groups[node].map { Change(.init(table: $0), as: plan[node].columns) }
                 } else if share?.boundary == node {
                     try await share?.combines == true ? combine(at: node) : reduce(at: node)
                 } else {
@@ -142,6 +177,11 @@ struct DeltaRun {
                 sql: sql.applying(node, to: inputs.map(\.sql)),
                 hasRemovals: inputs.contains(where: \.hasRemovals))
         case .join(let join): return try await change(of: node, join: join)
+        case .aggregate where plan[node].session != nil:
+            guard let sessions = SessionSQL(node, in: plan) else { return nil }
+            return try await write(
+                SessionRun(sessions: sessions, sql: sql, workspace: workspace).change(
+                    for: inputs[0].sql, hasRemovals: inputs[0].hasRemovals), to: node)
         case .aggregate(_, _, let states) where !states.areRecomputed:
             return try await write(
                 stage.merging(inputs[0].sql, states: states, hasRemovals: inputs[0].hasRemovals),
@@ -160,7 +200,11 @@ struct DeltaRun {
     private mutating func change(of node: Node, table: String, _ names: [Column: String])
         async throws -> Change?
     {
-        guard let rows = workspace.changes(of: table) else { return nil }
+        let given =
+            if case .changes(let all, _) = input { all[table] } else {
+                workspace.changes(of: table)
+            }
+        guard let rows = given else { return nil }
         var source: String = rows.name
         if let freeze = plan.freeze {
             let bucket: String = freeze.bucket.substituting([

@@ -53,6 +53,11 @@ package struct FrozenRun {
     )
         async throws -> String
     {
+        if let windows = WindowBuild(run, in: workspace) {
+            return try await windows.change(
+                recomputing: times, closedAt: time, expiry: expiry,
+                scattersIdenticalRows: scattersIdenticalRows)
+        }
         func isSelected(_ value: String) -> String {
             let bounds = [
                 "(\(value)) >= \(bucket(of: times.lowerBound))",
@@ -75,18 +80,10 @@ package struct FrozenRun {
             )
             narrowed = narrowed.reading(sql.table(of: stage.node), from: rows)
         }
-        let columns = plan[plan.root].columns
-        let old = OperatorSQL.filtering(
-            run.stored(in: sql.view), by: [isSelected(columns[freeze.outputPosition])])
-        let terms = [
-            OperatorSQL.select(columns, weight: "-1", from: "(\(old))"),
-            narrowed.rows(of: plan.root),
-        ]
-        let change = try await workspace.store(sql.net(terms.unionAll, columns: columns))
-        guard scattersIdenticalRows else { return change }
-        let rows = OperatorSQL.select(columns, from: change)
-        let copies = try await workspace.store(run.copies(among: old, removedBy: rows))
-        return try await workspace.store(run.replacing(copies: copies, in: rows))
+        return try await run.change(
+            replacing: [isSelected(plan[plan.root].columns[freeze.outputPosition])],
+            with: narrowed.rows(of: plan.root), in: workspace,
+            scattersIdenticalRows: scattersIdenticalRows)
     }
 
     private func bucket(of time: Int64) -> String { "(\(freeze.bucket(of: "\(time)", in: plan)))" }

@@ -31,6 +31,13 @@ package struct LateSQL {
         return low...high
     }
 
+    package static func range(covering one: ClosedRange<Int64>?, _ other: ClosedRange<Int64>?)
+        -> ClosedRange<Int64>?
+    {
+        guard let one, let other else { return one ?? other }
+        return min(one.lowerBound, other.lowerBound)...max(one.upperBound, other.upperBound)
+    }
+
     /// The times of the late new rows. Removed rows don't count, because frozen buckets are meant to outlive them.
     func newRows(among changes: String, expiry: UpstreamExpiry?) -> String {
         // Expiry can replace the rows of an upstream aggregate, but adds none to a bucket.

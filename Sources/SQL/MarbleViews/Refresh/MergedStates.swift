@@ -59,6 +59,12 @@ struct MergedStates {
                 let sums = aligned.map(own) { FloatSum(old: $1, new: $2, removed: $3)?.bytes }
                 guard !sums.contains(nil) else { return nil }
                 values[column] = try ReserveValue.array(of: sums, as: own.type)
+            case .quantiles:
+                let sketches = aligned.map(own) {
+                    QuantileSketch(old: $1, new: $2, removed: $3)?.bytes
+                }
+                guard !sketches.contains(nil) else { return nil }
+                values[column] = try ReserveValue.array(of: sketches, as: own.type)
             case .reserve where own.type == .binary:
                 reserves[column] = aligned.map(own) { [rowCounts] in
                     Reserve($1).merging(

@@ -7,6 +7,8 @@ struct OperatorSQL {
     let relations: [String: String]
     /// The item of `FROM` with `marble_microseconds`: the time of the new position, and that of the old one as a removed row.
     var clock: String = ""
+    /// By table: the item of `FROM` with the changes that its rows already have, but that queries must not see yet.
+    var later: [String: String] = [:]
 
     init(_ plan: ViewPlan, view: PlanRun.Table, stageTables: [String], relations: [String: String])
     {
@@ -18,7 +20,25 @@ struct OperatorSQL {
 
     func table(of stage: Node) -> String { tables[stage] ?? "" }
 
-    func relation(_ table: String) -> String { relations[table] ?? table.quotedName }
+    func relation(_ table: String) -> String {
+        undoing(table, in: relations[table] ?? table.quotedName)
+    }
+
+    /// Some rows of a table without the effects of its `later` changes.
+    func undoing(_ table: String, in rows: String) -> String {
+        guard let changes = later[table] else { return rows }
+        let list = ((plan.sources[table] ?? []).map(\.quotedName) + ["0"]).list
+        return
+            "((SELECT \(list) FROM \(rows) UNION ALL SELECT \(list) FROM \(changes) WHERE \"marble:weight\" < 0) EXCEPT ALL SELECT \(list) FROM \(changes) WHERE \"marble:weight\" > 0)"
+    }
+
+    /// The same queries for a plan with the same stages.
+    func with(_ other: ViewPlan) -> OperatorSQL {
+        var result = OperatorSQL(
+            other, view: view, stageTables: plan.stages.map(table(of:)), relations: relations)
+        (result.clock, result.later) = (clock, later)
+        return result
+    }
 
     /// The `clock` that has one time, in microseconds since 1970.
     static func clock(at time: Int64) -> String {

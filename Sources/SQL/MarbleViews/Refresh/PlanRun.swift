@@ -74,18 +74,36 @@ package struct PlanRun {
             findings.skipsRows = try await AgingRun(sql: sql, workspace: workspace, watch: aging)
                 .findsRows(after: &run)
         }
-        if let rows = run.insertions {
-            try await workspace.insert(rows, into: view.name)
-            return findings
-        }
-        guard var change = try await run.storedChange() else { return findings }
+        try await write(&run, in: workspace, scattersIdenticalRows: scattersIdenticalRows)
+        return findings
+    }
+
+    /// Applies the change that a run has derived to the view's table.
+    func write(_ run: inout DeltaRun, in workspace: any Workspace, scattersIdenticalRows: Bool)
+        async throws
+    {
+        if let rows = run.insertions { return try await workspace.insert(rows, into: view.name) }
+        guard var change = try await run.storedChange() else { return }
         if scattersIdenticalRows, change.removedCount > 0 {
             let copies = try await workspace.store(
                 copies(among: stored(in: view), removedBy: change.sql))
             change = try await workspace.store(replacing(copies: copies.name, in: change.sql))
         }
         try await workspace.apply(change, to: view.name)
-        return findings
+    }
+
+    /// Stores the change that replaces the view's rows that meet some conditions with those of a query, and returns its name.
+    func change(
+        replacing conditions: [String], with query: String, in workspace: any FrozenWorkspace,
+        scattersIdenticalRows: Bool
+    ) async throws -> String {
+        let old = OperatorSQL.filtering(stored(in: view), by: conditions)
+        let terms = [OperatorSQL.select(columns, weight: "-1", from: "(\(old))"), query]
+        let change = try await workspace.store(sql.net(terms.unionAll, columns: columns))
+        guard scattersIdenticalRows else { return change }
+        let rows = OperatorSQL.select(columns, from: change)
+        let copies = try await workspace.store(copies(among: old, removedBy: rows))
+        return try await workspace.store(replacing(copies: copies, in: rows))
     }
 
     /// The times to report after `refresh` has ignored changes, in microseconds since 1970.

@@ -28,7 +28,7 @@ struct RowFinder {
                 return try await filtering(lookup, keys: keys)
             }
             // Only a primary key can leave out some of the keys.
-            if lookup.keys.count == 1 { return rows }
+            if lookup.keys.count == 1, sql.later.isEmpty { return rows }
             found = rows
         case .inputs(let lookups):
             var inputs: [String] = []
@@ -58,12 +58,14 @@ struct RowFinder {
                 direct.map(\.values), as: direct.compactMap { names[$0.expression] })?.values(),
             let rows = try await workspace.rows(
                 withKeys: values, of: table,
-                columns: sql.plan[node].columns.compactMap { names[$0] }.distinct)
+                columns: sql.later[table].flatMap { _ in sql.plan.sources[table] }
+                    ?? sql.plan[node].columns.compactMap { names[$0] }.distinct)
         else { return nil }
         let source = try await workspace.store(
             WeightedBatch(rows, weight: 1, named: "marble:weight"))
         return sql.projecting(
-            OperatorSQL.select(sql.storedColumns(of: node), weight: "1", from: source.name),
+            OperatorSQL.select(
+                sql.storedColumns(of: node), weight: "1", from: sql.undoing(table, in: source.name)),
             of: node, to: lookup.node)
     }
 

@@ -33,6 +33,9 @@ package struct ScratchTable: Sendable {
         (self.name, summary, self.rows) = (name, rows.summary, rows)
     }
 
+    /// Some of its rows, as an item of `FROM`. The counts are then upper bounds.
+    func narrowed(to name: String) -> ScratchTable { ScratchTable(name: name, summary) }
+
     var rowCount: Int { summary.rowCount }
     /// Whether removing duplicates would cost more than it saves. Any scan takes so many keys.
     var isSmall: Bool { rowCount <= 2048 }

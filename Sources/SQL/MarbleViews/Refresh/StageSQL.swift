@@ -10,7 +10,11 @@ package struct StageSQL {
 
     /// Whether refreshes read ranges of its primary key, which only a table without partitions has in one place.
     package var isOrdered: Bool {
-        if case .window(let window) = plan[node].kind { window.reach != nil } else { false }
+        if case .window(let window) = plan[node].kind {
+            window.reach != nil
+        } else {
+            plan[node].session != nil
+        }
     }
 
     package var primaryKey: [String] {
@@ -55,6 +59,7 @@ package struct StageSQL {
     /// - Parameter large: the reserves that `ReserveBudget` has granted.
     func computing(from input: String, large: [Column] = []) -> String {
         if let ordered = OrderedSQL(node, in: plan) { return ordered.computing(from: input) }
+        if let sessions = SessionSQL(node, in: plan) { return sessions.computing(from: input) }
         var (items, clauses): ([String], String) = (primaryKey.isEmpty ? [] : [key], "")
         switch plan[node].kind {
         case .aggregate(_, _, let states):
@@ -141,25 +146,30 @@ package struct StageSQL {
 
     /// Turns the results of `partial` for several sets of rows, without their `marble_key`, into its result for all of them.
     func combining(_ partials: String, states: [AggregateState]) -> String {
-        let items = states.map { state in
-            let (value, function) = (state.column, state.merge?.rawValue ?? "")
-            func folding(_ call: String) -> String {
-                "list_reduce(list(\(value)), lambda marble_a, marble_b: \(call))"
-            }
-            let combined =
-                switch state.merge {
-                case .exactSum, .bitSet, .floatSum, nil: "sum(\(value))"
-                case .min, .max: "\(function)(\(value))"
-                case .argMin, .argMax: "(\(function)([\(value)], \(state.extreme ?? "")))[1]"
-                case .unroundedSum: folding("\(StateFunction.mergeSums)(marble_a, marble_b, NULL)")
-                // The row count only limits the entries, which the merge with the stored state does later.
-                case .reserve:
-                    folding("\(StateFunction.mergeReserves)(marble_a, marble_b, NULL, \(1 << 30))")
-                }
-            return "CAST(\(combined) AS \(plan.type(of: value))) AS \(value)"
-        }
-        return OperatorSQL.select([key] + keys + items, from: partials)
+        OperatorSQL.select([key] + keys + states.map(combining), from: partials)
             + (keys + ["marble_w"]).clause("GROUP BY")
+    }
+
+    /// The item of a select list that aggregates the values of a state for several sets of rows.
+    func combining(_ state: AggregateState) -> String {
+        let (value, function) = (state.column, state.merge?.rawValue ?? "")
+        func folding(_ call: String) -> String {
+            "list_reduce(list(\(value)), lambda marble_a, marble_b: \(call))"
+        }
+        let combined =
+            switch state.merge {
+            case .exactSum, .bitSet, .floatSum: "sum(\(value))"
+            // Such a state is only kept where there is one set.
+            case nil: "first(\(value))"
+            case .quantiles: folding("\(StateFunction.mergeQuantiles)(marble_a, marble_b, NULL)")
+            case .min, .max: "\(function)(\(value))"
+            case .argMin, .argMax: "(\(function)([\(value)], \(state.extreme ?? "")))[1]"
+            case .unroundedSum: folding("\(StateFunction.mergeSums)(marble_a, marble_b, NULL)")
+            // The row count only limits the entries, which the merge with the stored state does later.
+            case .reserve:
+                folding("\(StateFunction.mergeReserves)(marble_a, marble_b, NULL, \(1 << 30))")
+            }
+        return "CAST(\(combined) AS \(plan.type(of: value))) AS \(value)"
     }
 
     /// The new rows of the table for partial and stored states. A group that must be recomputed has the weight 0.
@@ -173,6 +183,7 @@ package struct StageSQL {
             let sides = [2, 1, -1].map { "any_value(\(value)) FILTER (marble_w = \($0))" }.list
             switch state.merge {
             case .unroundedSum: merged.append("\(StateFunction.mergeSums)(\(sides))")
+            case .quantiles: merged.append("\(StateFunction.mergeQuantiles)(\(sides))")
             case .reserve:
                 merged.append(
                     "\(StateFunction.mergeReserves)(\(sides), CAST(\(merged[0]) AS BIGINT))")

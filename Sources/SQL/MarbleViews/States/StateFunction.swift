@@ -13,6 +13,12 @@ package enum StateFunction {
     package static let mergeSums: String = "marble_merge_sums"
     /// `(old, new, removed, row count)`.
     package static let mergeReserves: String = "marble_merge_reserves"
+    /// `(x)` aggregates to a `QuantileSketch`.
+    package static let quantiles: String = aggregatePrefix + "quantiles"
+    /// `(old, new, removed)`, each of which may be null.
+    package static let mergeQuantiles: String = "marble_merge_quantiles"
+    /// `(sketch, fraction)` is `QuantileSketch.quantile`, or NaN.
+    package static let quantile: String = "marble_quantile"
     /// `()` is the number of bits of a hash that select a register in this DuckDB's `approx_count_distinct`.
     package static let registerBits: String = "marble_register_bits"
     /// It follows the name of a reserve's aggregate for the size after a refill.

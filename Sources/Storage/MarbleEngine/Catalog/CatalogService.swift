@@ -97,9 +97,12 @@ package struct CatalogService: Sendable {
             let receipt: CatalogReceipt = try await commit { change }
             await ensureShards()
             return receipt
-        case .options:
+        case .options(let table, _):
             let rowCount: Int = try await dryRun(change)
-            return CatalogReceipt(index: try await commit { change }.index, rowCount: rowCount)
+            let earlier = try? database.catalog.outline(of: table).options.watermark
+            let index = try await commit { change }.index
+            try await initializeWatermark(of: table, after: earlier)
+            return CatalogReceipt(index: index, rowCount: rowCount)
         case .columns(let table, let schema, let renamed, let defaults, var index):
             try await checkReached(index, key: "columns_unchanged_since")
             try await checkFinite(
@@ -190,6 +193,21 @@ package struct CatalogService: Sendable {
                 )
             }
         }
+    }
+
+    /// Advances a table's new watermark to the rows that the table already has.
+    private func initializeWatermark(of table: String, after earlier: WatermarkRule?) async throws {
+        guard let rule = try? database.catalog.outline(of: table).options.watermark,
+            rule.column != earlier?.column || database.catalog.watermarks[table]?.highest == nil
+        else { return }
+        var request = ScanRequest(table: table)
+        (request.columns, request.isUnordered) = ([rule.column], true)
+        var times = EventTimes()
+        let limit = rule.limit(at: node.runtime.wallTime)
+        try await ReadView(node).scan(request) { times.add($0.columns[0], limit: limit) }
+        guard let highest = times.highest else { return }
+        try await pipeline.commit(
+            database.commands.advanceWatermarkCommand(name: table, to: highest))
     }
 
     /// Validates a change, and returns how many rows a new or shorter retention period would remove.

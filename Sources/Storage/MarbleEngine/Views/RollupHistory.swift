@@ -15,6 +15,11 @@ struct RollupHistory: Sendable {
             let position = catalog.progress(of: old)?.position
         else { return nil }
         (self.view, self.position) = (old, position)
+        if let windows = position.windows {
+            time = CommitTime(microseconds: windows.closedMicroseconds).rewound(
+                by: .zero - old.watermarkDelay)
+            return
+        }
         let frozen = CommitTime(microseconds: position.frozenMicroseconds ?? 0)
         time = position.index > 0 ? max(catalog.watermark(of: old) ?? now, frozen) : now
     }

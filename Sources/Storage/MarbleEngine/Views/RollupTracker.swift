@@ -90,7 +90,8 @@ final class RollupTracker: Sendable {
         through snapshot: DatabaseState, and outputs: [String: ViewOutput], watermark: CommitTime,
         advancing next: inout ViewProgress.Position
     ) async throws -> RollupBacklog? {
-        guard let history, history.knowsCutoff(for: view), let column = view.freeze?.timeColumn,
+        guard let history, !view.followsWatermarks, history.knowsCutoff(for: view),
+            let column = view.freeze?.timeColumn,
             let source = history.view.sources.first?.narrowed(to: column)
         else { return nil }
         var changes = try SourceChanges(
@@ -133,7 +134,7 @@ final class RollupTracker: Sendable {
         -> RollupDoubts?
     {
         let catalog = node.database.catalog
-        guard let history, let source = view.sources.first,
+        guard let history, !view.followsWatermarks, let source = view.sources.first,
             let lastRemoval = catalog.lastRemoval(inView: source.table, outputs: outputs)
         else { return nil }
         return RollupDoubts(
@@ -150,8 +151,13 @@ final class RollupTracker: Sendable {
     ) async throws -> RollupWork? {
         let cutoff = node.database.catalog.sourceCutoff(of: view, at: node.runtime.wallTime)
         // Only a complete journal of the table itself shows whether rows have expired.
-        if history != nil, origin == nil || readsView {
+        if history != nil, origin == nil || readsView && !view.followsWatermarks {
             next.rollup?.noteExpiry(before: cutoff)
+        }
+        guard !view.followsWatermarks else {
+            return recomputation.map {
+                RollupWork(recomputing: $0, closedAt: watermark, cutoff: cutoff, after: next)
+            }
         }
         func plan(_ position: inout ViewProgress.Position, at time: CommitTime) -> RollupWork {
             RollupWork(

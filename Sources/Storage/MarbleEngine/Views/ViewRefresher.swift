@@ -31,6 +31,7 @@ final class ViewRefresher: Sendable {
     private let currentAt: CommitTime?
     let started: CommitTime
     private let rollup: RollupTracker?
+    private let windows: WindowTracker?
     private let verifiedAt: CommitTime?
     private let backlog: CommitTime
     private let unconsumedOrigin: CommitTime
@@ -66,6 +67,7 @@ final class ViewRefresher: Sendable {
         rollup = RollupTracker(
             view, after: progress.position, on: node, clock: clock, at: now,
             recomputation: recomputation)
+        windows = WindowTracker(view, after: progress.position, on: node)
         backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
         watermarks = catalog.views.sourceViews(of: view).map {
             ($0.table, catalog.watermark(of: $0) ?? now)
@@ -112,7 +114,7 @@ final class ViewRefresher: Sendable {
             }
             let key = JournalPass.Key(
                 table: source.table, start: progress.position.index(in: source.table),
-                followsExpiry: view.freeze == nil)
+                followsExpiry: view.followsExpiry)
             let pass = passes[key] ?? JournalPass()
             pass.include(source.columns)
             (passes[key], own.passes[source.table]) = (pass, pass)
@@ -228,6 +230,7 @@ final class ViewRefresher: Sendable {
             next.examinedRowCount = UInt64(
                 refresh.examinedRowCount + (shared?.examinedRowCount ?? 0))
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
+            next.windows?.openMicroseconds = refresh.windows?.openMicroseconds
             rollup?.recordLateRows(of: refresh, in: &next)
             var part = try await refresh.finish(within: budget)
             part.commit.parked = shared?.parked ?? []
@@ -277,8 +280,14 @@ final class ViewRefresher: Sendable {
         var clock: FreezeClock? = catalog.freezeClock(
             of: view, at: progress.position,
             overtaken: expired.flatMap { $0 > min(backlog, upstream) ? $0 : nil })
-        if clock != nil || shared != nil { snapshot.forgetAppendedRows() }
-        var changes: [String: WeightedRows]? = builds ? nil : [:]
+        try windows?.checkStreams(in: snapshot.state)
+        var timeline = try await windows?.timeline(through: snapshot.state)
+        if let timeline { clock = FreezeClock(timeline) }
+        if clock != nil || windows != nil || shared != nil { snapshot.forgetAppendedRows() }
+        var changes: [String: WeightedRows]? =
+            builds || windows != nil && timeline == nil ? nil : [:]
+        var hasGap = timeline == nil && view.isPublished
+        var expiredTimes: ClosedRange<Int64>?
         var firstTimes: [CommitTime] = []
         var removalTimes: [String: CommitTime?] = [:]
         var looseRows: WeightedRows?
@@ -308,11 +317,33 @@ final class ViewRefresher: Sendable {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
+            if !own.isComplete { hasGap = view.isPublished }
+            if let cutoff = own.cutoff, view.freeze?.isAdditive != true || builds {
+                expiredTimes =
+                    windows?.expiredTimes(before: cutoff, of: source.table) ?? expiredTimes
+            }
             try await rollup?.recordCutoff(of: history, after: own, by: evaluator, in: &next) {
                 try await read(
                     source, after: $0, through: snapshot.state, and: outputs[source.table],
                     clock: nil)
             }
+        }
+        var windowWork: WindowWork?
+        if let windows {
+            if changes == nil {
+
+                timeline = try await windows.timeline(ofBuildFrom: snapshot.state, history: history)
+
+            }
+            guard let timeline else {
+                preconditionFailure("a refresh has the timeline of its changes")
+            }
+            history?.time = timeline.start
+            windowWork = WindowWork(
+                from: timeline.start, to: timeline.end, hasGap: hasGap,
+                openMicroseconds: next.windows?.openMicroseconds)
+            next.windows = windows.progress(after: timeline)
+            clock = nil
         }
         rollup?.recordUnknownCutoff(of: history, in: &next)
         // Only the journal has the exact time of the first change.
@@ -340,7 +371,8 @@ final class ViewRefresher: Sendable {
                 through: snapshot.state, and: outputs, watermark: watermark, advancing: &next)
         }
         let work = try await rollup?.work(
-            advancing: &next, watermark: watermark, origin: changes == nil ? nil : origin)
+            advancing: &next, watermark: timeline?.end ?? watermark,
+            origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended,
             history: history.map { ($0.view.name, $0.time) },
@@ -352,7 +384,9 @@ final class ViewRefresher: Sendable {
                 about: changes == nil ? skipped?.looseRows : looseRows, after: outputs),
             watch: aging.map { ($0.aging, $0.since) },
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state),
-            step: changes != nil && shared?.isCombined == true ? .combine(shared?.partials) : nil)
+            step: changes != nil && shared?.isCombined == true ? .combine(shared?.partials) : nil,
+            windows: windowWork)
+        refresh.lateTimes = expiredTimes
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1

@@ -387,7 +387,7 @@ package final class ViewService: Sendable {
         // Expiry waits only for writes, not for an upstream view's clock.
         let holdsExpiry = view.freeze != nil && catalog.watermark(of: view) != nil
         let effects: (overdueTime: Duration, isConflicting: Bool) = catalog.retentionEffects(
-            of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero)
+            of: view, lag: holdsExpiry ? status.lag ?? .zero : .zero, at: node.runtime.wallTime)
         // Expiry refreshes a healthy view for its sinks, without waiting for its interval.
         let isHealthy =
             ![.failed, .paused].contains(status.state) && !status.hasFailedUpstream
@@ -402,6 +402,7 @@ package final class ViewService: Sendable {
         status.expiryOverdueTime = max(
             effects.overdueTime, catalog.overdueTime(awaiting: view, lag: excess))
         status.conflictsWithRetention = effects.isConflicting
+        status.streams = catalog.streamStatus(of: view)
         return status
     }
 

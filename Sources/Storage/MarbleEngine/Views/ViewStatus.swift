@@ -22,6 +22,8 @@ package struct ViewStatus: Sendable {
     package internal(set) var expiryOverdueTime: Duration = .zero
     /// Whether a base table's retention isn't one that a rollup permits.
     package internal(set) var conflictsWithRetention: Bool = false
+    /// Nil unless the view follows watermarks.
+    package internal(set) var streams: StreamStatus?
     /// The part of `lag` that the view's readers inherit.
     private let downstreamLag: Duration?
     private let isDamaged: Bool

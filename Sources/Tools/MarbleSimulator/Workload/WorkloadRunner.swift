@@ -13,6 +13,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
     private let plan: WorkloadPlan
     private var context: WorkloadContext?
     private var viewPositions: ViewPositions = ViewPositions()
+    private var watermarks: WatermarkChecker = WatermarkChecker()
 
     /// How long a healed cluster may take to answer again.
     private static let recoveryTimeMax: VirtualNanoseconds = .seconds(60)
@@ -59,6 +60,8 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
                 database.catalog, count: { context?.history.count($0) })
                 ?? KeyClient.checkForeignKeys(in: database.catalog)
                 ?? HoldClient.checkHolds(in: database.catalog)
+                ?? watermarks.check(
+                    database.catalog, at: index, count: { context?.history.count($0) })
         {
             context?.cluster.fail(violation)
         }

@@ -72,7 +72,7 @@ struct DefinitionGrowth: Sendable, Equatable {
         case .write, .transaction, .dropTable, .truncateTable, .partitionTable, .changeObject,
             .setLayout, .adoptShards, .compactTable, .compactUnkeyedTable, .expireRows,
             .expireChanges, .rewriteRuns, .pin, .unpin, .prepareCommit, .prepareUnique,
-            .setMemtableScale, .holdChanges, .sealTable:
+            .setMemtableScale, .holdChanges, .sealTable, .advanceWatermark:
             return nil
         }
     }

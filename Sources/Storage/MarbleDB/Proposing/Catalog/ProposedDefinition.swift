@@ -33,7 +33,8 @@ package struct ProposedDefinition: Sendable {
         case .write, .transaction, .dropTable, .truncateTable, .publishTable, .setOptions,
             .partitionTable, .changeObject, .setLayout, .adoptShards, .compactTable,
             .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin, .unpin,
-            .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, .sealTable, nil:
+            .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, .sealTable,
+            .advanceWatermark, nil:
             return nil
         }
     }
@@ -101,8 +102,10 @@ package struct ProposedDefinition: Sendable {
         ) {
             (features: RaftFeatures, name) in
             features.union(
-                name == .versionColumn
-                    ? .largeCommits : name.isSQLObject ? .sqlObjects : .streamTables)
+                name.isOfWatermark
+                    ? .watermarks
+                    : name == .versionColumn
+                        ? .largeCommits : name.isSQLObject ? .sqlObjects : .streamTables)
         }
     }
 

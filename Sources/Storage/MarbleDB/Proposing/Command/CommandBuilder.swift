@@ -23,14 +23,17 @@ package final class CommandBuilder: Sendable {
     private let sequencer: WriteSequencer
     private let pins: PinRegistry
     private let features: MemberFeatures
+    /// This node's clock.
+    private let now: @Sendable () -> CommitTime
     /// How many shards a new partitioned table gets.
     private let shardCount = Atomic(12)
 
     init(
         _ configuration: DatabaseConfiguration, storeConfiguration: StoreConfiguration,
         catalog: SharedCatalog, sequencer: WriteSequencer, pins: PinRegistry,
-        features: MemberFeatures
+        features: MemberFeatures, now: @escaping @Sendable () -> CommitTime
     ) {
+        self.now = now
         self.configuration = configuration
         self.storeConfiguration = storeConfiguration
         self.catalog = catalog
@@ -81,7 +84,12 @@ package final class CommandBuilder: Sendable {
                 try features.require(
                     command: .createTableWithVersions, for: "the option version_column")
             }
-            let hasConstraints: Bool = given.keys.contains(where: \.isSQLObject) || hasVersions
+            let hasWatermark: Bool = given.keys.contains(where: \.isOfWatermark)
+            if hasWatermark {
+                try features.require(command: .createTableWithWatermark, for: "a watermark")
+            }
+            let hasConstraints: Bool =
+                given.keys.contains(where: \.isSQLObject) || hasVersions || hasWatermark
             if hasConstraints {
                 try features.require(
                     command: .createTableWithConstraints,
@@ -90,7 +98,7 @@ package final class CommandBuilder: Sendable {
             try features.require(command: .createTableWithOptions, for: "a table with options")
             options = try TableOptions(
                 inMetadataOf: definition.schemaMessage, table: name, hasConstraints: hasConstraints,
-                hasVersions: hasVersions)
+                hasVersions: hasVersions, hasWatermark: hasWatermark)
         }
         return try TableDefinition(
             name: name, schemaMessage: definition.schemaMessage,
@@ -149,7 +157,7 @@ package final class CommandBuilder: Sendable {
             configuration: configuration, features: features, input: input, continued: continued,
             isRefused: isRefused, isApplied: sequencer.hasApplied,
             reuse: sequencer.reuse(session:sequence:tableID:),
-            currentTable: { [catalog] in catalog.current.byID[$0] },
+            currentTable: { [catalog] in catalog.current.byID[$0] }, now: now,
             journaledRowByteCount: { [catalog, name = table.name] in
                 catalog.withLock { $0.journals[name]?.rowByteCount }
             },
@@ -227,8 +235,7 @@ package final class CommandBuilder: Sendable {
             isRefused: isRefused,
             reuse: { [sequencer] session, sequence, _ in
                 sequencer.reuse(session: session, sequence: sequence, table: name)
-            },
-            tableIDs: tableIDs)
+            }, now: now, tableIDs: tableIDs)
     }
 
     /// A proposal that gives a table another name, and leaves its rows where they are.
@@ -289,6 +296,14 @@ package final class CommandBuilder: Sendable {
         return CommandEncoder.holdChanges(command)
     }
 
+    /// A proposal that raises the highest event time of a table.
+    package func advanceWatermarkCommand(name: String, to time: CommitTime) throws(DatabaseError)
+        -> ByteBuffer
+    {
+        try features.require(command: .advanceWatermark)
+        return CommandEncoder.advanceWatermark(id: try catalog.find(name).writeID, to: time)
+    }
+
     /// A proposal that sets and resets options of a table.
     ///
     /// - Returns: also the options that the table would have now.
@@ -296,6 +311,7 @@ package final class CommandBuilder: Sendable {
         command: ByteBuffer, options: TableOptions
     ) {
         try features.require(command: .setOptions, for: "changing a table's options")
+        if change.changesWatermark { try features.require(.watermarks, for: "a watermark") }
         if change.changesVersionColumn {
             try features.require(.largeCommits, for: "the option version_column")
         }

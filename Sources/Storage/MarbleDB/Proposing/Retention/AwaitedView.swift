@@ -37,7 +37,8 @@ extension Catalog {
     fileprivate func awaited(_ view: MaterializedView, of table: String) -> AwaitedView? {
         guard let freeze = view.freeze else { return archived(view, of: table) }
         // A rollup directly on the table finds all late rows in its journal.
-        guard view.isPublished, views.owner(of: table) == nil, !views.sourceViews(of: view).isEmpty,
+        guard view.isPublished, !view.followsWatermarks, views.owner(of: table) == nil,
+            !views.sourceViews(of: view).isEmpty,
             retentions(of: view).contains(where: { $0.rule.table == table })
         else { return nil }
         return AwaitedView(

@@ -55,6 +55,7 @@ package struct UpkeepPlanner: Sendable {
             ? expiries(in: catalog, after: index, at: time, uptime: uptime) : []
         if isLeader {
             commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
+            commands += catalog.idleAdvances(at: time)
         }
         commands += SealPlanner(database).commands()
         guard uptime - searchUptime >= Self.searchInterval else { return commands }

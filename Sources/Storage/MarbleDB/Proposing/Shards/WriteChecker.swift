@@ -364,7 +364,8 @@ package struct WriteChecker: Sendable {
         case .write, .transaction, .createTable, .dropTable, .truncateTable, .publishTable,
             .changeColumns, .addColumns, .partitionTable, .changeObject, .setLayout, .adoptShards,
             .compactTable, .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin,
-            .unpin, .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, .sealTable:
+            .unpin, .prepareCommit, .prepareUnique, .setMemtableScale, .holdChanges, .sealTable,
+            .advanceWatermark:
             break
         }
     }

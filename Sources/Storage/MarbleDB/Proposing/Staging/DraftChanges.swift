@@ -84,6 +84,10 @@ package struct DraftChanges: Sendable {
                 checks: [], unique: [], indexes: indexes, schema: schema, table: name
             ).texts[.indexes]
         metadata[TableOptions.Name.compression.metadataKey] = table.options.texts[.compression]
+        // The staging table gathers the event times, because no node has all rows of a distributed one.
+        for name in TableOptions.Name.watermark where name != .idleAfter {
+            metadata[name.metadataKey] = table.options.texts[name]
+        }
         schema = ArrowSchema(schema.fields, metadata: metadata)
         var scan: StoreScan = try rows.written.scan(batchByteCountMax: batchByteCountMax)
         return Source(schema: schema, primaryKey: table.primaryKey) { try scan.next() }

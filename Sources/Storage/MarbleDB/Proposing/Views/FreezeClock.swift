@@ -10,11 +10,22 @@ package struct FreezeClock: Sendable {
     /// No further change gets an earlier time.
     package private(set) var time: CommitTime
 
-    init(origins: ChangeOrigins, time: CommitTime) { (self.origins, self.time) = (origins, time) }
+    /// Set if each change is judged by the watermark that precedes it.
+    let timeline: WatermarkTimeline?
+
+    init(origins: ChangeOrigins, time: CommitTime) {
+        (self.origins, self.time, timeline) = (origins, time, nil)
+    }
+
+    package init(_ timeline: WatermarkTimeline) {
+        (origins, time, self.timeline) = (ChangeOrigins(), timeline.start, timeline)
+    }
 
     /// The time of the source's next change.
     mutating func advance(toChangeAt index: RaftIndex, committed: CommitTime) -> CommitTime {
-        time = max(time, min(committed, origins.time(from: index) ?? committed))
+        time =
+            timeline?.time(before: index)
+            ?? max(time, min(committed, origins.time(from: index) ?? committed))
         return time
     }
 
@@ -47,7 +58,7 @@ extension SharedCatalog {
     package func freezeClock(
         of view: MaterializedView, at position: ViewProgress.Position, overtaken: CommitTime?
     ) -> FreezeClock? {
-        guard let freeze = view.freeze else { return nil }
+        guard let freeze = view.freeze, !view.followsWatermarks else { return nil }
         guard let source = views.sourceViews(of: view).first else {
             // A table's journal keeps the changes of expired rows, which is all that sums and counts need.
             guard let overtaken, freeze.isAdditive != true else { return nil }

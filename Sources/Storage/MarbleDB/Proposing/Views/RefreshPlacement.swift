@@ -17,6 +17,7 @@ extension SharedCatalog {
     package func obstacle(toSharingRefreshOf view: MaterializedView) -> String? {
         let views = views
         if !view.isIncremental { return "it has a full refresh" }
+        if view.freeze?.isFinal == true { return "it has EMIT ON WINDOW CLOSE" }
         if view.freeze != nil { return "it has freeze_after" }
         if view.isVolatile { return "its result changes with the time" }
         if !views.sourceViews(of: view).isEmpty { return "it reads a materialized view" }

@@ -14,6 +14,17 @@ package struct RollupWork: Sendable {
     private static let pruningDelay: Duration = .seconds(3600)
     private static let pruningInterval: Duration = .seconds(600)
 
+    /// The work of a view that follows watermarks, which prunes its stages as its windows close.
+    package init(
+        recomputing recomputation: BucketRecomputation, closedAt watermark: CommitTime,
+        cutoff: CommitTime?, after next: ViewProgress.Position
+    ) {
+        (frozenTime, pruningTime, self.recomputation, self.cutoff) = (
+            watermark, nil, recomputation, cutoff
+        )
+        formerCutoff = next.rollup?.cutoffMicroseconds.map(CommitTime.init(microseconds:))
+    }
+
     /// Plans the work, and records its effects in the refresh's position.
     ///
     /// - Parameters:

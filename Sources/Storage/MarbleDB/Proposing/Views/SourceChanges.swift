@@ -8,6 +8,8 @@ import MarbleStore
 /// That is the commit time, unless a `FreezeClock` determines it.
 package struct SourceChanges: Sendable {
     package static let timeColumn: String = "marble:time"
+    /// Under a watermark, the log index precedes the time.
+    private static let indexField: ArrowField = ArrowField("marble:index", .uint64)
 
     /// What to read and pass to `add`, one for each segment.
     package private(set) var merges: [JournalMerge] = []
@@ -30,6 +32,9 @@ package struct SourceChanges: Sendable {
     private var loose: LooseChanges?
     /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
     package var listsTruncations: Bool = false
+    /// Those of the source's watermark.
+    package private(set) var advances: [WatermarkTimeline.Advance] = []
+    private var readsOnlyAdvances: Bool = false
     private let columnCount: Int
     private let isKeyed: Bool
     /// For each column, the position of a replaced row's value among those of a merge. A journal may lack the previous key, which
@@ -55,18 +60,18 @@ package struct SourceChanges: Sendable {
         ).forChanges.fields
         rows = try WeightedRows(
             schema: ArrowSchema(
-                fields + [
+                fields + (clock?.timeline == nil ? [] : [Self.indexField]) + [
                     ArrowField(Self.timeColumn, JournalColumns.timeType),
                     ArrowField(WeightedRows.weightColumn, .int8),
                 ]), in: database)
         (columnCount, isKeyed, followsExpiry) = (
-            source.columns.count, table.isKeyed, view.freeze == nil
+            source.columns.count, table.isKeyed, view.followsExpiry
         )
         previousColumns = source.columns.enumerated().map { position, name in
             JournalColumns.fixedFields.count + position
                 + (table.primaryKey.contains(name) ? 0 : source.columns.count)
         }
-        if clock != nil,
+        if clock != nil, !view.followsWatermarks,
             let column = fields.firstIndex(where: { $0.name == view.freeze?.timeColumn })
         {
             loose = try LooseChanges(of: fields[column], at: column, in: database)
@@ -103,8 +108,45 @@ package struct SourceChanges: Sendable {
         }
     }
 
+    /// Only the `advances` after an entry, and up to a snapshot of a table.
+    package init(
+        watermarksOf table: String, for view: MaterializedView, after start: RaftIndex,
+        through snapshot: DatabaseState, in database: Database
+    ) throws(DatabaseError) {
+        try self.init(
+            of: MaterializedView.Source(table: table, columns: []), for: view, after: start,
+            through: snapshot, in: database, clock: nil)
+        readsOnlyAdvances = true
+        // The first shard has all advances.
+        for number in merges.indices { merges[number].keep(only: ShardSet(shards: [0])) }
+    }
+
     /// Takes the next rows of a merge.
-    package mutating func add(_ committed: ArrowRecordBatch) throws {
+    package mutating func add(_ merged: ArrowRecordBatch) throws {
+        let runs = try JournalColumns.runs(in: merged)
+        let isMarked = runs.contains { $0.operation == .watermark }
+        guard !readsOnlyAdvances else {
+            for row in runs.filter({ $0.operation == .watermark }).flatMap(\.rows) {
+                advances.append(
+                    (
+                        merged.columns[JournalColumns.index].uint64(at: row),
+                        Self.time(at: row, in: merged)
+                    ))
+            }
+            return
+        }
+        // The time of an advance is no commit time, so none may come first or last.
+        guard isMarked else { return try add(changes: merged) }
+        let others = runs.filter { $0.operation != .watermark }
+        guard let first = others.first?.rows.lowerBound, let end = others.last?.rows.upperBound
+        else { return }
+        try add(
+            changes: clock == nil || clock?.timeline != nil
+                ? merged.slice(offset: first, length: end - first)
+                : merged.take(rows: others.flatMap(\.rows)))
+    }
+
+    private mutating func add(changes committed: ArrowRecordBatch) throws {
         let stored: ArrowRecordBatch = try clock?.retiming(committed) ?? committed
         firstTime = firstTime ?? Self.time(at: 0, in: committed)
         firstRowTime = firstRowTime ?? Self.time(at: 0, in: stored)
@@ -117,7 +159,9 @@ package struct SourceChanges: Sendable {
                 if !isKeyed { removed.append(run) }
                 noteRemoval(at: run.upperBound - 1, in: committed)
             case .expired: if followsExpiry { removed.append(run) }
-            case .expire: if !followsExpiry { noteCutoffs(in: run, of: stored) }
+            case .expire:
+                if !followsExpiry || clock?.timeline != nil { noteCutoffs(in: run, of: stored) }
+            case .watermark: break
             case .truncate:
                 for row in run {
                     try addTruncation(
@@ -157,6 +201,10 @@ package struct SourceChanges: Sendable {
             columns.insert(
                 try .repeating(judged.microseconds, batch.rowCount, as: JournalColumns.timeType),
                 at: columnCount)
+            if clock?.timeline != nil {
+                columns.insert(
+                    try .repeating(UInt64(Int64.max), batch.rowCount, as: .uint64), at: columnCount)
+            }
             let timed = try ArrowRecordBatch(schema: rows.schema, columns: columns)
             try rows.append(timed)
             guard LooseChanges.isLoose(origin: judged, committed: time) else { return }
@@ -224,7 +272,9 @@ package struct SourceChanges: Sendable {
         columns: [Int], weight: Int8
     ) throws {
         guard !selected.isEmpty else { return }
-        var values: ArrowRecordBatch = stored.select(columns + [JournalColumns.time])
+        var values: ArrowRecordBatch = stored.select(
+            columns + (clock?.timeline == nil ? [] : [JournalColumns.index]) + [JournalColumns.time]
+        )
         if selected != [0..<values.rowCount] {
             values = try values.take(rows: Array(selected.joined()))
         }

@@ -104,6 +104,8 @@ package final class ViewRefresh: Sendable {
     package let times: (old: CommitTime, new: CommitTime)
     /// Nil unless the view has `freeze_after`.
     package let rollup: RollupWork?
+    /// Nil unless the view follows watermarks.
+    package let windows: WindowWork?
     /// Nil unless a cleanup may count as punctual for a rollup, although it was late.
     package let doubts: RollupDoubts?
     /// Nil unless a sink must learn of the rows that the refresh skips. The view last had the rows of its query at that time.
@@ -127,8 +129,10 @@ package final class ViewRefresh: Sendable {
         history: (table: String, time: CommitTime)?, expiryHorizon: CommitTime?,
         times: (old: CommitTime, new: CommitTime), rollup: RollupWork?, backlog: RollupBacklog?,
         doubts: RollupDoubts?, watch: (aging: ViewAging, since: CommitTime)?,
-        transaction: DatabaseTransaction, step: Step? = nil, isOfShards: Bool = false
+        transaction: DatabaseTransaction, step: Step? = nil, isOfShards: Bool = false,
+        windows: WindowWork? = nil
     ) {
+        self.windows = windows
         (self.step, self.isOfShards) = (step, isOfShards)
         (self.times, self.rollup, self.doubts) = (times, rollup, doubts)
         (self.view, self.history) = (view, history)

@@ -80,6 +80,8 @@ public final class TableWriter: Sendable {
     private let reuse: @Sendable (String, UInt64, UInt64) -> DatabaseError?
     /// The table that has a write ID now. `target` is only its outline, which has no rows and misses later splits.
     private let currentTable: @Sendable (UInt64) -> Table?
+    /// This node's clock.
+    private let now: @Sendable () -> CommitTime
 
     init(
         table: Table, schema stream: ArrowSchema, configuration: DatabaseConfiguration,
@@ -89,6 +91,7 @@ public final class TableWriter: Sendable {
         isApplied: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         reuse: @escaping @Sendable (String, UInt64, UInt64) -> DatabaseError? = { _, _, _ in nil },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
+        now: @escaping @Sendable () -> CommitTime = { .now },
         journaledRowByteCount: @escaping @Sendable () -> Int? = { nil },
         journaledColumns: @escaping @Sendable (Table) -> [Int]? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
@@ -122,6 +125,7 @@ public final class TableWriter: Sendable {
                     + "leave out marble.primary_key, or write to another table")
         }
         try PartitionKey.check(schema, agreesWith: table)
+        self.now = now
         groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
         hasMissingTypes = table.schema.typed(as: schema) != nil
         // A table that is never created would leave its counter behind.
@@ -258,7 +262,23 @@ public final class TableWriter: Sendable {
             rows ?? checked.batch, message: rows == nil ? checked.message : nil,
             layout: checked.layout,
             options: options, table: target, partitioning: partitioning, seed: seed,
-            entryByteCountMax: entryByteCountMax, batchByteCountMax: batchByteCountMax)
+            entryByteCountMax: entryByteCountMax, batchByteCountMax: batchByteCountMax,
+            eventTimes: eventTimes)
+    }
+
+    /// Nil unless the table has a watermark, which it may have got since the stream began.
+    private func eventTimes(of batch: ArrowRecordBatch) -> EventTimes? {
+        guard let rule = (currentTable(target.writeID) ?? target).options.watermark else {
+            return nil
+        }
+        var times = EventTimes()
+        // The column may have been renamed.
+        if let column = target.options.watermark.flatMap({ batch.schema.index(of: $0.column) })
+            ?? batch.schema.index(of: rule.column)
+        {
+            times.add(batch.columns[column], limit: rule.limit(at: now()))
+        }
+        return times
     }
 
     /// The table with its rows; nil once it is gone.

@@ -61,7 +61,7 @@ struct RowChanges {
         for (operation, run) in try JournalColumns.runs(in: stored) {
             switch operation {
             case .gap: return nil
-            case .truncate, .expire: break
+            case .truncate, .expire, .watermark: break
             case .expired: append(.expire, new, run)
             case .former: append(.delete, new, run)
             case .current: append(.insert, new, run)

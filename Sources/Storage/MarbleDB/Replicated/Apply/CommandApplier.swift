@@ -29,7 +29,8 @@ final class CommandApplier: Sendable {
         columns = .init(catalog: catalog, storage: storage, rows: rows, changeFeed: feed)
         shards = .init(catalog: catalog, storage: storage, rows: rows)
         expiry = .init(catalog: catalog, storage: storage, changeFeed: feed, journal: rows.journal)
-        journals = .init(catalog: catalog, storage: storage, writer: rows.journal)
+        journals = .init(
+            catalog: catalog, storage: storage, writer: rows.journal, watermarks: rows.watermarks)
         objects = .init(definitions: definitions, journals: journals)
         holds = .init(journals: journals)
     }
@@ -40,7 +41,10 @@ final class CommandApplier: Sendable {
             let time: CommitTime? = try CommitTime.split(entry.payload).time
             rows.journal.entryTime = time ?? CommitTime(microseconds: 0)
             rows.journal.entryFlags = time == nil ? 0 : CommitTime.flags(of: entry.payload)
-            defer { rows.journal.entryFlags = 0 }
+            defer {
+                rows.journal.entryFlags = 0
+                rows.watermarks.finishEntry(at: entry.index)
+            }
             let (verdict, payload) = try Verdict.split(entry.payload)
             switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
             case .write(var command):
@@ -186,6 +190,7 @@ final class CommandApplier: Sendable {
         case .compactTable(let id): try rows.compact(id, mergesUnkeyed: false)
         case .compactUnkeyedTable(let id): try rows.compact(id, mergesUnkeyed: true)
         case .sealTable(let id): rows.seal(id)
+        case .advanceWatermark(let id, let time): rows.watermarks.raise(id, to: time)
         case .expireRows(let id, let time): count = try expiry.expire(id, at: time, version: index)
         case .rewriteRuns(let id, let runs): expiry.rewrite(runs, of: id)
         case .expireChanges(let command): journals.expire(command, at: index)

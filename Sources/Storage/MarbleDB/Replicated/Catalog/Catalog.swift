@@ -18,6 +18,8 @@ struct Catalog: Sendable {
     var positions: NamedPositions = NamedPositions()
     var holds: HoldRegistry = HoldRegistry()
     var horizons: ExpiryHorizons = ExpiryHorizons()
+    /// By the names of the tables that have one.
+    var watermarks: [String: Watermark] = [:]
 
     /// For each truncated table, by its current ID: the ID that it had before its first truncation. Snapshots don't store this.
     private var firstIDs: [UInt64: UInt64] = [:]

@@ -15,7 +15,8 @@ struct CatalogStateMachine: Sendable {
             command.hasOptions
             ? try TableOptions(
                 inMetadataOf: command.schemaMessage, table: command.name,
-                hasConstraints: command.hasConstraints, hasVersions: command.hasVersions)
+                hasConstraints: command.hasConstraints, hasVersions: command.hasVersions,
+                hasWatermark: command.hasWatermark, isNew: true)
             : TableOptions()
         var partitioning: Partitioning? = command.partitioning
         if let layout = storage.distribution.layout {

@@ -24,13 +24,22 @@ package enum OptionQuantity {
 
     /// An interval such as `30 days`, `1.5h` or `1 day 12 hours`, from 1 millisecond to 1000 years.
     package static func duration(_ text: String) -> Duration? {
+        milliseconds(text).flatMap { $0 >= 1 ? .milliseconds(Int64($0.rounded())) : nil }
+    }
+
+    /// The same, or zero.
+    package static func delay(_ text: String) -> Duration? {
+        milliseconds(text) == 0 ? .zero : duration(text)
+    }
+
+    private static func milliseconds(_ text: String) -> Double? {
+        guard let terms = terms(of: text), !terms.isEmpty else { return nil }
         var milliseconds: Double = 0
-        for (number, name) in terms(of: text) ?? [] {
+        for (number, name) in terms {
             guard let unit = timeUnits.first(where: { $0.names.contains(name) }) else { return nil }
             milliseconds += number * unit.size
         }
-        guard (1...1000 * year).contains(milliseconds) else { return nil }
-        return .milliseconds(Int64(milliseconds.rounded()))
+        return milliseconds <= 1000 * year ? milliseconds : nil
     }
 
     /// A positive size such as `1000000` or `10 GiB`.

@@ -28,6 +28,17 @@ package struct TableOptions: Sendable, Equatable {
         /// Puts the types that the columns declare into effect.
         case sqlTypes = "sql_types"
         case versionColumn = "version_column"
+        case watermarkColumn = "watermark_column"
+        case watermarkDelay = "watermark_delay"
+        case watermarkMaxAhead = "watermark_max_ahead"
+        case idleAfter = "idle_after"
+
+        /// The options that make up a `WatermarkRule`. They are declared together, by `declaresWatermark`.
+        static let watermark: [Name] = [
+            .watermarkColumn, .watermarkDelay, .watermarkMaxAhead, .idleAfter,
+        ]
+
+        var isOfWatermark: Bool { Self.watermark.contains(self) }
 
         /// The options that make up `TableConstraints`.
         static let constraints: [Name] = [.checks, .unique, .indexes]
@@ -42,20 +53,23 @@ package struct TableOptions: Sendable, Equatable {
         /// Whether a text is a possible value. `TableConstraints` reads those of constraints.
         func accepts(_ text: String) -> Bool {
             switch self {
-            case .retention, .keepChanges: OptionQuantity.duration(text) != nil
+            case .retention, .keepChanges, .idleAfter: OptionQuantity.duration(text) != nil
+            case .watermarkDelay, .watermarkMaxAhead: OptionQuantity.delay(text) != nil
             case .keepChangesBytes: OptionQuantity.byteCount(text) != nil
             case .compression: TableCompression(rawValue: text.lowercased()) != nil
             case .addColumns, .sqlTypes: Bool(text.lowercased()) != nil
-            case .retentionColumn, .versionColumn, .checks, .unique, .indexes: true
+            case .retentionColumn, .versionColumn, .watermarkColumn, .checks, .unique, .indexes:
+                true
             }
         }
 
-        /// The option that has no meaning without this one.
-        fileprivate var dependent: Name? {
+        /// The options that have no meaning without this one.
+        fileprivate var dependents: [Name] {
             switch self {
-            case .retention: .retentionColumn
-            case .keepChanges: .keepChangesBytes
-            default: nil
+            case .retention: [.retentionColumn]
+            case .keepChanges: [.keepChangesBytes]
+            case .watermarkColumn: Array(Self.watermark.dropFirst())
+            default: []
             }
         }
     }
@@ -74,6 +88,9 @@ package struct TableOptions: Sendable, Equatable {
     private(set) var declaresConstraints = false
     /// The same for `version_column`.
     private(set) var declaresVersions: Bool = false
+    /// The same for the options of a watermark.
+    private(set) var declaresWatermark: Bool = false
+    package private(set) var watermark: WatermarkRule?
     package private(set) var versionColumn: String?
     package private(set) var retention: Retention?
     package private(set) var keepChanges: Duration?
@@ -95,7 +112,8 @@ package struct TableOptions: Sendable, Equatable {
     /// - Parameter declaresConstraints: whether the table has had constraints, even if `texts` has none.
     init(
         _ texts: [Name: String], schema: ArrowSchema, table: String,
-        declaresConstraints: Bool = false, declaresVersions: Bool = false
+        declaresConstraints: Bool = false, declaresVersions: Bool = false,
+        declaresWatermark: Bool = false
     ) throws(DatabaseError) {
         func value<Value>(
             _ name: Name, _ parse: (String) -> Value?, expected: String
@@ -131,7 +149,9 @@ package struct TableOptions: Sendable, Equatable {
             try value(.sqlTypes, { Bool($0.lowercased()) }, expected: "true or false") ?? false
         if declaresTypes { try TypeDeclarations.check(schema, table: table) }
         for name in Name.allCases where texts[name] == nil {
-            guard let dependent = name.dependent, texts[dependent] != nil else { continue }
+            guard let dependent = name.dependents.first(where: { texts[$0] != nil }) else {
+                continue
+            }
             throw Self.refusal(
                 table, "\(dependent.rawValue) has no effect without \(name.rawValue); set both")
         }
@@ -141,6 +161,8 @@ package struct TableOptions: Sendable, Equatable {
                 "keep_changes supports at most \(JournalColumns.columnCountMax) columns, including nested ones; use fewer columns"
             )
         }
+        watermark = try WatermarkRule(texts, schema: schema, table: table)
+        self.declaresWatermark = declaresWatermark || watermark != nil
         versionColumn = texts[.versionColumn]
         self.declaresVersions = declaresVersions || versionColumn != nil
         if let versionColumn,
@@ -158,10 +180,12 @@ package struct TableOptions: Sendable, Equatable {
 
     /// The options in a schema's metadata.
     ///
-    /// - Parameter hasConstraints: whether those of constraints and indexes take effect too.
+    /// - Parameters:
+    ///   - hasConstraints: whether those of constraints and indexes take effect too.
+    ///   - isNew: whether the table is being created. With a watermark, all options then take effect.
     init(
         inMetadataOf schemaMessage: ByteBuffer, table: String, hasConstraints: Bool = false,
-        hasVersions: Bool = false
+        hasVersions: Bool = false, hasWatermark: Bool = false, isNew: Bool = false
     )
         throws(DatabaseError)
     {
@@ -170,10 +194,12 @@ package struct TableOptions: Sendable, Equatable {
         let schema = given.withoutDictionaries
         try self.init(
             Self.texts(in: schema.metadata).filter {
-                $0.key == .versionColumn ? hasVersions : hasConstraints || !$0.key.isSQLObject
+                $0.key == .versionColumn
+                    ? hasVersions || isNew && hasWatermark
+                    : $0.key.isOfWatermark ? hasWatermark : hasConstraints || !$0.key.isSQLObject
             },
             schema: schema, table: table, declaresConstraints: hasConstraints,
-            declaresVersions: hasVersions)
+            declaresVersions: hasVersions, declaresWatermark: hasWatermark)
     }
 
     /// The same options with other constraints and indexes. The caller answers for the rows that the table has.
@@ -182,7 +208,8 @@ package struct TableOptions: Sendable, Equatable {
     {
         try TableOptions(
             Self.replacingConstraints(in: texts, by: constraints), schema: schema, table: table,
-            declaresConstraints: true, declaresVersions: declaresVersions)
+            declaresConstraints: true, declaresVersions: declaresVersions,
+            declaresWatermark: declaresWatermark)
     }
 
     private static func replacingConstraints(
@@ -208,11 +235,11 @@ package struct TableOptions: Sendable, Equatable {
             return try with(constraints, schema: schema, table: table)
         }
         var texts = texts
-        for name in change.reset + change.reset.compactMap(\.dependent) { texts[name] = nil }
+        for name in change.reset + change.reset.flatMap(\.dependents) { texts[name] = nil }
         texts.merge(change.set) { _, new in new }
         let next = try TableOptions(
             texts, schema: schema, table: table, declaresConstraints: declaresConstraints,
-            declaresVersions: declaresVersions)
+            declaresVersions: declaresVersions, declaresWatermark: declaresWatermark)
         guard next.declaresTypes == declaresTypes || !schema.hasDeclaredTypes else {
             throw Self.refusal(
                 table,
@@ -244,7 +271,8 @@ package struct TableOptions: Sendable, Equatable {
         func options() throws(DatabaseError) -> TableOptions {
             try TableOptions(
                 texts, schema: declaresConstraints ? new.withoutDictionaries : new, table: table,
-                declaresConstraints: declaresConstraints, declaresVersions: declaresVersions)
+                declaresConstraints: declaresConstraints, declaresVersions: declaresVersions,
+                declaresWatermark: declaresWatermark)
         }
         if let versionColumn {
             guard
@@ -258,8 +286,20 @@ package struct TableOptions: Sendable, Equatable {
             }
             texts[.versionColumn] = new.fields[position].name
         }
+        if let column = watermark?.column {
+            guard let position = old.index(of: column).flatMap({ sources.firstIndex(of: $0) }),
+                new.fields.indices.contains(position), case .timestamp = new.fields[position].type
+            else {
+                throw DatabaseError(
+                    .failedPrecondition,
+                    "column \"\(column)\" has the watermark of table \"\(table)\", so it can't be dropped and must remain a timestamp; reset the option watermark_column first"
+                )
+            }
+            texts[.watermarkColumn] = new.fields[position].name
+        }
         guard let retention else {
-            return keepChanges == nil && versionColumn == nil && constraints.isEmpty
+            return keepChanges == nil && versionColumn == nil && watermark == nil
+                && constraints.isEmpty
                 ? self : try options()
         }
         let position = old.index(of: retention.column).flatMap { sources.firstIndex(of: $0) }
@@ -321,6 +361,7 @@ package struct TableOptions: Sendable, Equatable {
         where texts[name] != metadata[name.metadataKey]
             && (declaresConstraints || !name.isSQLObject)
             && (declaresVersions || name != .versionColumn)
+            && (declaresWatermark || !name.isOfWatermark)
         {
             metadata[name.metadataKey] = texts[name]
         }
@@ -347,11 +388,11 @@ package struct TableOptions: Sendable, Equatable {
         )
     }
 
-    fileprivate static func refusal(_ table: String, _ flaw: String) -> DatabaseError {
+    static func refusal(_ table: String, _ flaw: String) -> DatabaseError {
         DatabaseError(.invalidArgument, "table \"\(table)\": the option \(flaw)")
     }
 
-    fileprivate static func shown(_ text: String) -> String {
+    static func shown(_ text: String) -> String {
         JSONValue.quoted(String(text.unicodeScalars.prefix(64)))
     }
 }
@@ -376,6 +417,9 @@ package struct OptionChange: Sendable, Equatable {
     var changesVersionColumn: Bool {
         self.set[.versionColumn] != nil || reset.contains(.versionColumn)
     }
+
+    /// Whether it requires `RaftFeatures.watermarks`.
+    var changesWatermark: Bool { (Array(set.keys) + reset).contains(where: \.isOfWatermark) }
 
     /// Whether the table's rows may have to be checked for duplicates.
     var mayAddUnique: Bool {

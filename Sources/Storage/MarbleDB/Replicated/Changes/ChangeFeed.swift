@@ -133,6 +133,9 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    /// Nil until the node has set its clock.
+    var wallTime: CommitTime? { state.withLock { $0.wallClock }?() }
+
     func setWallClock(_ clock: @escaping @Sendable () -> CommitTime) {
         state.withLock { state in
             state.wallClock = clock

@@ -19,6 +19,8 @@ struct TableChange: Sendable {
         case former
         /// Only in journals, for sinks: a row after a replacement or a change of columns.
         case current
+        /// Only in journals, for views: in the place of the commit time, the watermark after the entry.
+        case watermark
     }
 
     /// The entry of the log that made it.

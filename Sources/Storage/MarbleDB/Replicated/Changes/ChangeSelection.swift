@@ -271,7 +271,7 @@ struct ChangeSelection: Sendable {
     /// Leaves out the rows that only views and sinks read.
     private static func visible(_ stored: ArrowRecordBatch) throws(ArrowError) -> ArrowRecordBatch {
         let runs: [Range<Int>] = try JournalColumns.runs(in: stored).filter {
-            ![.expired, .gap, .former, .current].contains($0.operation)
+            ![.expired, .gap, .former, .current, .watermark].contains($0.operation)
         }.map(\.rows)
         guard runs.reduce(0, { $0 + $1.count }) < stored.rowCount else { return stored }
         return runs.isEmpty ? .empty(stored.schema) : try stored.take(rows: Array(runs.joined()))

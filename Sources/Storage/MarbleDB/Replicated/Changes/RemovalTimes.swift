@@ -9,7 +9,7 @@ struct RemovalTimes: Sendable {
     /// Reads the clock only if the operation can take rows.
     mutating func note(_ operation: TableChange.Operation, at now: () -> CommitTime) {
         switch operation {
-        case .insert: break
+        case .insert, .watermark: break
         case .upsert: upsert = max(upsert, now())
         case .expire, .expired: expiry = max(expiry, now())
         case .delete, .truncate, .gap, .former, .current: removal = max(removal, now())

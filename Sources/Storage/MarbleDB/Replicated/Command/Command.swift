@@ -18,6 +18,8 @@ enum Command {
     case compactTable(UInt64)
     case compactUnkeyedTable(UInt64)
     case sealTable(UInt64)
+    /// Raises the highest event time of a table.
+    case advanceWatermark(tableID: UInt64, CommitTime)
     /// By the same ID.
     case truncateTable(UInt64)
     case transaction(TransactionCommand)
@@ -77,6 +79,7 @@ enum Command {
         case .compactTable(let id): (.compactTable, id, nil)
         case .compactUnkeyedTable(let id): (.compactUnkeyedTable, id, nil)
         case .sealTable(let id): (.sealTable, id, nil)
+        case .advanceWatermark(let id, _): (.advanceWatermark, id, nil)
         case .truncateTable(let id): (.truncateTable, id, nil)
         case .setOptions(let id, _): (.setOptions, id, nil)
         case .expireRows(let id, _): (.expireRows, id, nil)
@@ -259,4 +262,6 @@ struct CreateTableCommand {
     var hasConstraints = false
     /// Whether `version_column` does too.
     var hasVersions: Bool = false
+    /// Whether the options of a watermark take effect too, and `version_column` if the schema has it.
+    var hasWatermark: Bool = false
 }

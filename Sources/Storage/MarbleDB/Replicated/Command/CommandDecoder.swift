@@ -66,7 +66,7 @@ enum CommandDecoder {
             }
             return .write(write)
         case .createTable, .createPartitionedTable, .createTableWithOptions,
-            .createTableWithConstraints, .createTableWithVersions:
+            .createTableWithConstraints, .createTableWithVersions, .createTableWithWatermark:
             return .createTable(try createTable(prefix, payload))
         case .dropTable: return .dropTable(name: try text(bytes, prefix.text))
         case .alterTable, .addColumns:
@@ -125,6 +125,10 @@ enum CommandDecoder {
                     partitioning: try partitioning(
                         keyMask: prefix.sequence, shardCount: UInt64(prefix.rowCount)),
                     schemaMessage: try slice(payload, prefix.header)))
+        case .advanceWatermark:
+            return .advanceWatermark(
+                tableID: prefix.tableID,
+                CommitTime(microseconds: Int64(bitPattern: prefix.sequence)))
         case .expireRows:
             return .expireRows(
                 tableID: prefix.tableID,
@@ -300,7 +304,9 @@ enum CommandDecoder {
         let (name, primaryKey) = try definition(slice(payload, prefix.text))
         var partitioning: Partitioning?
         let hasVersions: Bool = prefix.operation == .createTableWithVersions
-        let hasConstraints: Bool = prefix.operation == .createTableWithConstraints || hasVersions
+        let hasWatermark: Bool = prefix.operation == .createTableWithWatermark
+        let hasConstraints: Bool =
+            prefix.operation == .createTableWithConstraints || hasVersions || hasWatermark
         let hasOptions = prefix.operation == .createTableWithOptions || hasConstraints
         if prefix.operation == .createPartitionedTable || prefix.tableID != 0
             || prefix.sequence != 0
@@ -318,7 +324,8 @@ enum CommandDecoder {
             name: name, primaryKey: primaryKey,
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
             schemaMessage: try slice(payload, prefix.header), partitioning: partitioning,
-            hasOptions: hasOptions, hasConstraints: hasConstraints, hasVersions: hasVersions)
+            hasOptions: hasOptions, hasConstraints: hasConstraints, hasVersions: hasVersions,
+            hasWatermark: hasWatermark)
     }
 
     private static func partitioning(keyMask: UInt64, shardCount: UInt64) throws(DatabaseError)

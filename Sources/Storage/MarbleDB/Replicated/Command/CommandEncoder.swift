@@ -71,13 +71,15 @@ enum CommandEncoder {
 
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
         let operation: CommandOperation =
-            definition.options.declaresVersions
-            ? .createTableWithVersions
-            : definition.options.declaresConstraints
-                ? .createTableWithConstraints
-                : definition.options.areDeclared
-                    ? .createTableWithOptions
-                    : definition.partitioning == nil ? .createTable : .createPartitionedTable
+            definition.options.declaresWatermark
+            ? .createTableWithWatermark
+            : definition.options.declaresVersions
+                ? .createTableWithVersions
+                : definition.options.declaresConstraints
+                    ? .createTableWithConstraints
+                    : definition.options.areDeclared
+                        ? .createTableWithOptions
+                        : definition.partitioning == nil ? .createTable : .createPartitionedTable
         return encode(
             operation, id: UInt64(definition.partitioning?.keyMask ?? 0),
             number: UInt64(definition.partitioning?.shardCount ?? 0),
@@ -270,6 +272,10 @@ enum CommandEncoder {
 
     static func expireRows(id: UInt64, at time: CommitTime) -> ByteBuffer {
         encode(.expireRows, id: id, number: UInt64(bitPattern: time.microseconds))
+    }
+
+    static func advanceWatermark(id: UInt64, to time: CommitTime) -> ByteBuffer {
+        encode(.advanceWatermark, id: id, number: UInt64(bitPattern: time.microseconds))
     }
 
     static func rewriteRuns(_ runs: [RunAddress], id: UInt64) -> ByteBuffer {

@@ -46,6 +46,8 @@ package enum CommandOperation: UInt8, Sendable, CaseIterable {
     case setMemtableScale = 41
     case holdChanges = 42
     case sealTable = 43
+    case createTableWithWatermark = 44
+    case advanceWatermark = 45
 
     /// Whether it is a `WriteCommand`.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
@@ -156,7 +158,8 @@ struct CommandTraits {
         }
         switch try? CommandDecoder.decode(payload) {
         case .setOptions(_, let change):
-            return change.changesVersionColumn || change.index?.kind == .dropConstraint
+            return change.changesVersionColumn || change.changesWatermark
+                || change.index?.kind == .dropConstraint
                 || change.allowsViewRetention
         case .changeObject(let change, _, _): return change.subject.kind.feature != .sqlObjects
         default: return false
@@ -219,6 +222,15 @@ extension CommandOperation {
             CommandTraits(
                 name: "prepare_unique", feature: .largeCommits, entry: .strict, footprint: .nothing,
                 verdict: .never, time: .never, space: .neutral, fields: [.tableID, .body])
+        case .createTableWithWatermark:
+            CommandTraits(
+                name: "create_table", feature: .watermarks, entry: .strict, footprint: .creation,
+                verdict: .never, time: .always, space: .consumes, fields: .creation)
+        case .advanceWatermark:
+            CommandTraits(
+                name: "advance_watermark", feature: .watermarks, entry: .strict,
+                footprint: .nothing, verdict: .never, time: .always, space: .neutral,
+                fields: [.tableID, .sequence])
         case .createTableWithVersions:
             CommandTraits(
                 name: "create_table", feature: .largeCommits, entry: .strict, footprint: .creation,

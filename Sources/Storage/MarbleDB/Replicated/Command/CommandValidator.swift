@@ -69,7 +69,8 @@ package enum CommandValidator {
             try check(options: change.set)
         case .dropTable, .pin, .unpin, .expireChanges, .compactTable, .compactUnkeyedTable,
             .truncateTable, .publishTable, .setLayout, .setMemtableScale, .adoptShards, .expireRows,
-            .rewriteRuns, .sealTable, .changeObject, .prepareCommit, .holdChanges:
+            .rewriteRuns, .sealTable, .advanceWatermark, .changeObject, .prepareCommit,
+            .holdChanges:
             break
         }
     }
@@ -90,7 +91,10 @@ package enum CommandValidator {
             command.hasOptions
         else { return }
         let options: [TableOptions.Name: String] = TableOptions.texts(in: schema.metadata)
-            .filter { command.hasConstraints || !$0.key.isSQLObject }
+            .filter {
+                $0.key.isOfWatermark
+                    ? command.hasWatermark : command.hasConstraints || !$0.key.isSQLObject
+            }
         try check(options: options)
         if options[.sqlTypes]?.lowercased() == "true" {
             try TypeDeclarations.check(schema.withoutDictionaries, table: command.name)

@@ -103,6 +103,9 @@ extension RaftFeatures {
     /// Commits with links to parked rows, and refreshes of views on the holders of shards.
     package static let shardRefreshes: RaftFeatures = RaftFeatures(rawValue: 1 << 42)
 
+    /// Watermarks, the views that follow them, and version 3 of their plans.
+    package static let watermarks: RaftFeatures = RaftFeatures(rawValue: 1 << 43)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -111,6 +114,7 @@ extension RaftFeatures {
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
         .rollupCensus, .pausedViews, .requestedSeals, .rowHashes, .narrowJournals, .shardRefreshes,
+        .watermarks,
     ]
 }
 

@@ -66,7 +66,7 @@ package struct DamageGuard: Sendable {
             let staging: [UInt64] = transaction.staged.flatMap(\.stagingIDs)
             return transaction.changedTableIDs + staging + (transaction.condition?.tableIDs ?? [])
         // Upkeep proposes these for several tables at once, and other nodes may have the rows.
-        case .expireRows, .rewriteRuns, .sealTable: return []
+        case .expireRows, .rewriteRuns, .sealTable, .advanceWatermark: return []
         default: return command.head.tableID.map { [$0] } ?? []
         }
     }

@@ -53,7 +53,8 @@ package struct CommitTime: Sendable, Comparable {
         _ payloads: [ByteBuffer], in database: Database, now: () -> CommitTime
     ) -> [ByteBuffer] {
         let catalog: SharedCatalog = database.catalog
-        let hasJournals: Bool = catalog.withLock { !$0.journals.isEmpty }
+        // A watermark needs the time of the same commands.
+        let hasJournals: Bool = catalog.withLock { !$0.journals.isEmpty || !$0.watermarks.isEmpty }
         func needsTime(_ payload: ByteBuffer) -> Bool {
             guard hasJournals || CommandFormat.operation(of: payload)?.isWrite == false,
                 let prefix = try? CommandDecoder.prefix(
@@ -67,8 +68,9 @@ package struct CommitTime: Sendable, Comparable {
             case .ifAnyJournal: return hasJournals
             case .ifJournaled:
                 return prefix.part?.role != .goesOn
-                    && catalog.withLock { $0.byID[prefix.tableID]?.name }.map(catalog.hasJournal)
-                        == true
+                    && catalog.withLock { $0.byID[prefix.tableID] }.map {
+                        $0.options.watermark != nil || catalog.hasJournal($0.name)
+                    } == true
             }
         }
         func allowsTail(_ payload: ByteBuffer) -> Bool {

@@ -20,6 +20,7 @@ struct JournalColumns: Sendable {
     /// The stored code of an operation is its position here.
     static let operations: [TableChange.Operation] = [
         .upsert, .insert, .delete, .truncate, .expire, .expired, .gap, .former, .current,
+        .watermark,
     ]
 
     /// A segment has each column twice, and must remain within the limit of a schema.

@@ -16,6 +16,7 @@ struct JournalStateMachine: Sendable {
     let catalog: SharedCatalog
     let storage: TableStorage
     let writer: JournalWriter
+    let watermarks: WatermarkStateMachine
 
     /// What `follow` needs of the catalog before a command.
     struct Earlier: Sendable {
@@ -102,6 +103,7 @@ struct JournalStateMachine: Sendable {
             if let added { catalog.add(added) }
             for table in removed { catalog.remove(table) }
         }
+        watermarks.follow(command.operation, from: old, to: new)
         for table in removed { storage.release(table) }
         if added != nil || !removed.isEmpty { writer.forgetSegments() }
         guard let old, let new else { return }

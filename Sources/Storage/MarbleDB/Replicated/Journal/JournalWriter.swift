@@ -20,6 +20,8 @@ final class JournalWriter: Sendable {
         fileprivate var isSizeKnown: Bool = true
         /// Nil if all columns are recorded.
         fileprivate var selection: JournalSelection?
+        /// What its rows have in the place of the commit time.
+        fileprivate var watermark: CommitTime?
     }
 
     /// All previous rows of one write are in memory at once.
@@ -178,7 +180,7 @@ final class JournalWriter: Sendable {
 
     /// Reads the rows that an expiry is about to remove; nil unless a view follows it. A shard with too many records a gap.
     func prepare(_ expiry: RowExpiry, of table: Table) -> Pending? {
-        guard catalog.views.consumers(of: table.name).contains(where: { $0.freeze == nil }),
+        guard catalog.views.consumers(of: table.name).contains(where: \.followsExpiry),
             let encoder = encoder(of: table)
         else { return nil }
         var pending: Pending = Pending(
@@ -304,6 +306,14 @@ final class JournalWriter: Sendable {
         append(marker(operation, values: values, of: table), at: index)
     }
 
+    /// Records the watermark that a table has after an entry.
+    func appendWatermark(_ time: CommitTime, to table: Table, at index: RaftIndex) {
+        closeTail(of: table)
+        var pending = marker(.watermark, of: table)
+        pending?.watermark = time
+        append(pending, at: index)
+    }
+
     private func marker(
         _ operation: TableChange.Operation, values: ArrowRecordBatch? = nil, of table: Table
     ) -> Pending? {
@@ -332,7 +342,7 @@ final class JournalWriter: Sendable {
         if belongsInTail(pending) {
             addToTail(pending, at: index, time: time)
         } else {
-            store(pending, at: index, time: time, byteCount: sizes.memory)
+            store(pending, at: index, time: pending.watermark ?? time, byteCount: sizes.memory)
         }
         catalog.withLock { catalog in
             catalog.journals[table.name]?.time = time

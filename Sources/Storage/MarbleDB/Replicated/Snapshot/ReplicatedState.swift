@@ -30,7 +30,8 @@ struct ReplicatedState: Sendable {
             layout: storage.distribution.layout, memtableScale: storage.memtableScale,
             journals: catalog.journals,
             objects: catalog.objects, positions: catalog.positions, holds: catalog.holds,
-            horizons: sequencer.storesTargets ? catalog.horizons : ExpiryHorizons())
+            horizons: sequencer.storesTargets ? catalog.horizons : ExpiryHorizons(),
+            watermarks: catalog.watermarks)
     }
 
     /// The state for one of this node's own snapshots.

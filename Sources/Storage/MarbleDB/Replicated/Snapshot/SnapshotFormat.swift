@@ -46,6 +46,10 @@ enum SnapshotFormat {
         case horizon = 31
         /// Follows the partitioning of a table that has a `RowHash`.
         case rowHash = 32
+        /// Follows the versions of a table whose schema's options of a watermark are in effect.
+        case watermarkOptions = 33
+        /// Follows the horizons, with a `Watermark`.
+        case watermark = 34
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -77,6 +81,8 @@ enum SnapshotFormat {
     static let holdKindsIncrement: UInt32 = 1536
     /// Added to any of these if a table has a `RowHash`.
     static let rowHashIncrement: UInt32 = 3072
+    /// Added to any of these if a table has had a watermark.
+    static let watermarkIncrement: UInt32 = 6144
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -87,6 +87,9 @@ struct SnapshotReader {
         while let horizon = try take(.horizon, from: source) {
             try catalog.horizons.restore(horizon)
         }
+        while let watermark = try take(.watermark, from: source) {
+            try Watermark.restore(watermark, into: &catalog)
+        }
         while let object = try take(.object, from: source) { try catalog.objects.restore(object) }
         while let position = try take(.position, from: source) {
             try catalog.positions.restore(position)
@@ -124,6 +127,7 @@ struct SnapshotReader {
             + SnapshotFormat.tailsIncrement + SnapshotFormat.holdsIncrement
             + SnapshotFormat.targetsIncrement
             + SnapshotFormat.holdKindsIncrement + SnapshotFormat.rowHashIncrement
+            + SnapshotFormat.watermarkIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -302,6 +306,8 @@ struct SnapshotReader {
         let hasConstraints: Bool =
             try hasOptions && take(.constraints, from: source)?.finish() != nil
         let hasVersions: Bool = try hasOptions && take(.versions, from: source)?.finish() != nil
+        let hasWatermark: Bool =
+            try hasOptions && take(.watermarkOptions, from: source)?.finish() != nil
         let history: SnapshotRecord? = try take(.columnHistory, from: source)
         var partitioning: Partitioning?
         var shardRowCounts: [UInt64] = []
@@ -344,7 +350,7 @@ struct SnapshotReader {
             options: hasOptions
                 ? TableOptions(
                     inMetadataOf: schemaMessage, table: name, hasConstraints: hasConstraints,
-                    hasVersions: hasVersions)
+                    hasVersions: hasVersions, hasWatermark: hasWatermark)
                 : TableOptions())
         let evolution: ColumnEvolution? = try history.map {
             try ColumnHistoryRecord.decode($0, of: definition)

@@ -42,6 +42,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
     var positions: NamedPositions = NamedPositions()
     var holds: HoldRegistry = HoldRegistry()
     var horizons: ExpiryHorizons = ExpiryHorizons()
+    var watermarks: [String: Watermark] = [:]
     /// What is saved beside the snapshot, and where.
     var effective: (entries: EffectiveEntries, path: String)?
 
@@ -98,6 +99,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
             hasHoldKinds || !horizons.byTable.isEmpty ? SnapshotFormat.holdKindsIncrement : 0,
             tables.contains { $0.table.partitioning?.rowHash != nil }
                 ? SnapshotFormat.rowHashIncrement : 0,
+            tables.contains(where: \.table.options.declaresWatermark)
+                ? SnapshotFormat.watermarkIncrement : 0,
         ]
         let baseVersion: UInt32 =
             files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion
@@ -149,6 +152,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
         for record in tails { try Self.write(.journalTail, record, to: sink) }
         for record in holds.records { try Self.write(.hold, record, to: sink) }
         for record in horizons.records { try Self.write(.horizon, record, to: sink) }
+        for record in Watermark.records(of: watermarks) {
+            try Self.write(.watermark, record, to: sink)
+        }
         for record in objects.records { try Self.write(.object, record, to: sink) }
         for record in positions.records { try Self.write(.position, record, to: sink) }
         try writeStreams(to: sink)
@@ -213,6 +219,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
             try Self.write(.constraints, ByteBuffer(), to: sink)
         }
         if table.options.declaresVersions { try Self.write(.versions, ByteBuffer(), to: sink) }
+        if table.options.declaresWatermark {
+            try Self.write(.watermarkOptions, ByteBuffer(), to: sink)
+        }
         if let evolution = table.evolution {
             try Self.write(.columnHistory, ColumnHistoryRecord.encode(evolution), to: sink)
         }

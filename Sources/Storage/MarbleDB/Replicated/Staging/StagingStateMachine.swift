@@ -59,7 +59,13 @@ struct StagingStateMachine: Sendable {
         if let failure = change.stagingTables.compactMap(\.failure).first {
             storage.failedTables.fail(table, with: failure)
         }
-        for staging in change.stagingTables { try definitions.drop(staging.name) }
+        if change.reference.rows.rowCount > 0, let staging = change.stagingTables.first {
+            definitions.rows.watermarks.adopt(staging, into: table)
+        }
+        for staging in change.stagingTables {
+            try definitions.drop(staging.name)
+            definitions.catalog.withLock { $0.watermarks[staging.name] = nil }
+        }
         storage.distribution.noteCopies(in: definitions.catalog.current)
     }
 

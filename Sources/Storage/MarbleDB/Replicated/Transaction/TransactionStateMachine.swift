@@ -224,6 +224,7 @@ struct TransactionStateMachine: Sendable {
         }
         if !positions.isEmpty {
             definitions.catalog.withLock { $0.positions.apply(positions, at: entry.index) }
+            rows.watermarks.note(positions)
         }
         return rowCount
     }

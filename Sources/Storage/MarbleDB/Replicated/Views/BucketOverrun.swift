@@ -33,7 +33,8 @@ struct BucketOverrun: Sendable {
 
     /// Nil unless the view is a rollup whose buckets follow a local clock. It decodes the plan, so `MaterializedViews` keeps the result.
     init?(of view: MaterializedView) {
-        guard let secondsMin = view.freeze?.retentionSecondsMin, view.plan.contains("timeZone"),
+        guard let secondsMin = view.freeze?.retentionSecondsMin, !view.followsWatermarks,
+            view.plan.contains("timeZone"),
             let program = try? JSONDecoder().decode(Program.self, from: Data(view.plan.utf8)),
             let name = program.timeZone, let type = program.plan.types[program.plan.freeze.column],
             type.contains("ZONE") || type.contains("TZ")

@@ -53,7 +53,7 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         }
     }
 
-    /// What a rollup, a view with `freeze_after`, requires of its only source. It doesn't follow the source's expiry.
+    /// What a rollup, a view with `freeze_after` or `EMIT ON WINDOW CLOSE`, requires of its sources. Its frozen rows don't follow their expiry.
     package struct Freeze: Codable, Sendable, Equatable {
         private enum CodingKeys: String, CodingKey {
             case timeColumn = "timeColumn"
@@ -62,6 +62,9 @@ package struct MaterializedView: Codable, Sendable, Equatable {
             case readOnlyRelations = "readOnlyRelations"
             case isAdditive = "isAdditive"
             case bucketColumn = "bucketColumn"
+            case watermarkDelayMicroseconds = "watermarkDelayMicroseconds"
+            case followsExpiry = "followsExpiry"
+            case isFinal = "isFinal"
         }
 
         package var timeColumn: String
@@ -75,6 +78,12 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         package var isAdditive: Bool?
         /// The view's column with the bucket. Without it, the view can't have retention.
         package var bucketColumn: String?
+        /// Set if the watermarks of the tables in `retentionRules` close its windows: how long after its end a window closes.
+        package var watermarkDelayMicroseconds: Int64?
+        /// True if it has state that isn't confined to windows, and so must follow expiry.
+        package var followsExpiry: Bool?
+        /// True for `EMIT ON WINDOW CLOSE`.
+        package var isFinal: Bool?
 
         package init(timeColumn: String, retentionSecondsMin: Double) {
             (self.timeColumn, self.retentionSecondsMin) = (timeColumn, retentionSecondsMin)

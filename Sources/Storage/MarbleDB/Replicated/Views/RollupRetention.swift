@@ -209,9 +209,22 @@ extension Catalog {
     func expiryTime(of table: String, at now: CommitTime) -> CommitTime {
         guard let retention = byName[table]?.options.retention else { return now }
         var times: [CommitTime] = rollups(of: table, under: retention).map {
-            $0.expiryTime(at: now, watermark: watermark(of: [$0.view]))
+            guard $0.view.followsWatermarks else {
+                return $0.expiryTime(at: now, watermark: watermark(of: [$0.view]))
+            }
+            return $0.yields
+                ? now : min(expiryTime(before: $0.view, $0.rule, period: retention.period), now)
         }
-        if let view = views.owner(of: table) {
+        if let view = views.owner(of: table), let freeze = view.freeze, view.followsWatermarks {
+            // A final row never changes, so it can expire at any time.
+            if freeze.isFinal != true {
+                times.append(
+                    min(
+                        expiryTime(
+                            before: view, RetentionRule(source: table, freeze),
+                            period: retention.period), now))
+            }
+        } else if let view = views.owner(of: table) {
             times.append(
                 BucketRetention(of: view, retention).expiryTime(
                     at: now, watermark: watermark(of: [view]), buckets: views.overruns[view.id]))
@@ -249,7 +262,7 @@ extension SharedCatalog {
     {
         for rollup in current.retentions(of: view) where rollup.yields {
             try rollup.check(namesTable: view.relations.contains(rollup.rule.table))
-            if !isExpirySuspended { try rollup.checkClockChange(at: now) }
+            if !isExpirySuspended, !view.followsWatermarks { try rollup.checkClockChange(at: now) }
         }
     }
 
@@ -257,7 +270,7 @@ extension SharedCatalog {
     ///
     /// Nil if expiry waits for the rollup, or is suspended.
     package func expiredTime(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
-        guard !isExpirySuspended else { return nil }
+        guard !isExpirySuspended, !view.followsWatermarks else { return nil }
         return RollupRetention.expiredTime(
             among: current.retentions(of: view), at: now, watermark: nil)
     }
@@ -266,7 +279,7 @@ extension SharedCatalog {
     ///
     /// Nil unless the source is a view of a table with retention.
     package func expiryHorizon(of view: MaterializedView, at now: CommitTime) -> CommitTime? {
-        guard !views.sourceViews(of: view).isEmpty else { return nil }
+        guard !views.sourceViews(of: view).isEmpty, !view.followsWatermarks else { return nil }
         return current.retentions(of: view).map {
             now.rewound(by: $0.slack - RollupRetention.grace)
         }.max()
@@ -278,12 +291,22 @@ extension SharedCatalog {
     }
 
     /// What a rollup that lags by a duration does to the retention of its base tables.
-    package func retentionEffects(of view: MaterializedView, lag: Duration) -> (
+    package func retentionEffects(of view: MaterializedView, lag: Duration, at now: CommitTime) -> (
         overdueTime: Duration, isConflicting: Bool
     ) {
-        let rollups: [RollupRetention] = current.retentions(of: view)
+        let catalog = current
+        let rollups: [RollupRetention] = catalog.retentions(of: view)
+        func overdueTime(_ rollup: RollupRetention) -> Duration {
+            guard view.followsWatermarks else { return rollup.overdueTime(lag: lag) }
+            guard !rollup.yields, catalog.watermarks[rollup.rule.table]?.highest != nil,
+                ViewProgress(of: view, in: catalog.positions)?.position.windows?.hasClosed == true
+            else { return .zero }
+            let time = catalog.expiryTime(
+                before: view, rollup.rule, period: rollup.retention.period)
+            return max(now.duration(since: time) - rollup.retention.delayMax, .zero)
+        }
         return (
-            rollups.map { $0.overdueTime(lag: lag) }.max() ?? .zero,
+            rollups.map(overdueTime).max() ?? .zero,
             rollups.contains { $0.isConflicting || $0.yields && $0.slackMin() < .zero }
         )
     }

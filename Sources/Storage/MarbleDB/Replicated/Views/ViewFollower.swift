@@ -143,6 +143,9 @@ struct ViewFollower {
             position.frozenMicroseconds =
                 earlier.position.frozenMicroseconds ?? position.frozenMicroseconds
             position.earlierOrigins = earlier.origins.entries
+            if view.followsWatermarks {
+                position.windows = earlier.position.windows ?? position.windows
+            }
         }
         if table.id != former.id {
             followReplacement(of: former, by: table, at: origin, in: &catalog)

@@ -115,6 +115,15 @@ struct ViewGuard {
         for reader in views.readers(of: table.name)
         where reader.freeze?.yields(to: table.name) != true {
             try Self.checkRetention(of: table, for: reader)
+            if change.changesWatermark,
+                reader.streams.contains(where: {
+                    $0.table == table.name && $0.column != table.options.watermark?.column
+                })
+            {
+                throw reader.inUse(
+                    "the watermark of table \"\(table.name)\" can't be removed, or moved to another column"
+                )
+            }
         }
         guard let view = views.owner(of: table.name) else { return }
         let options: TableOptions = table.options
@@ -135,8 +144,11 @@ struct ViewGuard {
     }
 
     static func checkRetention(of source: Table, for view: MaterializedView) throws(DatabaseError) {
-        guard let freeze = view.freeze, let retention = source.options.retention else { return }
-        let rule: RetentionRule = RetentionRule(source: source.name, freeze)
+        guard let freeze = view.freeze, let retention = source.options.retention,
+            let rule = view.followsWatermarks
+                ? view.streams.first(where: { $0.table == source.name })
+                : RetentionRule(source: source.name, freeze)
+        else { return }
         try RollupRetention(view: view, rule: rule, retention: retention).check()
     }
 }

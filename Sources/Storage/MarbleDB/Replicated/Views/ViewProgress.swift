@@ -25,6 +25,7 @@ package struct ViewProgress: Sendable {
             case staleMicroseconds = "staleMicroseconds"
             case elapsedMicroseconds = "elapsed"
             case confirmedMicroseconds = "confirmed"
+            case windows = "windows"
         }
 
         /// The index of the snapshot of the last refresh; 0 if the view must be built.
@@ -39,6 +40,8 @@ package struct ViewProgress: Sendable {
         package var examinedRowCount: UInt64 = 0
         package var ignoredChangeCount: UInt64 = 0
         package var rollup: RollupProgress?
+        /// Nil unless the view follows watermarks.
+        package var windows: WindowProgress?
         /// The origin of this refresh (see `ChangeOrigins`); nil if an earlier release committed it.
         package var originMicroseconds: Int64?
         /// The origins of the earlier refreshes that other views have yet to consume, after the entries of a `RemovalRecord`.

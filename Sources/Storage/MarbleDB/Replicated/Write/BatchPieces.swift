@@ -14,7 +14,19 @@ enum BatchPieces {
         /// Of the pieces' bodies.
         var byteCount: Int
 
+        /// Nil unless the gateway knew of a watermark.
+        var eventTimes: EventTimes?
+
         static let placeholder = ByteBuffer(repeating: 0, count: 8)
+
+        /// A summary that has event times. They precede the fields that `store` sets.
+        static func placeholder(with times: EventTimes) -> ByteBuffer {
+            var header = ByteBuffer()
+            header.writeMultipleIntegers(
+                times.highest?.microseconds ?? .min, UInt64(times.aheadCount), UInt64(0),
+                endianness: .little)
+            return header
+        }
 
         /// Replaces the summary of a record, which ends with it.
         func store(in record: inout ByteBuffer) {
@@ -32,7 +44,8 @@ enum BatchPieces {
     static func encode(
         _ batch: ArrowRecordBatch, message: (header: ByteBuffer, body: ByteBuffer)?,
         layout: BatchLayout, options: WriteOptions, table: Table, partitioning: Partitioning,
-        seed: UInt64, entryByteCountMax: Int, batchByteCountMax: Int
+        seed: UInt64, entryByteCountMax: Int, batchByteCountMax: Int,
+        eventTimes: (ArrowRecordBatch) -> EventTimes?
     ) throws(DatabaseError) -> LinkedWriteQueue.Write {
         let totalByteCountMax = 2 * max(batchByteCountMax, 64 << 20)
         let (pieces, byteCount) = try encode(
@@ -46,9 +59,12 @@ enum BatchPieces {
         options.hasPieces = true
         // The node's own sessions may lag, and every node that has shards can retry a refused sequence.
         options.retriesRefused = options.session != nil
+        let times = options.operation == .delete ? nil : eventTimes(batch)
         var record: ByteBuffer = CommandEncoder.write(
             operation: options.operation, layout: layout, tableID: table.writeID, options: options,
-            rowCount: batch.rowCount, header: Summary.placeholder, body: ByteBuffer())
+            rowCount: batch.rowCount,
+            header: times.map(Summary.placeholder(with:)) ?? Summary.placeholder, body: ByteBuffer()
+        )
         Summary(shardCount: partitioning.shardCount, byteCount: byteCount).store(in: &record)
         return LinkedWriteQueue.Write(command: record, pieces: pieces)
     }
@@ -220,9 +236,15 @@ enum BatchPieces {
 extension BatchPieces.Summary {
     /// Nil for the record of a release without summaries.
     init?(_ header: ArrowBuffer) {
-        guard header.count == 8 else { return nil }
-        shardCount = Int(header.load(UInt32.self, at: 0))
-        byteCount = Int(header.load(UInt32.self, at: 1))
+        guard header.count == 8 || header.count == 24 else { return nil }
+        shardCount = Int(header.load(UInt32.self, at: header.count / 4 - 2))
+        byteCount = Int(header.load(UInt32.self, at: header.count / 4 - 1))
+        guard header.count == 24 else { return }
+        let highest = header.load(Int64.self, at: 0)
+        eventTimes = EventTimes(
+            highest: RollupProgress.times.contains(highest)
+                ? CommitTime(microseconds: highest) : nil,
+            aheadCount: Int(UInt32(clamping: header.load(UInt64.self, at: 1))))
     }
 
     init?(record: ByteBuffer) {

@@ -9,6 +9,7 @@ import Synchronization
 /// Applies the commands that change a table's rows. It knows nothing of sessions, streams or changes of the catalog.
 final class RowStateMachine: Sendable {
     let journal: JournalWriter
+    let watermarks: WatermarkStateMachine
     private let catalog: SharedCatalog
     let storage: TableStorage
     private let changeFeed: ChangeFeed
@@ -19,6 +20,7 @@ final class RowStateMachine: Sendable {
         self.storage = storage
         self.changeFeed = changeFeed
         journal = JournalWriter(catalog, storage: storage)
+        watermarks = WatermarkStateMachine(catalog, journal: journal)
     }
 
     /// The batch whose last part hasn't been applied yet.
@@ -135,6 +137,7 @@ final class RowStateMachine: Sendable {
         guard let store = table.partitioned else {
             preconditionFailure("only a partitioned table has shards")
         }
+        let given = received
         var received: ShardedWrite = received
         // A stand-in needs only the size of the write, and lacks the rows for a merge.
         if table.failure != nil, table.isDistributed { received.pieces = [] }
@@ -175,6 +178,14 @@ final class RowStateMachine: Sendable {
         let rowCount = try rowCount(
             of: command, in: table, local: local, batchRowCount: write.rowCount)
         if rowCount > 0 { confirmed = pending }
+        if table.options.watermark != nil, command.operation != .delete, rowCount > 0 {
+            if command.pieces == nil {
+                watermarks.note(given.pieces.map(\.rows), in: table)
+            } else {
+                watermarks.note(
+                    BatchPieces.Summary(command.header)?.eventTimes ?? EventTimes(), in: table)
+            }
+        }
         if write.deferredMerge != nil {
             // This node doesn't know the whole rows of a shard that it doesn't hold.
             write.missingShards += write.pieces.map(\.shard).filter { !store.holds($0) }
@@ -256,6 +267,7 @@ final class RowStateMachine: Sendable {
         let rowCount: Int = try rowCount(
             of: command, in: table, local: local, batchRowCount: batchRowCount)
         if rowCount > 0 { confirmed = pending }
+        if command.operation != .delete, rowCount > 0 { watermarks.note(batches, in: table) }
         changeFeed.add(
             TableChange(batches, command.operation, of: table, at: version), to: table.writeID,
             isVoid: rowCount == 0)

@@ -26,7 +26,7 @@ struct UpsertJoiner {
                 $0.journals[table.name] == nil && $0.views.owner(of: table.name) == nil
             }),
             table.indexes.unique.isEmpty, table.failure == nil,
-            table.options.versionColumn == nil
+            table.options.versionColumn == nil, table.options.watermark == nil
         else { return [] }
         let term: RaftTerm = entries[entries.startIndex].term
         rows.dropStagedBatch { $0.term != term }

@@ -24,12 +24,12 @@ struct WorkloadLog {
                 .createTableWithOptions, .createTableWithConstraints, .dropTable, .truncateTable,
                 .publishTable, .redefineTable, .changeColumns, .partitionTable, .setOptions,
                 .compactTable, .compactUnkeyedTable, .defineObject, .dropObject, .renameView,
-                .commit, .createTableWithVersions:
+                .commit, .createTableWithVersions, .createTableWithWatermark:
                 self = .request
             case .createTable, .alterTable, .addColumns: self = .preparation
             case .expireRows: self = .expiry
             case .pin, .unpin, .rewriteRuns, .expireChanges, .checked, .timed, .prepareCommit,
-                .prepareUnique, .setMemtableScale, .holdChanges, .sealTable:
+                .prepareUnique, .setMemtableScale, .holdChanges, .sealTable, .advanceWatermark:
                 self = .upkeep
             case .setLayout, .adoptShards: self = .layout
             }

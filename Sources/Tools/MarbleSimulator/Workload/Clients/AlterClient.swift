@@ -73,6 +73,12 @@ struct AlterClient {
                     table: table.name,
                     [("version_column", definition.hasVersions ? nil : column.name)]),
                 .versions(!definition.hasVersions))
+        case .watermark:
+            guard let column = definition["t"] else { return }
+            let options = ModelDefinition.watermarkOptions(on: column.name).map {
+                ($0.name, definition.hasWatermark ? nil : $0.value)
+            }
+            await send(.options(table: table.name, options), .watermark(!definition.hasWatermark))
         case .addsColumns:
             await send(
                 .options(table: table.name, [("add_columns", "\(!definition.addsColumns)")]),

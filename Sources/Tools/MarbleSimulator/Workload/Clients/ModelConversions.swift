@@ -38,6 +38,10 @@ extension ModelDefinition {
     /// Longer than a run, and short enough for the most frequent expiry.
     static let retention: String = "10 minutes"
 
+    static func watermarkOptions(on column: String) -> [(name: String, value: String)] {
+        [("watermark_column", column), ("watermark_delay", "1 second"), ("idle_after", "1 second")]
+    }
+
     init(_ table: DatabaseState.TableOutline) {
         let options: TableOptions = table.options
         self.init(
@@ -49,7 +53,8 @@ extension ModelDefinition {
             indexNames: Set(options.indexes.map(\.name)),
             hasRetention: options.retention != nil,
             keptChangesSeconds: options.keepChanges?.components.seconds,
-            addsColumns: options.addsColumns, hasVersions: options.versionColumn != nil)
+            addsColumns: options.addsColumns, hasVersions: options.versionColumn != nil,
+            hasWatermark: options.watermark != nil)
     }
 
     var partitionKey: String { isKeyed ? names(["k"])[0] : "*" }
@@ -71,6 +76,9 @@ extension ModelDefinition {
         metadata["marble.retention_column"] = hasRetention ? "t" : nil
         metadata["marble.keep_changes"] = keptChangesSeconds.map { "\($0) seconds" }
         metadata["marble.version_column"] = hasVersions ? "b" : nil
+        for (name, value) in Self.watermarkOptions(on: "t") where hasWatermark {
+            metadata["marble.\(name)"] = value
+        }
         metadata["marble.add_columns"] = addsColumns ? "true" : nil
         return ArrowSchema(columns.map(\.field), metadata: metadata)
     }

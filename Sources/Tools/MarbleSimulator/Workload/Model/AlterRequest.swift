@@ -14,6 +14,7 @@ struct AlterRequest: ModelRequest {
         case keepChanges(seconds: Int64?)
         case addsColumns(Bool)
         case versions(Bool)
+        case watermark(Bool)
     }
 
     var table: String
@@ -24,7 +25,7 @@ struct AlterRequest: ModelRequest {
         switch change {
         case .columns: [.changeColumns, .redefineTable]
         case .partition: [.partitionTable]
-        case .index, .retention, .keepChanges, .addsColumns, .versions: [.setOptions]
+        case .index, .retention, .keepChanges, .addsColumns, .versions, .watermark: [.setOptions]
         }
     }
 
@@ -56,6 +57,7 @@ struct AlterRequest: ModelRequest {
             case .keepChanges(let seconds): table.definition.keptChangesSeconds = seconds
             case .addsColumns(let isSet): table.definition.addsColumns = isSet
             case .versions(let isSet): table.definition.hasVersions = isSet
+            case .watermark(let isSet): table.definition.hasWatermark = isSet
             }
             table.redefinedAt = moment.index
             try table.validate(
@@ -72,7 +74,7 @@ struct AlterRequest: ModelRequest {
 
     private static func isPossible(_ definition: ModelDefinition) -> Bool {
         (definition.uniqueNames.isEmpty || definition.isKeyed || !definition.isPartitioned)
-            && (!definition.hasRetention || definition["t"] != nil)
+            && (!definition.hasRetention && !definition.hasWatermark || definition["t"] != nil)
             && (!definition.hasVersions || definition.isKeyed)
     }
 

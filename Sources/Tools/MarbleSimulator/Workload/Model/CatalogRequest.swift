@@ -18,7 +18,7 @@ enum CatalogRequest: ModelRequest {
         case .create:
             [
                 .createTable, .createPartitionedTable, .createTableWithOptions,
-                .createTableWithConstraints, .createTableWithVersions,
+                .createTableWithConstraints, .createTableWithVersions, .createTableWithWatermark,
             ]
         case .drop: [.dropTable]
         case .truncate: [.truncateTable]

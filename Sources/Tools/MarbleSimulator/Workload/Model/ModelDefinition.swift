@@ -1,4 +1,4 @@
-/// A table's definition. `UNIQUE` constraints are on (k, u), other indexes on a, retention on t, and versions on b.
+/// A table's definition. `UNIQUE` constraints are on (k, u), other indexes on a, retention and the watermark on t, and versions on b.
 struct ModelDefinition: Equatable, CustomStringConvertible {
     var columns: [ModelColumn]
     var isKeyed: Bool = false
@@ -10,6 +10,7 @@ struct ModelDefinition: Equatable, CustomStringConvertible {
     var keptChangesSeconds: Int64?
     var addsColumns: Bool = false
     var hasVersions: Bool = false
+    var hasWatermark: Bool = false
 
     subscript(role: String) -> ModelColumn? { columns.first { $0.role == role } }
 
@@ -19,6 +20,7 @@ struct ModelDefinition: Equatable, CustomStringConvertible {
         let flags: [(isSet: Bool, text: String)] = [
             (isKeyed, "key"), (isPartitioned, "partitioned"), (hasRetention, "retention"),
             (addsColumns, "add_columns"), (hasVersions, "version_column"),
+            (hasWatermark, "watermark"),
         ]
         var parts: [String] = ["\(columns)"] + flags.filter(\.isSet).map(\.text)
         parts += checks.map { "check (\($0.expression))" }

@@ -42,7 +42,8 @@ struct WorkloadDraws {
         }
         table.columns.append(ModelColumn("u"))
         table.hasRetention = uses(.retention)
-        if table.hasRetention || uses(.times) {
+        table.hasWatermark = uses(.watermarks)
+        if table.hasRetention || table.hasWatermark || uses(.times) {
             table.columns.append(ModelColumn("t", .time, default: pick([nil, .now])))
         }
         if uses(.untypedColumns) { table.columns.append(ModelColumn("n", .null)) }

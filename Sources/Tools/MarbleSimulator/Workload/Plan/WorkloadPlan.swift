@@ -13,7 +13,7 @@ struct WorkloadPlan {
         case narrowMerges
 
         case commitsInParts, positions, versions
-        case materializedViews, generatedKeys, holds
+        case materializedViews, generatedKeys, holds, watermarks
         /// Most views read one table, and are partitioned like it.
         case copartitionedViews
 
@@ -35,7 +35,7 @@ struct WorkloadPlan {
 
     enum AlterKind: CaseIterable {
         case addColumn, dropColumn, renameColumn, setDefault, nullability, columnType, partition,
-            index, unique, retention, keepChanges, addsColumns, versions
+            index, unique, retention, keepChanges, addsColumns, versions, watermark
     }
 
     enum CatalogKind: CaseIterable {
@@ -83,7 +83,9 @@ struct WorkloadPlan {
         var commitRandom: SplitMix64 = SplitMix64(seed: seed)
         var keyRandom: SplitMix64 = SplitMix64(seed: seed &* 3)
         var holdRandom = SplitMix64(seed: seed &* 5)
+        var watermarkRandom = SplitMix64(seed: seed &* 7)
         features = Feature.allCases.filter { feature in
+            if feature == .watermarks { return watermarkRandom.chance(1, in: 3) }
             if feature == .holds { return holdRandom.chance(1, in: 4) }
             if feature == .generatedKeys { return keyRandom.chance(1, in: 4) }
             if feature.concernsCommits { return commitRandom.chance(1, in: focus == nil ? 2 : 4) }
@@ -154,7 +156,8 @@ struct WorkloadPlan {
         ].flatMap { repeatElement($0, count: random.pick([0, 1, 1, 2])) }
         groups.append(
             AlterKind.allCases.filter {
-                ($0 == .versions || random.chance(1, in: 2)) && allows(.alter($0))
+                ([.versions, .watermark].contains($0) || random.chance(1, in: 2))
+                    && allows(.alter($0))
             }.map(
                 Kind.alter))
         groups.append(
@@ -169,6 +172,7 @@ struct WorkloadPlan {
         case .alter(.addsColumns): features.contains(.addedColumns)
         case .alter(.unique): features.contains(.unique)
         case .alter(.versions): features.contains(.versions)
+        case .alter(.watermark): features.contains(.watermarks)
         default: true
         }
     }

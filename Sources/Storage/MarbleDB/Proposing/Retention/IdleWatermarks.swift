@@ -1,0 +1,17 @@
+import NIOCore
+
+extension Catalog {
+    /// The commands that advance the watermarks of idle tables by the clock.
+    func idleAdvances(at now: CommitTime) -> [ByteBuffer] {
+        watermarks.sorted { $0.key < $1.key }.compactMap { name, watermark in
+            guard let table = byName[name], let rule = table.options.watermark,
+                !StagingTable.isName(name),
+                let time = watermark.idleTime(at: now, by: rule, positions: positions),
+                // Each advance is a log entry, and only windows need a precise one.
+                hasWindows(on: name)
+                    || time.duration(since: watermark.highest ?? .beginning) >= .seconds(5)
+            else { return nil }
+            return CommandEncoder.advanceWatermark(id: table.writeID, to: time)
+        }
+    }
+}

@@ -1,0 +1,58 @@
+/// The part of a position that concerns the windows which a watermark closes. All times are in microseconds since 1970.
+///
+/// It outlasts each request for a build, because no window may close twice.
+package struct WindowProgress: Codable, Sendable, Equatable {
+    private enum CodingKeys: String, CodingKey {
+        case closedMicroseconds = "closedMicroseconds"
+        case openMicroseconds = "openMicroseconds"
+        case watermarks = "watermarks"
+    }
+
+    /// The windows that end by this time are closed.
+    package var closedMicroseconds: Int64
+    /// The start of the oldest open session; nil if there is none.
+    package var openMicroseconds: Int64?
+    /// Those of the view's streams at the position, in their order.
+    package var watermarks: [Int64]
+
+    /// False while a stream has no watermark yet.
+    package var hasClosed: Bool { closedMicroseconds > CommitTime.beginning.microseconds }
+
+    package init(closed: CommitTime, watermarks: [CommitTime]) {
+        (closedMicroseconds, self.watermarks) = (
+            closed.microseconds, watermarks.map(\.microseconds)
+        )
+    }
+}
+
+extension MaterializedView {
+    /// Whether watermarks close its windows, instead of the clock.
+    package var followsWatermarks: Bool { freeze?.watermarkDelayMicroseconds != nil }
+
+    /// How long after its end a window closes.
+    package var watermarkDelay: Duration { .microseconds(freeze?.watermarkDelayMicroseconds ?? 0) }
+
+    /// The tables whose watermarks close its windows.
+    package var streams: [RetentionRule] { followsWatermarks ? freeze?.retentionRules ?? [] : [] }
+
+    /// Whether it reads the expired rows of its sources as deletes.
+    package var followsExpiry: Bool { freeze == nil || freeze?.followsExpiry == true }
+
+    /// The earliest event time of a stream's rows that the open windows may need.
+    package func openTime(of stream: RetentionRule, at progress: WindowProgress?) -> CommitTime {
+        guard let progress else { return .beginning }
+        let closed = CommitTime(microseconds: progress.closedMicroseconds)
+        let start = closed.rewound(by: .seconds(min(stream.secondsMin, 1e11)) - watermarkDelay)
+        return min(start, progress.openMicroseconds.map(CommitTime.init(microseconds:)) ?? start)
+    }
+}
+
+extension Catalog {
+    /// The time as of which rows with a retention period may expire without being missed by a view's open windows.
+    func expiryTime(before view: MaterializedView, _ rule: RetentionRule, period: Duration)
+        -> CommitTime
+    {
+        view.openTime(of: rule, at: ViewProgress(of: view, in: positions)?.position.windows)
+            .rewound(by: .zero - period)
+    }
+}
