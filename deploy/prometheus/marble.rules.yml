@@ -229,6 +229,13 @@ groups:
         annotations:
           summary: "The materialized view {{ $labels.view }} has ignored rows whose bucket was frozen"
           description: "Run REFRESH MATERIALIZED VIEW with FROM and TO, as in late_from and late_to of the system flight materialized_views."
+      - alert: MarbleWatermarkStalled
+        expr: min by (job, view) (view_watermark_stall_seconds and on (job, instance) raft_has_leader{group="1"} == 1) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Rows arrive, but the watermark of the materialized view {{ $labels.view }} does not advance"
+          description: "Its windows stay open. See held_by in the system flights materialized_views and watermarks."
       # Every data node reports the sources. A node without a leader would report them as silent.
       - alert: MarbleSourceFailing
         expr: |

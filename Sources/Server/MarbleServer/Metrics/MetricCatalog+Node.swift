@@ -275,6 +275,16 @@ extension MetricCatalog {
                 "1 if a view's frozen buckets lack late rows, which `REFRESH MATERIALIZED VIEW` with `FROM` and `TO` adds, otherwise 0.",
             details: "It also returns to 0 a day after the last late row"),
         gauge(
+            "view_watermark_stall_seconds", by: "view",
+            meaning:
+                "How long rows have arrived without advancing the watermark of a view that closes windows."
+        ),
+        gauge(
+            "view_rows_ahead", by: "view",
+            meaning:
+                "1 if a table of such a view has received a row from too far in the future in the last day, otherwise 0."
+        ),
+        gauge(
             "view_rows_examined", by: "view",
             meaning: "Rows that the last refresh of a materialized view examined.",
             details: "During a long refresh, the rows so far"),

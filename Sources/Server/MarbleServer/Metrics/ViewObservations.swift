@@ -5,6 +5,8 @@ internal import MarbleMetrics
 /// The metrics of materialized views.
 package enum ViewObservations {
     private static let observedCountMax: Int = 100
+    /// For so long, rows may arrive without advancing a view's watermark. The alert `MarbleWatermarkStalled` has the same limit.
+    package static let stallSecondsMax: Double = 300
 
     /// Whether a view's lag is far beyond its interval. The alert `MarbleViewLagging` has the same limit.
     ///
@@ -40,20 +42,27 @@ package enum ViewObservations {
     private static func series(of status: ViewStatus) -> [MetricObservation] {
         let position: ViewProgress.Position = status.progress.position
         let labels: [(String, String)] = [("view", status.view.name)]
-        let gauges: [(String, Double)] = [
-            ("view_position", Double(position.baseIndex)),
-            ("view_lag_seconds", status.lagSeconds),
-            ("view_refresh_interval_seconds", status.intervalSeconds),
-            ("view_upstream_interval_seconds", status.upstreamIntervalSeconds),
-            ("view_failed", status.state == .failed ? 1 : 0),
-            ("view_upstream_failed", status.hasFailedUpstream ? 1 : 0),
-            ("view_paused", status.state == .paused ? 1 : 0),
-            ("view_upstream_paused", status.hasPausedUpstream ? 1 : 0),
-            ("view_expiry_overdue_seconds", status.expiryOverdueSeconds),
-            ("view_retention_conflict", status.conflictsWithRetention ? 1 : 0),
-            ("view_late_rows", status.lateRows == nil ? 0 : 1),
-            ("view_rows_examined", Double(status.examinedRowCount)),
-        ]
+        let gauges: [(String, Double)] =
+            [
+                ("view_position", Double(position.baseIndex)),
+                ("view_lag_seconds", status.lagSeconds),
+                ("view_refresh_interval_seconds", status.intervalSeconds),
+                ("view_upstream_interval_seconds", status.upstreamIntervalSeconds),
+                ("view_failed", status.state == .failed ? 1 : 0),
+                ("view_upstream_failed", status.hasFailedUpstream ? 1 : 0),
+                ("view_paused", status.state == .paused ? 1 : 0),
+                ("view_upstream_paused", status.hasPausedUpstream ? 1 : 0),
+                ("view_expiry_overdue_seconds", status.expiryOverdueSeconds),
+                ("view_retention_conflict", status.conflictsWithRetention ? 1 : 0),
+                ("view_late_rows", status.lateRows == nil ? 0 : 1),
+                ("view_rows_examined", Double(status.examinedRowCount)),
+            ]
+            + (status.streams.map {
+                [
+                    ("view_watermark_stall_seconds", $0.stall / .seconds(1)),
+                    ("view_rows_ahead", status.hasRowsAhead ? 1 : 0),
+                ]
+            } ?? [])
         let counters: [(String, UInt64)] = [
             ("view_refreshes", position.refreshCount), ("view_builds", position.buildCount),
             ("view_ignored_changes", position.ignoredChangeCount),
@@ -73,6 +82,11 @@ extension ViewStatus {
 
     var lateRows: RollupProgress.LateRows? { progress.position.rollup?.lateRows(at: .now) }
 
+    /// Whether a stream has had a row from too far in the future in the last day.
+    var hasRowsAhead: Bool {
+        streams?.aheadAt.map { $0 > CommitTime.now.rewound(by: .seconds(86_400)) } == true
+    }
+
     /// Of a long or failed refresh, otherwise of the last one.
     var examinedRowCount: UInt64 {
         progress.report?.examinedRowCount ?? progress.position.examinedRowCount
@@ -87,6 +101,9 @@ extension ViewStatus {
         if state == .failed { return 3 }
         if state == .paused { return 2 }
         if hasFailedUpstream || conflictsWithRetention || expiryOverdueSeconds > 0 { return 1 }
+        if hasRowsAhead || streams?.stall ?? .zero > .seconds(ViewObservations.stallSecondsMax) {
+            return 1
+        }
         return isOverdue || hasPausedUpstream || lateRows != nil ? 1 : 0
     }
 }

@@ -20,6 +20,7 @@ enum SystemFlight: String, CaseIterable {
     case statements
     case tables
     case transactions
+    case watermarks
 
     init(named name: String) throws(FlightError) {
         guard let flight = SystemFlight(rawValue: name) else {
@@ -33,7 +34,9 @@ enum SystemFlight: String, CaseIterable {
     var descriptor: FlightDescriptor { .path(["system", rawValue]) }
 
     /// Whether its rows come from the replicated catalog, which a witness lacks.
-    var needsCatalog: Bool { [.tables, .materializedViews, .sinks, .sources].contains(self) }
+    var needsCatalog: Bool {
+        [.tables, .materializedViews, .sinks, .sources, .watermarks].contains(self)
+    }
 
     /// Whether a caller may read it.
     func isReadable(with access: TableAccess) -> Bool {
@@ -43,7 +46,7 @@ enum SystemFlight: String, CaseIterable {
         // `SystemFlightRows` filters their rows.
         case .compactions, .materializedViews, .metrics, .sources, .sstables, .statements, .tables:
             true
-        case .activity, .sinks, .transactions: true
+        case .activity, .sinks, .transactions, .watermarks: true
         case .log: access.isUnrestricted
         }
     }
@@ -146,6 +149,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("snapshot_index", .uint64),
                 ArrowField("changed_bytes", .uint64, nullable: false),
             ])
+        case .watermarks: WatermarkRows.schema
         case .log:
             ArrowSchema([
                 ArrowField("index", .uint64, nullable: false),
@@ -181,6 +185,8 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("refreshed_at", .timestamp(.microsecond, timezone: "UTC")),
                 ArrowField("refresh_seconds", .float64),
                 ArrowField("stored_bytes", .uint64),
+                ArrowField("closed_until", .timestamp(.microsecond, timezone: "UTC")),
+                ArrowField("held_by", .utf8),
             ])
         case .members:
             ArrowSchema([

@@ -58,6 +58,7 @@ struct SystemFlightRows {
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
         case .transactions: try await emit(transactions())
+        case .watermarks: try await emit(watermarks())
         case .compactions: try await emit(compactions())
         case .log:
             let status = try await sources.router.raft().status
@@ -212,6 +213,9 @@ struct SystemFlightRows {
             let (start, end) = (
                 late.map { ArrowValue.int($0.start) }, late.map { ArrowValue.int($0.end) }
             )
+            let closed =
+                readsSources && position.windows?.hasClosed == true
+                ? position.windows?.closedMicroseconds : nil
             let key = summary.key.map { ArrowValue.text($0.joined(separator: ",")) }
             let refreshed = position.microseconds > 0 ? ArrowValue.int(position.microseconds) : nil
             let elapsed = position.elapsedMicroseconds.map { ArrowValue.seconds(.microseconds($0)) }
@@ -228,9 +232,18 @@ struct SystemFlightRows {
                 error.map(ArrowValue.text), .text(view.sources.map(\.table).joined(separator: ",")),
                 .text(StoredQuery.shown(of: view, in: sources.database.catalog)), key,
                 position.clockMicroseconds.map(ArrowValue.int),
-                version, start, end, refreshed, elapsed, stored,
+                version, start, end, refreshed, elapsed, stored, closed.map(ArrowValue.int),
+                (readsSources ? status.streams?.slowest : nil).map(ArrowValue.text),
             ]
         }
+    }
+
+    private func watermarks() async throws -> ArrowRecordBatch {
+        try await sources.router.node.barrier.linearize()
+        return try batch(
+            of: sources.database.catalog.watermarkStatuses.filter {
+                access.allows(.reader, table: $0.table)
+            }, WatermarkRows.values)
     }
 
     private func ingestSources() async throws -> ArrowRecordBatch {
@@ -315,7 +328,7 @@ struct SystemFlightRows {
 
 extension ArrowValue {
     fileprivate static func count(_ count: some BinaryInteger) -> Self { .uint(UInt64(count)) }
-    fileprivate static func seconds(_ time: Duration) -> Self { .double(time / .seconds(1)) }
+    static func seconds(_ time: Duration) -> Self { .double(time / .seconds(1)) }
     fileprivate static func joining(_ texts: [String]) -> Self {
         texts.isEmpty ? .null : .text(texts.joined(separator: ","))
     }

@@ -20,6 +20,7 @@ struct ViewExamination {
         let late = values("view_late_rows")
         let pauses = values("view_paused")
         let upstreamPauses = values("view_upstream_paused")
+        let (stalls, ahead) = (values("view_watermark_stall_seconds"), values("view_rows_ahead"))
         var found: [Finding] = []
         for (name, failed) in values("view_failed").sorted(by: <) {
             let interval: Double = intervals[name, default: 0] + upstreamIntervals[name, default: 0]
@@ -35,6 +36,10 @@ struct ViewExamination {
                 found.append(lag)
             }
             if late[name, default: 0] > 0 { found.append(Self.lateRows(of: name)) }
+            if let seconds = stalls[name], seconds > ViewObservations.stallSecondsMax {
+                found.append(Self.stall(of: name, seconds: seconds))
+            }
+            if ahead[name, default: 0] > 0 { found.append(Self.rowsAhead(of: name)) }
             if conflicts[name, default: 0] > 0 { found.append(Self.conflict(of: name)) }
             if let seconds = overdue[name], seconds > Self.expiryOverdueSecondsMax {
                 found.append(Self.overdueExpiry(of: name, seconds: seconds))
@@ -77,6 +82,22 @@ struct ViewExamination {
             subject,
             "materialized view \"\(name)\" has ignored rows in the last 24 hours because their bucket was frozen, or could not verify a frozen bucket",
             "to include those in buckets that retention has not reached, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views; if rows of that range were deleted from the source, restore them first, or leave the range as it is"
+        )
+    }
+
+    private static func stall(of name: String, seconds: Double) -> Finding {
+        .warning(
+            subject,
+            "rows have arrived for \(text(seconds: seconds)) without advancing the watermark of materialized view \"\(name)\", so its windows stay open",
+            "see held_by in the system flights materialized_views and watermarks; restart or remove a stopped source, or set idle_after for a quiet table"
+        )
+    }
+
+    private static func rowsAhead(of name: String) -> Finding {
+        .warning(
+            subject,
+            "a table of materialized view \"\(name)\" has received rows from the future in the last 24 hours, which did not advance its watermark",
+            "see rows_ahead in the system flight watermarks; correct the producer's clock or time zone, or raise the table's watermark_max_ahead"
         )
     }
 
