@@ -29,7 +29,9 @@ package final class KafkaSource: Connector {
         guard checkpoint != nil || status.value != nil else {
             throw ConnectorError("there is no source \"\(options.name)\"; check --name")
         }
+        var bound = try await target.position(ProducerBound.positionName(of: options.name))
         try await target.set(&position, to: nil)
+        try await target.set(&bound, to: nil)
     }
 
     package func follow(into target: ConnectorClient, progress: ConnectorProgress) async throws {
@@ -106,6 +108,9 @@ package final class KafkaSource: Connector {
         let writer: BatchWriter = BatchWriter(
             tables, payloads: payloads, position: position,
             checkpoint: checkpoint, progress: progress)
+        writer.bound = BoundKeeper(
+            position: try await target.position(ProducerBound.positionName(of: options.name)),
+            partitionCount: checkpoint.partitions.count)
         let probe = TopicProbe(partitionCount: topic.ends.count) { [options] in
             try KafkaConsumer(
                 brokers: options.brokers, topic: options.topic, properties: properties,
@@ -236,7 +241,7 @@ package final class KafkaSource: Connector {
                 batch,
                 hasGaps: before.backlog(ends: read.partitions.map(\.next)) > batch.messages.count,
                 hasTable: writer.checkpoint.hasTable)
-            writer.notes = watch.notes
+            (writer.notes, writer.survey) = (watch.notes, survey)
             // Without a backlog, polling early would only make the next batch smaller.
             let isBehind: Bool = batch.isFull
             async let early: MessageBatch? = isBehind ? blocking { try consumer.poll() } : nil

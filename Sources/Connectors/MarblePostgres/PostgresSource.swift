@@ -63,6 +63,8 @@ package final class PostgresSource: Connector {
         guard try await slot.lock() else { throw running }
         try await slot.drop()
         try await state.store(nil, records: [])
+        var bound = try await cluster.position(ProducerBound.positionName(of: name))
+        try await cluster.set(&bound, to: nil)
         withExtendedLifetime(control) {}
     }
 

@@ -9,6 +9,8 @@ struct BatchPlan: Sendable {
     var writes: [TableDefinition.Write] = []
     /// The reasons, by position in the batch.
     var rejections: [Int: String] = [:]
+    /// For a table with a watermark: that column, and the position in the batch of each of its values.
+    var eventTimes: (column: ArrowArray, messages: [Int])?
 }
 
 /// Decides how a batch's changes are stored, and how the table must change first. It does no I/O.
@@ -72,7 +74,12 @@ struct BatchPlanner {
         return .commit(
             BatchPlan(
                 table: table, truncates: !set.truncations.isEmpty, writes: writes,
-                rejections: set.rejections))
+                rejections: set.rejections,
+                eventTimes: set.changes.isEmpty
+                    ? nil
+                    : table.watermarkColumn.map {
+                        (converted.columns[$0], set.changes.map(\.message))
+                    }))
     }
 
     private func widenedFields(_ set: ChangeSet, flawed: [Int], key: [Int]) throws -> [ArrowField] {

@@ -17,6 +17,7 @@ final class BatchWriter {
         /// The reason of a message that brings the rejections beyond their limit.
         var excess: String?
         var checkpoint: KafkaCheckpoint
+        var bound: BoundKeeper?
         var task: Task<StoredPosition, any Error>
     }
 
@@ -29,6 +30,10 @@ final class BatchWriter {
     private(set) var lastTimestamp: Int64?
     /// What the next commit stores.
     var notes: TopicNotes?
+    /// The latest answer of the broker.
+    var survey: TopicMonitor.Survey?
+    /// As far as it has been committed; nil for a replay.
+    var bound: BoundKeeper?
     private let tables: TargetTables
     private let options: KafkaOptions
     private let payloads: PayloadDecoder
@@ -95,7 +100,7 @@ final class BatchWriter {
                 }
                 continue
             }
-            checkpoint = commit.checkpoint
+            (checkpoint, bound) = (commit.checkpoint, commit.bound)
             lastTimestamp = commit.batch.messages.last?.timestamp ?? lastTimestamp
             (held, holdingStart) = ((MessageBatch(), [:]), nil)
             report(commit)
@@ -248,12 +253,18 @@ final class BatchWriter {
         next.advance(over: all)
         next.notes = notes
         next.hasTable = next.hasTable || plan.table != nil
-        guard next != checkpoint else { return }
+        var bound = bound
+        let boundValue = try await bound?.advance(
+            by: plan, of: batch, to: next.partitions.map(\.next), survey: survey, in: tables)
+        guard next != checkpoint || boundValue != bound?.position.value else { return }
+        let earlierBound = bound?.position
+        bound?.position.value = boundValue
         if batch.isFull { nextTable = try await tables.definition(mustExist: next.hasTable) }
         pending = Pending(
             batch: batch, plan: plan, messageCount: count, rejections: rejections,
-            excess: excess.flatMap { rejections[$0] }, checkpoint: next,
-            task: commit(plan, rejections, of: all, next))
+            excess: excess.flatMap { rejections[$0] }, checkpoint: next, bound: bound,
+            task: commit(
+                plan, rejections, of: all, next, bound: earlierBound.map { ($0, boundValue) }))
     }
 
     private func deferMessages(from start: Int, of batch: MessageBatch) async throws {
@@ -275,7 +286,7 @@ final class BatchWriter {
 
     private func commit(
         _ plan: BatchPlan, _ rejections: [Int: String], of batch: MessageBatch,
-        _ next: KafkaCheckpoint
+        _ next: KafkaCheckpoint, bound: (position: StoredPosition, value: String?)?
     ) -> Task<StoredPosition, any Error> {
         Task { [tables, options, position] in
             let errors = tables.errors
@@ -291,6 +302,10 @@ final class BatchWriter {
             }
             var position = position
             commit.set(&position, to: try PositionJSON.text(of: next))
+            // The bound accompanies each write, because that makes it apply to the table.
+            if case (var own, let value)? = bound, own.value ?? value != nil {
+                commit.set(&own, to: value)
+            }
             if options.replays {
                 try await commit.flush()
                 try await errors.delete(batch.messages.map(\.place))

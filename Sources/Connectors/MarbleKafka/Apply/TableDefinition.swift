@@ -29,6 +29,9 @@ struct TableDefinition: Sendable, Equatable {
 
     var addsColumns: Bool { schema.metadata[Self.addColumnsOption] == "true" }
     var hasSQLTypes: Bool { schema.metadata[Self.sqlTypesOption] == "true" }
+    var watermarkColumn: Int? {
+        schema.metadata["marble.watermark_column"].flatMap(schema.index(of:))
+    }
     var metadataColumns: [MetadataColumn] {
         MetadataColumn.allCases.filter { schema.index(of: $0.name) != nil }
     }

@@ -7,6 +7,12 @@ final class SourceLedger {
     var checkpoint: Checkpoint
     /// The tables for which `TargetUsage.hasExpiry` was true at the last survey.
     var tablesWithExpiry: Set<String> = []
+    /// Whether a target had a watermark at the last survey.
+    var hasWatermarks: Bool = false
+    /// The source has all transactions that PostgreSQL committed before this time, in microseconds since 1970.
+    private var completeTime: Int64?
+    /// The end of PostgreSQL's log at a time. Once the source has reached it, it is complete up to that time.
+    private var goal: (end: LSN, microseconds: Int64)?
     private let state: SourceState
     /// The retention columns, by table. A transaction doesn't read these tables, because an expiry could then abort it.
     private var expiring: [String: String] = [:]
@@ -29,6 +35,32 @@ final class SourceLedger {
     /// It ignores the open transaction.
     func hasRows(_ table: TableName) async throws -> Bool {
         try await !cluster.outsideTransaction.run("SELECT 1 FROM \(table.sql) LIMIT 1").isEmpty
+    }
+
+    /// Notes where PostgreSQL's log ends, unless the source has yet to reach an earlier end.
+    func noteEnd(_ read: () async throws -> LSN) async throws {
+        guard hasWatermarks, goal == nil else { return }
+        let now = Int64(Date().timeIntervalSince1970 * 1e6)
+        goal = (try await read(), now)
+    }
+
+    /// Adds the `ProducerBound` to a commit that reaches a position.
+    ///
+    /// - Parameter microseconds: when PostgreSQL committed the last transaction of the commit; nil if it has none.
+    private func setBound(in commit: SourceCommit, at position: LSN?, microseconds: Int64?)
+        async throws
+    {
+        guard hasWatermarks else { return }
+        var times = [completeTime, microseconds]
+        if let own = goal, let position, position >= own.end {
+            (times, goal) = (times + [own.microseconds], nil)
+        }
+        completeTime = times.compactMap(\.self).max()
+        var stored = try await cluster.outsideTransaction.position(
+            ProducerBound.positionName(of: state.source))
+        commit.set(
+            &stored, to: ProducerBound.value(microseconds: completeTime, detail: "PostgreSQL's log")
+        )
     }
 
     func begin() -> SourceCommit { SourceCommit(cluster, isSerializable: true) }
@@ -64,6 +96,8 @@ final class SourceLedger {
             guard try await !hasRows(record.name) else { throw OutdatedPlan() }
             if expiring[record.name.stored] == nil { guarded.append(record.name) }
         }
+        try await setBound(
+            in: commit, at: next.lsn, microseconds: age > .zero ? next.microseconds : nil)
         let (index, written) = (state.index, commit.writtenTables)
         let isTransaction = cluster.transaction != nil
         try await state.store(

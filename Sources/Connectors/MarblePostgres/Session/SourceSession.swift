@@ -64,6 +64,10 @@ final class SourceSession {
         let definitions = try await ledger.cluster.definitions()
         ledger.tablesWithExpiry = Set(
             definitions.filter { $0.usage?.hasExpiry == true }.map(\.name))
+        ledger.hasWatermarks = definitions.contains { table in
+            table.options?["watermark_column"] != nil
+                && ledger.records.contains { $0.name.stored == table.name }
+        }
         for table in definitions {
             guard
                 let swap = ColumnSwap(
@@ -188,6 +192,7 @@ final class SourceSession {
     /// Returns whether the stream can continue. A stopped table interrupts the stream only once its target matches.
     private func poll() async throws -> Bool {
         try await surveyTargets()
+        try await ledger.noteEnd(link.flushedEnd)
         let plan = try await survey()
         guard plan.isSettled else { return false }
         try await ledger.store(plan.records)

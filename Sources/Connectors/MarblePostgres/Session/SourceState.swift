@@ -27,7 +27,7 @@ final class SourceState {
     let cluster: ConnectorClient
     private(set) var checkpoint: Checkpoint?
     private(set) var records: [TableRecord]
-    private let source: String
+    let source: String
     private var stored: StoredPosition
     /// The consecutive parts of the records' text.
     private var pages: [StoredPosition]

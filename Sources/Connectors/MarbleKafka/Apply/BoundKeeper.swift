@@ -1,0 +1,64 @@
+internal import MarbleArrow
+internal import MarbleConnector
+
+/// Determines the `ProducerBound` that a source commits with its rows, while its table has a watermark.
+struct BoundKeeper {
+    var position: StoredPosition
+    private var times: PartitionTimes
+    /// The table's options of a watermark, and how far ahead of the clock they accept a row, in microseconds.
+    private var rule: (options: [String?], aheadMax: Int64)?
+
+    init(position: StoredPosition, partitionCount: Int) {
+        (self.position, times) = (position, PartitionTimes(partitionCount: partitionCount))
+    }
+
+    /// Includes the messages of a commit, and returns the next value of the position.
+    ///
+    /// - Parameter offsets: the first ones after the commit.
+    mutating func advance(
+        by plan: BatchPlan, of batch: MessageBatch, to offsets: [Int64],
+        survey: TopicMonitor.Survey?, in tables: TargetTables
+    ) async throws -> String? {
+        if let table = plan.table { try await readRule(of: table, in: tables) }
+        guard rule != nil || plan.table == nil && position.value != nil else { return nil }
+        if !batch.messages.isEmpty {
+            let now = TopicWatch.now * 1000
+            times.add(highest(in: plan, of: batch, limit: now + (rule?.aheadMax ?? 0)), at: now)
+        }
+        if let survey { times.note(offsets: offsets, survey) }
+        return ProducerBound.value(microseconds: times.bound.time, detail: times.bound.detail)
+    }
+
+    private mutating func readRule(of table: TableDefinition, in tables: TargetTables) async throws
+    {
+        guard table.watermarkColumn != nil else { return rule = nil }
+        let options = ["delay", "max_ahead"].map { table.schema.metadata["marble.watermark_\($0)"] }
+        guard rule?.options != options else { return }
+        let name = tables.options.table.replacing("'", with: "''")
+        let aheadMax = try await tables.target.outsideTransaction.integer(
+            "SELECT CAST(coalesce(max(max_ahead_seconds), 0) * 1e6 AS BIGINT) FROM marble.watermarks WHERE \"table\" = '\(name)'"
+        )
+        rule = (options, aheadMax)
+    }
+
+    /// By partition. A row from the far future says nothing about its partition.
+    private func highest(in plan: BatchPlan, of batch: MessageBatch, limit: Int64) -> [Int: Int64] {
+        guard let (column, messages) = plan.eventTimes, case .timestamp(let unit, _) = column.type
+        else { return [:] }
+        let nanoseconds: Int128 =
+            switch unit {
+            case .second: 1_000_000_000
+            case .millisecond: 1_000_000
+            case .microsecond: 1000
+            case .nanosecond: 1
+            }
+        let valueMax = Int64(clamping: Int128(limit) * 1000 / nanoseconds)
+        var highest: [Int: Int64] = [:]
+        for (row, message) in messages.enumerated() where !column.isNull(row) {
+            guard case let value = column.int64(at: row), value <= valueMax else { continue }
+            let partition = batch.messages[message].partition
+            if value > highest[partition] ?? .min { highest[partition] = value }
+        }
+        return highest.mapValues { Int64(clamping: Int128($0) * nanoseconds / 1000) }
+    }
+}
