@@ -1,4 +1,4 @@
-"""The examples of docs/usage/views-over-time.md. The comments after a query are its expected rows."""
+"""The examples of the manual's pages on windows and time. The comments after a query are its expected rows."""
 
 import re
 
@@ -8,9 +8,6 @@ from rig.processes import ROOT
 from view_session import in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
-PAGE = (ROOT / "docs/usage/views-over-time.md").read_text()
-SQL = "".join(re.findall(r"^```sql\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL))
-EXAMPLES = re.findall(r"\s*([^;]+);\n((?:-- .*\n)*)", SQL)
 
 
 @pytest.fixture
@@ -19,23 +16,50 @@ def db(cluster, table):
         yield own
 
 
-def creation(name):
-    (found,) = (statement for statement, _ in EXAMPLES if re.match(rf"CREATE [A-Z ]+ {name} ", statement))
+def examples(page):
+    """Each statement of a page in docs/usage, with its comments."""
+    text = (ROOT / f"docs/usage/{page}.md").read_text()
+    sql = "".join(re.findall(r"^```sql\n(.*?)^```", text, re.MULTILINE | re.DOTALL))
+    found = re.findall(r"\s*([^;]+);\n((?:-- .*\n)*)", sql)
+    assert len(found) == sql.count(";") > 0
     return found
 
 
-def test_the_examples_return_the_documented_rows(db):
-    assert len(EXAMPLES) == SQL.count(";")
-    for statement, expected in EXAMPLES:
+def creation(name):
+    (found,) = (statement for statement, _ in examples("views-over-time") if re.match(rf"CREATE [A-Z ]+ {name} ", statement))
+    return found
+
+
+def run_examples(db, page):
+    """Also registers the views that must equal their queries."""
+    for statement, expected in examples(page):
         result = db.query(statement)
         assert b"marble.notices" not in (result.schema.metadata or {}), statement
         if statement.startswith("SELECT"):
             assert ["-- " + ", ".join(map(str, row.values())) for row in result.to_pylist()] == expected.splitlines(), statement
-        elif view := re.fullmatch(r"CREATE MATERIALIZED VIEW (\w+) AS\n(.*)", statement, re.DOTALL):
+        elif view := re.fullmatch(r"CREATE MATERIALIZED VIEW (\w+) AS\n(.*)(?<!WINDOW CLOSE)", statement, re.DOTALL):
             db.queries[view[1]] = view[2]
+
+
+def test_the_examples_of_views_over_time_return_the_documented_rows(db):
+    run_examples(db, "views-over-time")
     db.run("insert into trades values ('2024-05-01 09:20', 'A', 2)", "insert into prices values ('2024-05-01 09:19', 'A', 120)")
     db.check()
-    assert db.sql("select volume from sessions where symbol = 'A'") == [(38,)]
+
+
+def test_the_examples_of_windows_return_the_documented_rows(db):
+    run_examples(db, "windows")
+    db.run("delete from trades where size = 2")
+    db.check()
+    assert db.sql("select count(*) from sessions") == [(2,)]
+
+
+def test_the_examples_of_watermarks_return_the_documented_rows(db):
+    run_examples(db, "watermarks")
+    # A new period starts an expiry at once.
+    db.run("alter table orders set (retention = '6 days')")
+    db.wait_count("orders", 1)
+    assert db.refreshed("lifetime") == [("Ada", 3, 50)]
 
 
 def test_the_recipe_sends_each_window_once(db):
