@@ -9,7 +9,21 @@ import pytest
 from rig import placement
 from rig.processes import wait_until
 from rig.sql import REFUSED, changes
-from view_queries import LISTED, TABLES, Variation, definitions, generated, insertion, network, rounds, timed, two_rounds, write
+from view_queries import (
+    LISTED,
+    TABLES,
+    Variation,
+    definitions,
+    exact,
+    generated,
+    insertion,
+    network,
+    over_windows,
+    rounds,
+    timed,
+    two_rounds,
+    write,
+)
 from view_session import RARELY, bag, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -32,7 +46,7 @@ def fill(db, random, is_partitioned=False, options=""):
 
 def compare(db, refreshes=True):
     for name, query in db.queries.items():
-        assert bag(db.refreshed(name) if refreshes else db.sql(f"from {name}")) == bag(db.sql(query)), query
+        assert bag(db.refreshed(name) if refreshes else db.sql(f"from {name}")) == bag(db.sql(exact(query))), query
     # A full refresh rebuilds the views that read it, which follow it by name.
     rebuilt = set()
     for status in db.statuses():
@@ -67,6 +81,12 @@ def test_listed_views_follow_random_writes(db, kind, is_partitioned, is_brief):
 def test_generated_views_follow_random_writes(db, seed, view_count):
     random = Random(SEED + seed)
     follow_random_writes(db, [generated(random, 1 + each % 3) for each in range(view_count)], random, seed % 3 == 0)
+
+
+@pytest.mark.parametrize("seed", [1, *map(slow, range(2, 14))])
+def test_generated_windows_follow_random_writes(db, seed):
+    random = Random(SEED + seed)
+    follow_random_writes(db, over_windows(random, TABLES, unit=30), random, seed % 3 == 0, is_brief=seed == 1)
 
 
 @pytest.mark.parametrize("seed", [0, *map(slow, range(1, 8))])

@@ -12,7 +12,7 @@ from pyarrow import flight
 from rig.client import act
 from rig.processes import wait_until
 from rig.table_files import wait_written
-from view_queries import over_series, sessions
+from view_queries import exact, over_series, over_windows, sessions
 from view_session import RARELY, bag, files, in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -33,7 +33,7 @@ def slow(*values):
 
 def compare(db, step):
     for name, query in db.queries.items():
-        found, expected = bag(db.refreshed(name)), bag(db.sql(query))
+        found, expected = bag(db.refreshed(name)), bag(db.sql(exact(query)))
         assert not list(found - expected)[:3] + list(expected - found)[:3], (step, query)
     assert {status["builds"] for status in db.statuses()} == {1}
 
@@ -126,6 +126,8 @@ def test_generated_views_follow_late_corrected_and_expiring_rows(cluster, db, se
     if is_brief:
         # A threshold, two windows, an ASOF join, a range join and a bucket.
         queries = [queries[each] for each in (0, 2, 3, 7, 9, 11)]
+    else:
+        queries += over_windows(Random(f"{SEED + seed} windows"), "pq", Series.SLOT_SECONDS)
     for number, query in enumerate(queries):
         db.create(f"v{number}", query, f"{'partitioned by (*)' * (seed % 5 == 4)} {RARELY}")
     compare(db, "build")

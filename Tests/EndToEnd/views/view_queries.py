@@ -3,6 +3,7 @@
 COLUMNS = "k int, v int, s varchar, f double, d decimal(9, 2), t timestamp"
 TABLES = ("a", "b", "c")
 SIGNS = ("<", "<=", ">=", ">")
+WINDOW_KINDS = ("tumble", "hop", "session")
 
 
 def definitions(is_partitioned=False, options=""):
@@ -156,6 +157,62 @@ def over_series(random):
 
     simple = constructs(pick("pq"), pick("pq"))
     return simple + [pick(constructs(f"({pick(simple)})", pick(["p", f"({pick(simple)})"]))) for _ in range(2)]
+
+
+def window_call(random, source, unit, kind):
+    """`TUMBLE`, `HOP` or `SESSION` over the columns `k` and `t`, in any spelling. The intervals are multiples of `unit` seconds."""
+    pick = random.choice
+    length = pick([1, 2, 3, 7]) * unit
+    offset = pick([[], [], [unit // 2], [-unit]])
+    lengths = {"tumble": [length, *offset], "hop": [length, length * pick([1, 2, 5]), *offset], "session": [length]}[kind]
+    intervals = ", ".join(pick([f"interval '{each}' second", f"interval '{each} seconds'"]) for each in lengths)
+    partition = pick(["partition by k", "partition by k", "partition by (k, v)", ""]) * (kind == "session")
+    if source.isidentifier() and random.random() < 0.3:
+        return f"table({kind}(table {source} {partition}, descriptor(t), {intervals}))"
+    return f"{kind}({source} {partition}, t, {intervals})"
+
+
+def windowed(random, sources, unit, kind, depth=0):
+    """A query of windows that keeps `k`, `v` and `t`. Its values stay so small that a sketch of them is exact; see `exact`."""
+    pick = random.choice
+    x, y = pick(sources), pick(sources)
+    source = pick([
+        x,
+        x,
+        f"(select k, v, t from {x} where v is distinct from 2)",
+        f"(select k, v, t from {x} union all select v, k, t from {y})",
+        f"(select x.k, y.v, x.t from {x} x left join {y} y on x.id = y.id + 1)",
+    ])  # fmt: skip
+    if depth:
+        source = f"({windowed(random, sources, unit, pick(WINDOW_KINDS), depth - 1)})"
+    call = window_call(random, source, unit, kind)
+    # These fractions are exact in binary, so both functions compute the same rank.
+    percentile = f"approx_quantile(v, {pick([0, 0.25, 0.5, 0.875, 1])}) {pick(['', '', 'filter (k > 0)'])}"
+    calls = ["count(*)", "sum(v)", "min(v)", "max(v)", "count(distinct v)", "median(v)", percentile, percentile]
+    value = f"(({' + '.join(random.sample(calls, pick([1, 1, 2])))}) % 50)::int as v"
+    bound = pick(["window_start", "window_end"])
+    grouped = f"select k, {value}, {bound} as t from {call} {pick(['', '', 'where v > 0'])} group by k, window_start, window_end"
+    return pick([
+        grouped,
+        grouped,
+        f"{grouped} having count(*) > 1",
+        f"from ({grouped}) qualify rank() over (partition by t order by v desc) <= 2",
+        f"select count(k)::int % 7 as k, {value}, {bound} as t from {call} group by {bound}",
+        f"select k, v, {bound} as t from {call}",
+        f"select k, v, t from {call} qualify row_number() over (partition by window_start order by v desc, k, t) <= 2",
+    ])  # fmt: skip
+
+
+def over_windows(random, sources, unit):
+    """A query for each kind of window, one of windows over windows, and one of percentiles."""
+    simple = [windowed(random, sources, unit, each) for each in WINDOW_KINDS]
+    percentiles = f"select k, approx_quantile(v, [0.125, 0.5, 0.875]) as v from {random.choice(sources)} group by k"
+    return [*simple, windowed(random, sources, unit, random.choice(WINDOW_KINDS), depth=1), percentiles]
+
+
+def exact(query):
+    """What a view of the query must equal. Its `approx_quantile` rounds to the exact result for integers below 100."""
+    return query.replace("approx_quantile", "quantile_disc")
 
 
 def network(random, count):
@@ -372,6 +429,15 @@ LISTED = {
         Variation("select x.id, y.v from c x left join c y on x.k is not distinct from y.v and x.f > 0 and y.id > 2"),
         Variation("select a.id from a left join c on a.k = c.k and a.v = c.k where c.id is null"),
         Variation("select b.id, count(c.id), sum(c.v) from c right join b on c.k::bigint = b.id group by all"),
+    ],
+    "time windows": [
+        "select window_start, k, count(*), max(v) from tumble(c, t, interval 2 minute, interval 30 second) group by all",
+        "select window_end, sum(d), median(v) from hop(a, t, interval 1 minute, interval 3 minute) group by all",
+        "select k, window_start, window_end, sum(v), min(s) from session(c partition by k, t, interval 59 second) group by all",
+        Variation("select id, window_start, window_end from session(a partition by (s, f), t, interval 1 minute)"),
+        Variation("select window_start, count(distinct v) from session(c, t, interval 1 second) group by all"),
+        Variation("select window_start, b.s, count(*) from hop(c, t, interval 1 minute, interval 2 minute) join b on c.k = b.id group by all"),
+        Variation("select a.id, b.id as other from tumble(a, t, interval 2 minute) left join tumble(b, t, interval 2 minute) using (window_start)"),
     ],
     "computed": [
         Variation("select c.k, a.v from c left join a on coalesce(c.k, 1) % 3 = a.v // 2"),
