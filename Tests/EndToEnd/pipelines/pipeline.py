@@ -2,6 +2,7 @@
 
 from functools import cached_property
 
+from .model.design import Output
 from .model.oracle import Oracle
 from .parts.deployment import Deployment
 from .parts.expiry import Expiry
@@ -9,6 +10,7 @@ from .parts.inputs import INPUTS
 from .parts.outputs import OUTPUTS
 from .parts.services import Services
 from .parts.session import Session
+from .parts.sinks import FinalKafkaSink
 from .parts.sources import PostgresSource
 from .parts.writer import Writer
 
@@ -35,6 +37,8 @@ class Pipeline:
         self.inputs = {table: INPUTS[table.input](self, table) for table in design.tables}
         self.sources = list(dict.fromkeys(each.source for each in self.inputs.values() if each.source))
         self.consumers = [OUTPUTS[each.kind](self, each) for each in design.outputs]
+        for view in (each for each in design.window_views if each.is_final):
+            self.consumers.append(FinalKafkaSink(self, Output("results", "appending Kafka sink", view)))
 
     @property
     def now(self):

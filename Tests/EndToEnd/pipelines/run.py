@@ -11,7 +11,9 @@ from .checks import check
 from .events import routine
 from .events.passage import advance_clock
 from .events.pauses import pause_view, resume_view
+from .events.windows import disturb_windows, write_behind_watermark
 from .model.design import Design
+from .model.windows import WATERMARK
 from .pipeline import Pipeline
 from .record import Fault, Record
 
@@ -20,7 +22,7 @@ ROUND_COUNT = 3
 
 def run_seed(seed, size, directory, server, until=None):
     """Returns the situations that the run has reached, or fails the test. It ends early once it has checked those in `until`."""
-    design = Design(Random(seed))
+    design = Design(Random(seed), Random(f"{seed} windows"))
     description = str(design)
     record = Record()
     record.situations |= {each.input for each in design.tables} | {each.kind for each in design.outputs}
@@ -30,9 +32,12 @@ def run_seed(seed, size, directory, server, until=None):
             _build(pipeline, Random(f"{seed} build"))
             for number in range(ROUND_COUNT):
                 routine.run_one(pipeline, Random(f"{seed} {number} routine"))
+                disturb_windows(pipeline, Random(f"{seed} {number} windows"))
                 _run_round(pipeline, Random(f"{seed} {number}"), Random(f"{seed} {number} pauses"))
                 if until and until <= record.situations:
                     break
+            else:
+                write_behind_watermark(pipeline, Random(f"{seed} late"))
         except Fault as fault:
             record.faults.append(str(fault))
         except Exception as error:
@@ -55,6 +60,10 @@ def _build(pipeline, random):
         source.catch_up()
     for view in pipeline.design.views:
         pipeline.sql.query(view.definition(), view.zone)
+    for view in pipeline.design.window_views:
+        if view.is_final:
+            pipeline.sql.run(f"alter table {view.table.name} add {WATERMARK}")
+        pipeline.sql.query(view.definition(), pipeline.design.zone)
     check(pipeline, random)
 
 

@@ -11,7 +11,10 @@ PINNED = {
     (1, 5): {"sql", "http", "killed node", "killed sink", "failed view", "blocked migration", "keyed Kafka sink"},
     (2, 1): {"postgres", "kafka", "swap in one step", "sink to the upstream database", "repair by update"},
     (4, 1): {"do_put", "clock change in a rollup", "rollup that fails for hours", "late rows", "transaction during expiry"},
-    (10, 1): {"rows are due before a delivered view has them", "recopy after expiry", "repair by replacement"},
+    (10, 1): {
+        *("rows are due before a delivered view has them", "recopy after expiry", "repair by replacement"),
+        "final results of expired rows",
+    },
     (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber", "paused view"},
 }
 

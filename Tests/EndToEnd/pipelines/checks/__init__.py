@@ -2,7 +2,7 @@
 
 from random import Random
 
-from . import failures, tables, views
+from . import failures, tables, views, windows
 
 
 def check(pipeline, random):
@@ -15,9 +15,12 @@ def check(pipeline, random):
     failures.repair(pipeline, Random(random.random()))
     if random.random() < 0.3:
         views.await_background_refreshes(pipeline)
+    windows.prepare(pipeline)
     tables.await_expiry(pipeline)
     for view in pipeline.design.views:
         views.check_view(pipeline, view)
+    for view in pipeline.design.window_views:
+        windows.check_view(pipeline, view)
     _check_consumers(pipeline)
     # This fails if a node has crashed, which the clients of five nodes would not notice.
     pipeline.deployment.restart_killed()

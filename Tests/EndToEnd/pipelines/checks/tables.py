@@ -34,7 +34,7 @@ def await_expiry(pipeline):
 
         def problem(table=table):
             if found := difference(pipeline.sql.query(f"select * from {table.name}"), table.live_rows(pipeline.now)):
-                for view in pipeline.design.views:
+                for view in pipeline.design.views + pipeline.design.window_views:
                     refresh(pipeline, view)
                 pipeline.expiry.search()
             return found

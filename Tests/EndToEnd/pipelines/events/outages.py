@@ -60,7 +60,10 @@ def restore(pipeline, random):
     pipeline.deployment.restore(location)
     for table in pipeline.design.tables:
         table.rows = saved.get(table, table.rows)
-        pipeline.disrupt(table, "restore")
+    for view in pipeline.design.window_views:
+        view.seen, view.watermark = [], None
+    for consumer in pipeline.consumers:
+        consumer.disruptions.add("restore")
     for source in pipeline.sources:
         source.may_stop = True
     check(pipeline, random)

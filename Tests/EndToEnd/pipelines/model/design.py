@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from . import times
 from .relations import Table, View
 from .shapes import DAILY_BUCKETS, HOURLY_BUCKETS, SHAPES
+from .windows import draw_window_views
 
 INPUTS = ["sql", "do_put", "do_put with a common session", "http", "postgres", "postgres", "kafka"]
 _SHORT_RETENTION_HOURS = 8
@@ -20,7 +21,7 @@ class Output:
 
 
 class Design:
-    def __init__(self, random):
+    def __init__(self, random, window_random):
         self.zone = random.choice(times.ZONES)
         self.start = times.draw_start(random, self.zone)
         self.tables = [_draw_table(random, f"t{number}") for number in range(random.randint(2, 3))]
@@ -29,11 +30,13 @@ class Design:
         for number in range(random.randint(4, 6)):
             self.views.append(self._draw_view(random, number))
         self.outputs = [self._draw_output(random, f"out{number}") for number in range(random.randint(4, 5))]
+        self.window_views = draw_window_views(window_random, self.tables, self.views)
 
     def __str__(self):
         return "\n".join([
             *(f"{each.definition()}  -- written by {each.input}" for each in self.tables),
             *(f"{each.definition()}  -- in {each.zone}" for each in self.views),
+            *(each.definition() for each in self.window_views),
             *(f"{each.name}: {each.kind} of {each.relation.name}" for each in self.outputs),
         ])  # fmt: skip
 

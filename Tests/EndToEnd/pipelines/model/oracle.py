@@ -29,6 +29,12 @@ class Oracle:
         """The rows if nothing had expired."""
         return [in_utc(each) for each in self._evaluate(relation, expires=False).to_pylist()]
 
+    def windows(self, view):
+        """The rows of a `WindowView`, including its open windows. Final results outlive their rows."""
+        source = self._evaluate(view.table, expires=not view.is_final)
+        result = self._query(view.query(is_plain=True), "UTC", {view.table.name: source})
+        return [in_utc(each) for each in result.to_pylist()]
+
     def fails(self, view, expires):
         """Whether a bad row makes the query of the view or of an upstream view fail."""
         try:

@@ -57,6 +57,10 @@ class Table:
     reloaded: list = field(default_factory=list)
     #: The IDs of the bad rows that remain, because the views were changed to accept them.
     tolerated: set = field(default_factory=set)
+    #: The highest time that any row has had.
+    highest: datetime | None = None
+    #: The times of the changes that a watermark may have passed before their commit.
+    late_times: set = field(default_factory=set)
 
     kind = "table"
     upstream_views = ()

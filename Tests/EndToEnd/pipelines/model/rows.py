@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from datetime import UTC, datetime
 
-_TIME_COLUMNS = ("taken", "start")
+_TIME_COLUMNS = ("taken", "start", "ended")
 
 
 def in_utc(row):

@@ -194,3 +194,21 @@ class AppendingKafkaSink(KafkaSink):
         if self.relation.kind != "table":
             return kept
         return [{name: row[name] for name in ("id", "taken", "site", "amount")} for row in kept]
+
+
+class FinalKafkaSink(KafkaSink):
+    """The topic must have each result of a view with EMIT ON WINDOW CLOSE once. Only a restore may stop the sink."""
+
+    def arguments(self):
+        return [*super().arguments(), "--envelope", "append"]
+
+    def verify(self):
+        found = [from_json(each.value()) for each in self.kafka.consume(self.topic)]
+        # A source's bound may have closed further windows since the view's check.
+        later = self.pipeline.sql.query(f"select * from {self.relation.name}")
+        problem = difference(found, self.relation.seen, optional=subtract(later, self.relation.seen))
+        require(not problem, f"{self.label} {problem}")
+
+    def _recopy(self):
+        self._create_topic()
+        super()._recopy()

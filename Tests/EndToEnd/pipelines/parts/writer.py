@@ -4,6 +4,7 @@ import itertools
 
 from ..model.relations import Change
 from ..model.times import draw_row_time
+from ..model.windows import DELAY
 
 #: The ages, in hours, of rows that no rollup has frozen, and of rows that hourly rollups have frozen.
 PUNCTUAL = range(-1, 2)
@@ -52,5 +53,9 @@ class Writer:
     def _acknowledge(self, table, removed, added):
         table.rows = [row for row in table.rows if row not in removed] + added
         table.early |= {row["id"] for row in added if row["taken"] >= self._pipeline.now}
+        times = [row["taken"] for row in removed + added]
+        if table.highest:
+            table.late_times |= {each for each in times if each < max(table.highest, *times) - DELAY}
+        table.highest = max(table.highest or times[0], *times)
         table.changes += [Change(row, True, self._pipeline.now) for row in removed]
         table.changes += [Change(row, False, self._pipeline.now) for row in added]
