@@ -117,7 +117,7 @@ class Flink:
         rows = self.events[table]
         columns = columns_of(rows, "string", "timestamp(3)", "primary key not enforced")
         if query.needs_watermarks:
-            columns += ", watermark for created as created - interval '0.001' second"
+            columns += f", watermark for created as created - interval '{query.delay_ms / 1000}' second"
         options = f"'connector' = 'peer', 'path' = '{self.folder / table}', 'rows' = '{len(rows)}'"
         return f"create table {table} ({columns}) with ({options})"
 

@@ -79,10 +79,14 @@ def expected_digest(query: Query, event_count: int) -> tuple[int, int]:
     return digest(query.sql, events_of(event_count), query.tied_columns)
 
 
-def measure_view(query: Query, events: dict[str, pa.Table], options: argparse.Namespace) -> dict[str, Any]:
+def measure_view(
+    query: Query, events: dict[str, pa.Table], options: argparse.Namespace, watermark: str = ""
+) -> dict[str, Any]:
+    """`watermark` follows each table's columns. The last step also loads any rows beyond `options.events`."""
     with new_case(1, options.limit_seconds) as case:
         for table in query.tables:
-            case.execute(f"create table {table} ({columns_of(events[table], 'varchar', 'timestamp', 'primary key')})")
+            columns = columns_of(events[table], "varchar", "timestamp", "primary key")
+            case.execute(f"create table {table} ({columns}{watermark})")
             if table not in SHARES:
                 case.load(table, events[table])
         try:
@@ -96,8 +100,9 @@ def measure_view(query: Query, events: dict[str, pa.Table], options: argparse.Na
         refreshes = []
         for step, done in enumerate(range(0, options.events, options.step)):
             try:
+                is_last = done + options.step >= options.events
                 for table, count in step_rows.items():
-                    case.load(table, events[table].slice(step * count, count))
+                    case.load(table, events[table].slice(step * count, None if is_last else count))
                 before = case.cpu_seconds()
                 case.refresh("result")
                 refreshes.append(case.cpu_seconds() - before)

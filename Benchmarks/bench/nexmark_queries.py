@@ -15,12 +15,14 @@ class Query:
     #: The result columns that depend on how a ranking breaks ties. They are not compared.
     tied_columns: tuple[str, ...] = ()
     needs_watermarks: bool = False
+    #: The delay of Flink's watermarks.
+    delay_ms: int = 1
     has_state: bool = True
 
     @property
     def tables(self) -> list[str]:
         names = ("labels", "person", "auction", "bid")
-        return [name for name in names if re.search(rf"\b(from|join) {name}\b", self.sql)]
+        return [name for name in names if re.search(rf"\b(from |join |table |session\(){name}\b", self.sql)]
 
 
 #: The expressions that differ, for DuckDB and for Flink. Flink's average of integers is an integer.
@@ -219,4 +221,11 @@ QUERIES = {
             p.extra as person_extra, {WIDE_LOT}
         from bid b join person p on bidder = p.id join auction a on bidder = seller""",
     ),
+}
+
+#: The windowed queries with MarbleDB's window functions. Except for sessions, Flink's wording works unchanged.
+WINDOWED = {
+    **{number: QUERIES[number].flink for number in (5, 7, 8)},
+    11: """select bidder, count(*) as bids, window_start as began, window_end as ended
+        from session(bid partition by bidder, created, interval '10' second) group by bidder, window_start, window_end""",
 }

@@ -4,7 +4,7 @@ import statistics
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from .cells import Goal, column, factor, markdown, ratio_row, ratios, spread, verdict
+from .cells import Goal, column, factor, markdown, ratio_row, ratios, scaled, spread, verdict
 from .nexmark_queries import QUERIES
 from .results import Part, Parts
 from .view_events import COUNTERS, LOADS
@@ -30,6 +30,8 @@ RATE_SHARE_GOAL = 0.98
 SINGLE_INGESTION_GOAL, INGESTION_GOAL = Goal("≥", 0.45, "×"), Goal("≥", 0.7, "×")
 HEAP_GOAL, ROCKSDB_GOAL = Goal("≥", 0.6, "×"), Goal("≥", 2, "×")
 INCREMENTAL_GOAL = Goal("≥", 16)
+#: The rate with window functions, relative to plain SQL.
+WINDOW_GOAL, SESSION_GOAL = Goal("≥", 1, "×"), Goal("≥", 3, "×")
 IDLE_GOAL_PERCENT = Goal("<", 1, "%")
 
 
@@ -209,6 +211,31 @@ def nexmark(part: Part) -> Iterator[str]:
         yield "\n".join(reasons)
 
 
+def windows(part: Part) -> Iterator[str]:
+    if runs := part["runs"].get("nexmark"):
+        rows = []
+        for query in runs[0]:
+            plain, goal = column(runs, query, "plain", "rate"), SESSION_GOAL if query == "q11" else WINDOW_GOAL
+            for side, title in (("functions", "updated"), ("final", "`EMIT ON WINDOW CLOSE`")):
+                rows.append(ratio_row(f"{query}, {title}", column(runs, query, side, "rate"), plain, goal))
+        yield markdown(["Events per CPU second", "Window functions", "Plain SQL", "Ratio", "Goal"], rows)
+    if runs := part["runs"].get("history"):
+        rows = []
+        for window in runs[0]:
+            for key, title, unit in (("cpu_us", "CPU per event, µs", 1), ("state_bytes", "peak state, MiB", 2**-20)):
+                large, small = (scaled(column(runs, window, size, key), unit) for size in ("large", "small"))
+                rows.append(ratio_row(f"`{window}`: {title}", large, small, SCALING_GOAL))
+        histories = (f"After {each * part['history_rows']:,} events" for each in (10, 1))
+        yield markdown(["Final results with retention", *histories, "Ratio", "Goal"], rows)
+    if runs := part["runs"].get("refreshes"):
+        times = (f"CPU with {days} days, ms" for days in ("100", "1,000"))
+        yield markdown(["Refresh of 1,000 changes", *times, "Rows examined", "Ratio", "Goal"], growth_rows(runs))
+    if runs := part["runs"].get("flink"):
+        counts = ([each["seed"], each["events"], each["gap_pairs"], *each["results"].values()] for each in runs)
+        results = (f"`{window}`: results equal to Flink's" for window in runs[0]["results"])
+        yield markdown(["Seed", "Events", "Pairs one gap apart", *results], ([f"{n:,}" for n in row] for row in counts))
+
+
 def memory(part: Part) -> Iterator[str]:
     by_round = column(part["runs"], "phases")
     rows = []
@@ -238,7 +265,7 @@ TABLES = {
     each.__name__: each
     for each in (
         *(cost, scaling, sliding, state, writes, queries, pipelines),
-        *(latency, ingestion, clickhouse, nexmark, memory, idle),
+        *(latency, ingestion, clickhouse, nexmark, windows, memory, idle),
     )
 }
 

@@ -28,6 +28,7 @@ from . import (
     view_pipelines,
     view_queries,
     view_sliding,
+    view_windows,
 )
 from .nexmark_events import letters
 from .view_case import ERRORS, Case, Failure, cpu_seconds, new_case, repeat, run_scenarios
@@ -76,6 +77,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     view_orders.add_options(parser)
     view_pipelines.add_options(parser)
     nexmark.add_options(parser)
+    view_windows.add_options(parser)
     parser.set_defaults(rounds=3)
 
 
@@ -292,6 +294,7 @@ SCENARIOS = {
     "ingestion": ("Ingestion with a rollup", measure_ingestion),
     "clickhouse": ("A rollup beside ClickHouse", view_clickhouse.run),
     "nexmark": ("Nexmark", nexmark.run),
+    "windows": ("Windows by event time", view_windows.run),
     "memory": ("A view larger than memory", measure_memory),
     "idle": ("Idle views", measure_idle),
 }
