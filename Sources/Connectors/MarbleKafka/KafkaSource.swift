@@ -241,7 +241,7 @@ package final class KafkaSource: Connector {
                 batch,
                 hasGaps: before.backlog(ends: read.partitions.map(\.next)) > batch.messages.count,
                 hasTable: writer.checkpoint.hasTable)
-            (writer.notes, writer.survey) = (watch.notes, survey)
+            (writer.notes, writer.survey) = (watch.notes, watch.includingOpenTransactions(survey))
             // Without a backlog, polling early would only make the next batch smaller.
             let isBehind: Bool = batch.isFull
             async let early: MessageBatch? = isBehind ? blocking { try consumer.poll() } : nil

@@ -81,8 +81,10 @@ def test_a_target_that_gains_a_watermark_survives_an_outage(stream, is_running):
         stream.command.stop()
     stream.sql(f"alter table $t add {WATERMARK}")
     windows = Windows(stream.sql, stream.name)
-    windows.check(stream.times, until=START - 20 - DELAY)
-    if is_running:
+    if not is_running:
+        assert "yet to report" in windows.report("held_by")
+    else:
+        windows.check(stream.times, until=START - 20 - DELAY)
         stream.emit(1, START - 10)
         stream.load()
         windows.check(stream.times, until=START - 10 - DELAY)

@@ -8,6 +8,10 @@ struct BoundKeeper {
     /// The table's options of a watermark, and how far ahead of the clock they accept a row, in microseconds.
     private var rule: (options: [String?], aheadMax: Int64)?
 
+    private var ruleTime: ContinuousClock.Instant?
+
+    private static let ruleLifetime: Duration = .seconds(3)
+
     init(position: StoredPosition, partitionCount: Int) {
         (self.position, times) = (position, PartitionTimes(partitionCount: partitionCount))
     }
@@ -19,8 +23,16 @@ struct BoundKeeper {
         by plan: BatchPlan, of batch: MessageBatch, to offsets: [Int64],
         survey: TopicMonitor.Survey?, in tables: TargetTables
     ) async throws -> String? {
-        if let table = plan.table { try await readRule(of: table, in: tables) }
-        guard rule != nil || plan.table == nil && position.value != nil else { return nil }
+        // A table that gets a watermark waits for the bound, even if its topic is quiet.
+        if plan.table != nil || ruleTime.map({ .now - $0 >= Self.ruleLifetime }) != false {
+            ruleTime = .now
+            let table =
+                if let own = plan.table { own } else {
+                    try await tables.definition(mustExist: false)
+                }
+            try await readRule(of: table, in: tables)
+        }
+        guard rule != nil else { return nil }
         if !batch.messages.isEmpty {
             let now = TopicWatch.now * 1000
             times.add(highest(in: plan, of: batch, limit: now + (rule?.aheadMax ?? 0)), at: now)
@@ -29,9 +41,9 @@ struct BoundKeeper {
         return ProducerBound.value(microseconds: times.bound.time, detail: times.bound.detail)
     }
 
-    private mutating func readRule(of table: TableDefinition, in tables: TargetTables) async throws
+    private mutating func readRule(of table: TableDefinition?, in tables: TargetTables) async throws
     {
-        guard table.watermarkColumn != nil else { return rule = nil }
+        guard let table, table.watermarkColumn != nil else { return rule = nil }
         let options = ["delay", "max_ahead"].map { table.schema.metadata["marble.watermark_\($0)"] }
         guard rule?.options != options else { return }
         let name = tables.options.table.replacing("'", with: "''")

@@ -76,6 +76,13 @@ final class TopicWatch {
         }
     }
 
+    /// Nil until the probe has looked at the topic.
+    func includingOpenTransactions(_ survey: TopicMonitor.Survey) -> TopicMonitor.Survey? {
+        let ends = zip(survey.ends, probe.highWatermarks).map { max($0, $1) }
+        return ends.count == survey.ends.count
+            ? TopicMonitor.Survey(ends: ends, time: survey.time) : nil
+    }
+
     /// Starts a look at the topic.
     func refresh(_ checkpoint: KafkaCheckpoint) {
         let partitions = checkpoint.partitions

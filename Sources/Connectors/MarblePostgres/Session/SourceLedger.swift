@@ -7,8 +7,8 @@ final class SourceLedger {
     var checkpoint: Checkpoint
     /// The tables for which `TargetUsage.hasExpiry` was true at the last survey.
     var tablesWithExpiry: Set<String> = []
-    /// Whether a target had a watermark at the last survey.
-    var hasWatermarks: Bool = false
+    /// The targets that had a watermark at the last survey.
+    var tablesWithWatermarks: Set<String> = []
     /// The source has all transactions that PostgreSQL committed before this time, in microseconds since 1970.
     private var completeTime: Int64?
     /// The end of PostgreSQL's log at a time. Once the source has reached it, it is complete up to that time.
@@ -39,7 +39,7 @@ final class SourceLedger {
 
     /// Notes where PostgreSQL's log ends, unless the source has yet to reach an earlier end.
     func noteEnd(_ read: () async throws -> LSN) async throws {
-        guard hasWatermarks, goal == nil else { return }
+        guard !tablesWithWatermarks.isEmpty, goal == nil else { return }
         let now = Int64(Date().timeIntervalSince1970 * 1e6)
         goal = (try await read(), now)
     }
@@ -50,16 +50,23 @@ final class SourceLedger {
     private func setBound(in commit: SourceCommit, at position: LSN?, microseconds: Int64?)
         async throws
     {
-        guard hasWatermarks else { return }
+        guard !tablesWithWatermarks.isEmpty else { return }
+        let waiting = records.first {
+            !$0.isFollowed && $0.leftIndex == nil && tablesWithWatermarks.contains($0.name.stored)
+        }
         var times = [completeTime, microseconds]
         if let own = goal, let position, position >= own.end {
             (times, goal) = (times + [own.microseconds], nil)
         }
-        completeTime = times.compactMap(\.self).max()
+        if waiting == nil { completeTime = times.compactMap(\.self).max() }
         var stored = try await cluster.outsideTransaction.position(
             ProducerBound.positionName(of: state.source))
         commit.set(
-            &stored, to: ProducerBound.value(microseconds: completeTime, detail: "PostgreSQL's log")
+            &stored,
+            to: ProducerBound.value(
+                microseconds: completeTime,
+                detail: waiting.map { "table \($0.name.stored) is not followed" }
+                    ?? "PostgreSQL's log")
         )
     }
 

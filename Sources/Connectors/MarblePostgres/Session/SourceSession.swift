@@ -64,10 +64,9 @@ final class SourceSession {
         let definitions = try await ledger.cluster.definitions()
         ledger.tablesWithExpiry = Set(
             definitions.filter { $0.usage?.hasExpiry == true }.map(\.name))
-        ledger.hasWatermarks = definitions.contains { table in
-            table.options?["watermark_column"] != nil
-                && ledger.records.contains { $0.name.stored == table.name }
-        }
+        ledger.tablesWithWatermarks = Set(
+            definitions.filter { $0.options?["watermark_column"] != nil }.map(\.name)
+        ).intersection(ledger.records.map(\.name.stored))
         for table in definitions {
             guard
                 let swap = ColumnSwap(

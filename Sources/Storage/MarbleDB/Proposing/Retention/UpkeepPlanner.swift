@@ -25,6 +25,8 @@ package struct UpkeepPlanner: Sendable {
     /// When the first of them is due again; nil if there are none.
     private var expiryUptime: Duration?
     private var searchUptime = Duration.zero
+    /// Since when this node has led without an interruption, as of the last call.
+    private var tenure: ClosedRange<Duration>?
     /// Those that have been found since the catalog last changed.
     private var earlyExpiries: Set<EarlyExpiry> = []
     /// Those that the last call of `commands` has found for the first time.
@@ -55,7 +57,13 @@ package struct UpkeepPlanner: Sendable {
             ? expiries(in: catalog, after: index, at: time, uptime: uptime) : []
         if isLeader {
             commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
-            commands += catalog.idleAdvances(at: time)
+            // Producers can't write during the cluster's own outage, so it doesn't count as idleness.
+            let start =
+                tenure.flatMap {
+                    uptime - $0.upperBound < Self.searchInterval ? $0.lowerBound : nil
+                } ?? uptime
+            tenure = start...uptime
+            commands += catalog.idleAdvances(at: time, availableFor: uptime - start)
         }
         commands += SealPlanner(database).commands()
         guard uptime - searchUptime >= Self.searchInterval else { return commands }
@@ -72,7 +80,7 @@ package struct UpkeepPlanner: Sendable {
     }
 
     /// Makes the next call examine all tables again, after a command has failed.
-    package mutating func retry() { (checks, expiryUptime) = ([:], .zero) }
+    package mutating func retry() { (checks, expiryUptime, tenure) = ([:], .zero, nil) }
 
     /// Makes the next call examine one table again.
     package mutating func retry(table name: String) {

@@ -227,9 +227,10 @@ extension CommandOperation {
                 name: "create_table", feature: .watermarks, entry: .strict, footprint: .creation,
                 verdict: .never, time: .always, space: .consumes, fields: .creation)
         case .advanceWatermark:
+            // A table isn't idle while a full disk refuses its rows.
             CommandTraits(
                 name: "advance_watermark", feature: .watermarks, entry: .strict,
-                footprint: .nothing, verdict: .never, time: .always, space: .neutral,
+                footprint: .nothing, verdict: .never, time: .always, space: .consumes,
                 fields: [.tableID, .sequence])
         case .createTableWithVersions:
             CommandTraits(

@@ -36,7 +36,7 @@ package struct Watermark: Sendable, Equatable {
         producer: String, bound: WatermarkBound
     )? {
         producers.compactMap { name in
-            positions[name].flatMap { WatermarkBound(value: $0.value) }.map { (name, $0) }
+            positions.bound(named: name).map { (name, $0) }
         }.min { $0.1.time < $1.1.time }
     }
 
@@ -44,7 +44,7 @@ package struct Watermark: Sendable, Equatable {
     mutating func advance(by rule: WatermarkRule, positions: NamedPositions, at commit: CommitTime)
         -> Bool
     {
-        producers.removeAll { positions[$0].flatMap { WatermarkBound(value: $0.value) } == nil }
+        producers.removeAll { positions.bound(named: $0) == nil }
         guard let highest else { return false }
         let next = min(highest, lowestBound(in: positions)?.bound.time ?? highest).rewound(
             by: rule.delay)

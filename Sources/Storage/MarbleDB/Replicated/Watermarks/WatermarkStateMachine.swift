@@ -9,6 +9,8 @@ final class WatermarkStateMachine: Sendable {
         var written: [String] = []
         /// The other tables whose watermark may advance.
         var affected: [String] = []
+        /// The tables that it has given a watermark, or replaced.
+        var defined: [String] = []
         /// The positions that it has set to a `WatermarkBound`.
         var producers: [String] = []
     }
@@ -75,12 +77,15 @@ final class WatermarkStateMachine: Sendable {
         let all = catalog.watermarks
         guard !all.isEmpty else { return }
         for change in positions {
-            let isBound = change.value.flatMap(WatermarkBound.init(value:)) != nil
-            let tables = all.filter { $0.value.producers.contains(change.name) }.keys
+            let implied = SourceCheckpoints.boundName(ofCheckpoint: change.name)
+            let name = implied ?? change.name
+            let isBound =
+                change.value.map { implied != nil || WatermarkBound(value: $0) != nil } ?? false
+            let tables = all.filter { $0.value.producers.contains(name) }.keys
             guard isBound || !tables.isEmpty else { continue }
             note {
                 $0.affected += tables
-                if isBound { $0.producers.append(change.name) }
+                if isBound { $0.producers.append(name) }
             }
         }
     }
@@ -110,14 +115,24 @@ final class WatermarkStateMachine: Sendable {
             if operation == .publishTable {
                 // Only windows that are already closed need the former table's watermark.
                 let staged = vacated.values.first
+                let producers = own?.producers ?? []
                 if !catalog.hasWindows(on: new.name) || own == nil { own = staged }
+                own?.producers = producers
                 if let highest = staged?.highest { own?.raise(to: highest) }
             } else if operation == .setOptions, old?.options.watermark?.column != rule.column {
                 own = nil
             }
             catalog.watermarks[new.name] = own ?? Watermark(at: time)
         }
-        if let new, new.options.watermark != nil { note { $0.affected.append(new.name) } }
+        guard let new, new.options.watermark != nil else { return }
+        note {
+            $0.affected.append(new.name)
+            if operation == .publishTable
+                || old?.options.watermark?.column != new.options.watermark?.column
+            {
+                $0.defined.append(new.name)
+            }
+        }
     }
 
     /// Advances the watermarks that the entry has affected, and records that for the views.
@@ -128,8 +143,13 @@ final class WatermarkStateMachine: Sendable {
                 guard let table = catalog.byName[name], let rule = table.options.watermark,
                     var own = catalog.watermarks[name]
                 else { return nil }
-                if entry.written.contains(name) {
-                    own.producers += entry.producers.filter { !own.producers.contains($0) }
+                var producers = entry.written.contains(name) ? entry.producers : []
+                if entry.defined.contains(name) {
+                    producers += SourceCheckpoints(positions: catalog.positions).boundNames(
+                        of: name)
+                }
+                for producer in producers where !own.producers.contains(producer) {
+                    own.producers.append(producer)
                 }
                 let hasAdvanced = own.advance(
                     by: rule, positions: catalog.positions, at: journal.entryTime)
