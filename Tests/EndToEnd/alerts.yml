@@ -258,13 +258,17 @@ tests:
       - {series: 'view_late_rows{job="marble", instance="a:1", view="backfilled"}', values: "1x10"}
       - {series: 'view_late_rows{job="marble", instance="a:1", view="recomputed"}', values: "1x2 0x7"}
       - {series: 'view_late_rows{job="marble", instance="cut:1", view="recomputed"}', values: "1x10"}
+      - {series: 'view_watermark_stall_seconds{job="marble", instance="a:1", view="held"}', values: "400x10"}
+      - {series: 'view_watermark_stall_seconds{job="marble", instance="a:1", view="moving"}', values: "2x10"}
+      - {series: 'view_watermark_stall_seconds{job="marble", instance="cut:1", view="moving"}', values: "400x10"}
     promql_expr_test:
-      - expr: 'count by (view, alertname) (ALERTS{alertname=~"MarbleView.*", alertstate="firing"})'
+      - expr: 'count by (view, alertname) (ALERTS{alertname=~"Marble(View|Watermark).*", alertstate="firing"})'
         eval_time: 6m
         exp_samples:
           - {labels: '{view="broken", alertname="MarbleViewFailing"}', value: 1}
           - {labels: '{view="slow", alertname="MarbleViewLagging"}', value: 1}
           - {labels: '{view="backfilled", alertname="MarbleViewLateRows"}', value: 1}
+          - {labels: '{view="held", alertname="MarbleWatermarkStalled"}', value: 1}
   # A source raises one alert while its error states alternate, and nodes with an outdated report are ignored.
   - interval: 1m
     input_series:

@@ -64,6 +64,8 @@ RARE_METRICS = {
     "http_refused_requests_total",
     "http_rejected_rows_total",
     "scrub_age_seconds",
+    "view_watermark_stall_seconds",
+    "view_rows_ahead",
     "flight_server_certificate_expiry_timestamp_seconds",
     "credentials_reload_failures_total",
     "backup_last_success_timestamp_seconds",

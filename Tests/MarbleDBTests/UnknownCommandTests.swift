@@ -183,7 +183,8 @@ import Testing
                 ![.materializedView, .sequence, .foreignKey].contains($0)
             }
                 == 4)
-        #expect(TableOptions.Name.allCases.count { $0 != .versionColumn } == 10)
+        #expect(
+            TableOptions.Name.allCases.count { $0 != .versionColumn && !$0.isOfWatermark } == 10)
         #expect(IndexChange.Kind.allCases.count { $0 != .dropConstraint } == 4)
         let kinds = bytes.filter {
             RaftEntry(index: 1, term: 1, kindCode: $0, payload: upsert) != nil

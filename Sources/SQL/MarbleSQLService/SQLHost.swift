@@ -83,6 +83,9 @@ package protocol SQLHost: Sendable {
     /// Returns once a materialized view is published, and includes all writes that were acknowledged before the call.
     func refresh(_ view: MaterializedView) async throws
 
+    /// Refreshes the views whose windows depend on a table or view that is about to be truncated, converted or replaced.
+    func closeWindows(dependingOn relation: String) async throws
+
     /// Returns once a rollup has committed the recomputed buckets. The request is audited.
     func perform(_ recomputation: BucketRecomputation, of view: MaterializedView) async throws
 

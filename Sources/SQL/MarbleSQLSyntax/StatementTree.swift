@@ -68,6 +68,22 @@ package enum StatementTree: Sendable, Equatable {
         }
     }
 
+    /// Whether it may make the materialized views that depend on `table` compute their rows again.
+    package var rebuildsViews: Bool {
+        switch self {
+        case .truncate, .object(.createView(_, .replace)),
+            .object(.createMaterializedView(_, .replace)), .object(.alterMaterializedView):
+            true
+        case .create(let creation): creation.ifExists == .replace
+        case .alter(let alteration):
+            switch alteration.action {
+            case .retype, .partition, .addPrimaryKey, .addCheck, .dropConstraint: true
+            default: false
+            }
+        default: false
+        }
+    }
+
     /// The list after `RETURNING`; nil without one.
     package var returning: SQLText? {
         if case .rows(let change) = self { change.returning } else { nil }

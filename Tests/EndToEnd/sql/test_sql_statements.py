@@ -84,7 +84,7 @@ def test_no_statement_changes_what_clients_share(node, numbers):
 @pytest.mark.parametrize(
     ("statement", "remedy"),
     [
-        ("from tumble(trades, time, interval '1 minute')", "time_bucket"),
+        ("select count(*) from trades group by tumble(time, interval '1 minute')", "FROM TUMBLE"),
         ("from misspelled(1)", "doesn't exist"),
         ("create source s (n int) with (connector = 'kafka') format plain encode json", "marble ingest"),
         ("create sink s from trades with (connector = 'kafka')", "marble sink"),
@@ -93,6 +93,12 @@ def test_no_statement_changes_what_clients_share(node, numbers):
 )
 def test_the_syntax_of_other_streaming_systems_is_refused_with_a_remedy(node, statement, remedy):
     assert remedy in refusal(node, statement)
+
+
+@pytest.mark.parametrize("name", ["last", "session", "to_char"])
+@pytest.mark.parametrize("hint", ["", "materialized", "not materialized"])
+def test_a_common_table_may_have_the_name_of_such_a_function(node, name, hint):
+    assert rows(node, f"with x as (select 1), {name}(a, b) as {hint} (select 1, 2) from {name}") == [(1, 2)]
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ QUERIES = {
     "joined_last": ("t", f"select window_end, label, c from (select window_end, k, {SUMS} from {TUMBLE} group by all) left join d using (k)"),
     "first_rows": ("t", "select window_end, count(*) from tumble((select distinct on (n) * from t order by n, id desc), taken, interval 20 second) group by 1"),
     "peaks": ("t", f"with p as (select window_start, window_end, max(n) as top from {TUMBLE} group by all) "
-                   "select window_end, id from t join p on n = top and taken >= window_start and taken < window_end"),
+                   "select window_end, id from t join p on n = top and taken between window_start and window_end - interval 1 microsecond"),
     "united": ("tu", f"select window_end, {SUMS} from tumble((select taken, n from t union all select taken, n from u), taken, interval 20 second) group by 1"),
     "paired": ("tu", f"select a.window_end, a.k, a.c, b.c as other from (select window_start, window_end, k, {SUMS} from {TUMBLE} group by all) a "
                      "left join (select window_start, k, count(*) as c from tumble(u, taken, interval 20 second) group by all) b using (window_start, k)"),

@@ -35,6 +35,14 @@ struct AlterTableRun: Sendable {
             let values = options.map { (name: $0.name, text: $0.resolved(in: table.schema).value) }
             return try await objects.apply(.options(table: table.name, values))
         case .column(let change):
+            if change.action.description.uppercased().split(separator: " ") == [
+                "DROP", "WATERMARK",
+            ], table.options.watermark != nil,
+                !table.schema.fields.contains(where: { $0.name.lowercased() == "watermark" })
+            {
+                return try await objects.apply(
+                    .options(table: table.name, [("watermark_column", nil)]))
+            }
             if change.name == nil {
                 await FollowingViews(sql: sql, relation: table.name).releaseUnusedColumns(
                     where: SQLTableUse(change.action.description).mentions)

@@ -44,6 +44,9 @@ struct ChangeRun: Sendable {
         }
         let transaction = try ticket.transaction.map(sql.transaction)
         if change.effect.writes { try transaction?.checkWritable() }
+        if change.rebuildsViews, let relation = change.table {
+            try await host.closeWindows(dependingOn: relation)
+        }
         do {
             switch change {
             case .query, .session, .configuration, .copy, .subscribe, .empty:
@@ -57,6 +60,7 @@ struct ChangeRun: Sendable {
                 try await host.linearizeInterruptibly()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let warnings = LocalTimeWarnings(before: statement.change, sql)
+                let rollups = ClockRollupWarnings(before: statement.change, sql)
                 let rowCount: Int64 = try await DefinitionRun(sql: sql, transaction: transaction)
                     .perform(TemporaryDefinition(statement.change, sql)) { service in
                         try await TableChangeRun(
@@ -64,6 +68,7 @@ struct ChangeRun: Sendable {
                         ).perform(statement.change)
                     }
                 await warnings?.report()
+                rollups.report()
                 return SQLChangeResult(rowCount: rowCount)
             case .rows, .truncate:
                 if !statement.names.tables.isEmpty || !statement.names.views.isEmpty {

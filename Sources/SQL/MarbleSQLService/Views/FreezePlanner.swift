@@ -18,6 +18,7 @@ struct FreezePlanner {
         guard draft.options.isFinal || draft.options.freezeAfter != nil else { return plan }
         let columns = timeColumns(of: plan)
         if draft.options.isFinal { try check(columns, of: plan) }
+        var advice = "For other windows and for joins, give the table a watermark"
         // A rollup that is planned again keeps its clock.
         let wasFrozen = draft.basis?.freeze != nil
         if !columns.isEmpty, !wasFrozen || draft.basis?.followsWatermarks == true {
@@ -31,6 +32,7 @@ struct FreezePlanner {
                 }
             } catch let error as UnclosableQuery {
                 guard !draft.options.isFinal else { throw Self.refusal("the query \(error.flaw)") }
+                advice = "It can't follow the watermark either, because the query \(error.flaw)"
             }
         }
         guard let frozen = try await planner.freezing(plan, afterMicroseconds: microseconds),
@@ -38,7 +40,7 @@ struct FreezePlanner {
         else {
             throw FlightError(
                 .invalidArgument,
-                "freeze_after requires a query of one table that groups by time_bucket(), date_trunc() or the date of a column, and returns that bucket; join other tables in a second view"
+                "freeze_after requires a query of one table that groups by time_bucket(), date_trunc() or the date of a column, and returns that bucket; join other tables in a second view. \(advice); see docs/usage/watermarks.md"
             )
         }
         view.freeze = MaterializedView.Freeze(

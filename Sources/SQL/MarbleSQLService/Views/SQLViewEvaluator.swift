@@ -85,11 +85,12 @@ package final class SQLViewEvaluator: ViewEvaluator {
         try await ViewReplanner(view, sql: sql).replan()
     }
 
-    package func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws
+    package func cutoff(after changes: WeightedRows, of table: String, for view: MaterializedView)
+        async throws
         -> CommitTime?
     {
         let (program, name) = (try ViewProgram(view), "marble_changes")
-        guard let plan = program.plan, let freeze = plan.freeze,
+        guard let plan = program.plan, let freeze = plan.freeze(of: table),
             changes.schema.index(of: freeze.timeColumn) != nil
         else { return nil }
         let readsView =
@@ -100,6 +101,18 @@ package final class SQLViewEvaluator: ViewEvaluator {
             from: .refresh(changes.state(named: name)), timeZone: program.timeZone
         ).joined().compactMap { Int64($0 ?? "") }
         return times.first.map { CommitTime(microseconds: $0 + 1) }
+    }
+
+    package func lateTimes(
+        among changes: WeightedRows, of table: String, for view: MaterializedView,
+        since watermark: CommitTime
+    ) async throws -> ClosedRange<Int64>? {
+        let (program, name) = (try ViewProgram(view), "marble_changes")
+        guard let plan = program.plan, let freeze = plan.freeze(of: table) else { return nil }
+        return LateSQL.range(
+            of: try await sql.process.texts(
+                of: freeze.lateTimes(among: name, since: watermark.microseconds, in: plan),
+                from: .refresh(changes.state(named: name)), timeZone: program.timeZone))
     }
 
     package func placement(of view: MaterializedView, in state: DatabaseState, hasReaders: Bool)
@@ -174,11 +187,20 @@ package final class SQLViewEvaluator: ViewEvaluator {
         let run = PlanRun(plan, view: try refresh.table(view.table), stageTables: view.stageTables)
         if let windows = refresh.windows, let build = WindowBuild(run, in: workspace) {
             let (old, new) = (windows.times.old.microseconds, windows.times.new.microseconds)
+            let earlier = try windows.earlier.flatMap { earlier in
+                try ViewProgram(earlier.view).plan.flatMap {
+                    StoredSessions(
+                        $0, stageTables: earlier.view.stageTables,
+                        closedMicroseconds: earlier.closedMicroseconds)
+                }
+            }
             windows.openMicroseconds = try await build.build(
-                from: old, to: new, history: refresh.history.map { try refresh.table($0.table) })
-            guard windows.hasGap else { return }
+                from: old, to: new, history: refresh.history.map { try refresh.table($0.table) },
+                sessions: earlier)
+            guard windows.doubtedTime > windows.times.old else { return }
             refresh.lateTimes = LateSQL.range(
-                covering: try await build.closingTimes(from: old, to: new), refresh.lateTimes)
+                covering: try await build.closingTimes(
+                    from: old, to: windows.doubtedTime.microseconds), refresh.lateTimes)
             return
         }
         let findings = try await run.build(

@@ -260,9 +260,12 @@ struct ViewCompiler {
             let acceptsRows =
                 view.freeze == nil || old.freeze != nil
                 || draft.basis != nil && old.isOutdated != true
+            // Final results are only appended, so they can't continue a table that has open windows.
+            let hasOpenRows = view.freeze?.isFinal == true && old.freeze?.isFinal != true
             view.succession = .init(
                 of: old, isDerived: draft.basis != nil, keepsKey: keepsKey,
-                keepsTable: keepsKey && acceptsRows && catalog.failure(of: old) == nil)
+                keepsTable: keepsKey && acceptsRows && !hasOpenRows
+                    && catalog.failure(of: old) == nil)
         }
         view.plan = String(
             buffer: try ByteBuffer(json: SourceNames(toOriginal: view.sources).applied(to: program))

@@ -78,7 +78,9 @@ enum StreamingSyntax {
     private static func checkCall(at position: Int, in tokens: SQLTokens) throws(SQLError) {
         // Elsewhere, a name before parentheses may be that of a table, or an alias with its columns.
         guard let name = tokens.word(position), let close = tokens.closing(position + 1),
-            !tokens.isSymbol(close + 2, "(") || !tokens.isWord(close + 1, "AS"),
+            !tokens.isWord(close + 1, "AS")
+                || !tokens.isSymbol(close + 2, "(")
+                    && !tokens.isWord(close + 2, "NOT", "MATERIALIZED"),
             !tokens.isIdentifier(position - 1) && !tokens.isSymbol(position - 1, ")")
                 && !tokens.isSymbol(position - 1, ".")
                 || tokens.isWord(

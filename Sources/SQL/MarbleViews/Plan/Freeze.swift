@@ -75,9 +75,15 @@ extension Freeze {
 
     /// A time in microseconds since 1970 as a value that compares with the column.
     func time(of microseconds: String, in plan: ViewPlan) -> String {
-        let time = "\(isZoned(in: plan) ? "make_timestamptz" : "make_timestamp")(\(microseconds))"
-        // A watermark must not be rounded, and begins before the range of nanoseconds.
-        return eventTime == nil ? "CAST(\(time) AS \(plan.type(of: column)))" : time
+        let function = isZoned(in: plan) ? "make_timestamptz" : "make_timestamp"
+        // A watermark must not be rounded.
+        guard eventTime != nil else {
+            return "CAST(\(function)(\(microseconds)) AS \(plan.type(of: column)))"
+        }
+        // It begins before the range of nanoseconds.
+        return plan.type(of: column).hasSuffix("_NS")
+            ? "\(function)(least(greatest(\(microseconds), -9223286400000000), 9223372036854775))"
+            : "\(function)(\(microseconds))"
     }
 
     /// The query for the latest time, in microseconds since 1970, among the changes that may take rows from a frozen bucket.
@@ -91,6 +97,18 @@ extension Freeze {
         WHERE (\(sourceBucket)) < (\(firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan))) \
         GROUP BY (\(sourceBucket)), "marble:time" HAVING \(areOfView ? "min" : "sum")("marble:weight") < 0)
         """
+    }
+
+    /// The query for the first and the last time, in microseconds since 1970, of the changes whose bucket was frozen at their commit.
+    ///
+    /// - Parameter start: removals count only in the buckets that were open at this time.
+    package func lateTimes(among changes: String, since start: Int64, in plan: ViewPlan) -> String {
+        let wasOpen = firstOpenBucket(
+            at: "\(start - (eventTime?.spreadMicroseconds ?? 0))", in: plan)
+        return """
+            SELECT CAST(min(\(sourceMicroseconds)) AS VARCHAR) AS marble_first, CAST(max(\(sourceMicroseconds)) AS VARCHAR) AS marble_last \
+            FROM \(changes) WHERE ("marble:weight" > 0 OR (\(sourceBucket)) >= (\(wasOpen))) AND (\(sourceBucket)) < (\(firstOpenBucket(at: "epoch_us(\"marble:time\")", in: plan)))
+            """
     }
 
     /// The condition that a stage's row belongs to a bucket that was frozen at a time.

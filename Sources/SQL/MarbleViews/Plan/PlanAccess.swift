@@ -24,7 +24,9 @@ package struct PlanAccess {
 
     private let plan: ViewPlan
 
-    package init(_ plan: ViewPlan) { self.plan = plan }
+    private let deferred: Set<Node>
+
+    package init(_ plan: ViewPlan) { (self.plan, deferred) = (plan, plan.deferredOperators) }
 
     package var reads: [Read] { plan.operators.indices.flatMap(reads(of:)) }
 
@@ -61,6 +63,7 @@ package struct PlanAccess {
     /// What the refresh of an operator reads, apart from changes and its own stage.
     func reads(of node: Node) -> [Read] {
         switch plan[node].kind {
+        case _ where deferred.contains(node): []
         case .join(let join):
             (changes(join.right) ? reads(by: Lookup(leftOf: join, in: plan)) : [])
                 + (changes(join.left) || join.isOuter && join.counts == nil

@@ -18,8 +18,11 @@ package struct PlanDescription {
             "Source \($0.quotedName): reads the changes of "
                 + ($1.isEmpty ? "its row count" : $1.map(\.quotedName).list)
         }
+        let deferred = plan.deferredOperators
         for node in plan.operators.indices {
-            guard let (name, text) = method(of: plan[node]) else { continue }
+            guard let (name, own) = method(of: plan[node]) else { continue }
+            let text =
+                deferred.contains(node) ? "runs once per window, on the groups that close" : own
             lines.append(
                 (plan.stages.firstIndex(of: node).map { "Stage \($0 + 1)" } ?? "Step")
                     + ", \(name): \(text)")

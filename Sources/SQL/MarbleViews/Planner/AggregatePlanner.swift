@@ -210,6 +210,16 @@ struct AggregatePlanner {
             || type.hasSuffix("INT") && type != "UHUGEINT" ? .exactSum : nil
     }
 
+    /// A group that is recomputed gets exact quantiles, because DuckDB's approximation lacks the error bound of a `QuantileSketch`.
+    private func recomputing(_ call: String, as column: Column) -> String {
+        let name = "\(Function.quantile.rawValue)("
+        guard query.functions.usesVersion3, query.functions.isIncremental,
+            call.lowercased().hasPrefix(name)
+        else { return call }
+        return
+            "CAST(quantile_disc(\(call.dropFirst(name.count)) AS \(builder.plan.type(of: column)))"
+    }
+
     /// Groups an operator's rows, and returns an expression for each call.
     func plan(_ node: inout Node, by own: [Column], session: Session? = nil) async throws
         -> [String]
@@ -227,7 +237,9 @@ struct AggregatePlanner {
             }
         } else {
             values = try await builder.newColumns(for: texts)
-            states = zip(values, texts).map { AggregateState(column: $0, call: $1) }
+            states = zip(values, texts).map {
+                AggregateState(column: $0, call: recomputing($1, as: $0))
+            }
         }
         let count: Column = try builder.group(&node, by: keys, states: states, session: session)
         guard own.isEmpty, let domain = query.correlation?.domain else { return values }

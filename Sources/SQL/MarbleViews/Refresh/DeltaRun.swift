@@ -66,7 +66,7 @@ struct DeltaRun {
         var reached: Set<Node> = []
         switch input {
         case nil, .changes(_, endsAtStages: false): return []
-        case .changes: reached = Set(plan.stages)
+        case .changes: reached = Set(plan.stages).subtracting(plan.deferredOperators)
         case .groups: reached = [plan.root]
         }
         for node in plan.operators.indices.reversed() where reached.contains(node) {

@@ -29,7 +29,7 @@ struct ClosingPlanner {
             throw UnclosableQuery(
                 plan.operators.contains { $0.session != nil }
                     ? "must group directly by the sessions of the column with the watermark: by window_start or window_end, and exactly the columns of PARTITION BY; put any WHERE in a subquery inside SESSION()"
-                    : "must group or rank all its rows by a window of the column with the watermark, such as window_start of TUMBLE()"
+                    : "must group or rank all its rows by a window of the column with the watermark, such as window_start of TUMBLE(); combine different windows in a second view"
             )
         }
         try seek(plan.root)
@@ -49,7 +49,10 @@ struct ClosingPlanner {
             isFinal: isFinal, streams: streams, spreadMicroseconds: window.spreadMicroseconds,
             holdbackMicroseconds: holdback)
         if let sessions = plan.closingSessions {
-            guard isFinal, plan.closingStages.count == 1,
+            guard isFinal else {
+                throw UnclosableQuery("has sessions, which need EMIT ON WINDOW CLOSE")
+            }
+            guard plan.closingStages.count == 1,
                 let table = Lookup(inputOf: sessions.stage.node, in: plan).table,
                 case .source(let name, _) = plan[table].kind,
                 !unconfined.contains(where: {
@@ -57,7 +60,7 @@ struct ClosingPlanner {
                 })
             else {
                 throw UnclosableQuery(
-                    "must compute its sessions from one table, and may join other tables only with the grouped sessions"
+                    "must compute its sessions from one table, and group directly by them; put any WHERE in a subquery inside SESSION(), and join other tables after the grouping"
                 )
             }
             eventTime.startPosition = columns.firstIndex {
@@ -228,6 +231,21 @@ struct ClosingPlanner {
     private mutating func release(_ node: Node) {
         guard unconfined.insert(node).inserted else { return }
         for input in plan[node].inputs { release(input) }
+        // A correlated subquery joins the other stream here.
+        guard case .join(let join) = plan[node].kind else { return }
+        func table(of column: Column, in side: Node) -> String? {
+            traces[side][column].flatMap { plan.origin(of: $0.origin)?.table }
+        }
+        let own = window.flatMap { plan.origin(of: $0.origin)?.table }
+        for case (let bounds?, let side, let other) in [
+            (join.leftBounds, join.left, join.right), (join.rightBounds, join.right, join.left),
+        ]
+        where traces[side][bounds.column]?.first == WindowLineage.placeholder {
+            let isReverse =
+                table(of: bounds.column, in: side) == own
+                && traces[other].keys.allSatisfy { table(of: $0, in: other) != own }
+            if !isReverse { ranges.append((bounds, other)) }
+        }
     }
 
     /// How far the rows that a window joins can be after its end, and before its start, in microseconds.

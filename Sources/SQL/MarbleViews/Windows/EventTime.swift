@@ -49,6 +49,33 @@ extension ViewPlan {
     /// The stages that have a `Closing`.
     var closingStages: [Node] { stages.filter { self[$0].closing != nil } }
 
+    /// The operators that run only when windows close, on the closed groups of earlier stages. Their own stages stay empty.
+    ///
+    /// There are none unless final results need no other rows than those groups.
+    var deferredOperators: Set<Node> {
+        guard freeze?.eventTime?.isFinal == true else { return [] }
+        var (deferred, maintained): (Set<Node>, Set<Node>) = ([], [])
+        for node in operators.indices {
+            let own = self[node]
+            let readsGroups = own.dependencies.map {
+                deferred.contains($0) || self[$0].closing != nil
+            }
+            let isClosed = zip(own.dependencies, readsGroups).allSatisfy {
+                if case .constant = self[$0].kind { true } else { $1 }
+            }
+            if isClosed, readsGroups.contains(true), !own.hasStage || own.closing != nil {
+                deferred.insert(node)
+            } else if own.hasStage {
+                maintained.insert(node)
+            }
+        }
+        guard deferred.contains(root) else { return [] }
+        for node in operators.indices.reversed() where maintained.contains(node) {
+            maintained.formUnion(self[node].dependencies)
+        }
+        return deferred.subtracting(maintained)
+    }
+
     /// The stage of the sessions that watermarks close; nil for other windows.
     var closingSessions: SessionSQL? {
         closingStages.lazy.compactMap { SessionSQL($0, in: self) }.first
@@ -70,6 +97,14 @@ extension ViewPlan {
             }
         }
         return nil
+    }
+
+    /// The `Freeze` with a table's name for the time; nil if the plan follows watermarks, and reads no event time of that table.
+    package func freeze(of table: String) -> Freeze? {
+        guard var own = freeze, own.eventTime != nil else { return freeze }
+        guard let name = stream(table)?.name else { return nil }
+        own.timeColumn = name
+        return own
     }
 
     /// The value that a stage's `Closing.column` has for the first window that is open at a watermark.

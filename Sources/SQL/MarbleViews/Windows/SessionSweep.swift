@@ -42,7 +42,7 @@ struct SessionSweep {
                 } else if change.balance < 0 {
                     mayBeDivided = true
                 } else {
-                    add(change.times.lowerBound...change.times.upperBound + gap)
+                    add(change.times.lowerBound...min(change.times.upperBound, .max - gap) + gap)
                 }
             }
         }

@@ -18,13 +18,18 @@ package struct WindowBuild {
 
     /// Computes the windows that were open at one watermark, and closes those that end by another.
     ///
-    /// - Parameter history: the table with the results of the earlier windows, which stay; nil for a new view.
+    /// - Parameters:
+    ///   - history: the table with the results of the earlier windows, which stay; nil for a new view.
+    ///   - earlier: the sessions of that table's view.
     /// - Returns: the start of the oldest open session.
-    package func build(from old: Int64, to new: Int64, history: PlanRun.Table?) async throws
+    package func build(
+        from old: Int64, to new: Int64, history: PlanRun.Table?, sessions earlier: StoredSessions?
+    ) async throws
         -> Int64?
     {
         var (sql, closed) = (run.sql, run.sql)
         var openTime: Int64?
+        let deferred = plan.deferredOperators
         for stage in StageSQL.all(of: plan) {
             let (table, node) = (sql.table(of: stage.node), stage.node)
             var input = sql.rows(of: plan[node].inputs[0])
@@ -38,6 +43,9 @@ package struct WindowBuild {
             if closing != nil, sessions == nil {
                 input = OperatorSQL.filtering(input, by: [isOpen(at: old)])
             }
+            if let sessions, let earlier {
+                input = earlier.punctualRows(among: input, for: sessions, by: sql)
+            }
             let rows = try await workspace.store(stage.computing(from: input)) {
                 stage.lean?.computing(from: input)
             }
@@ -49,8 +57,12 @@ package struct WindowBuild {
                     from:
                         "(SELECT * FROM \(rows) WHERE \(isOpen(at: old)) AND NOT (\(isOpen(at: new))))"
                 )
-                kept += " WHERE \(isOpen(at: new - (sessions?.session.gapMicroseconds ?? 0)))"
+                // A replacement may have to close the same sessions again, in the table that it takes over.
+                let isRepeated = earlier != nil && history?.name != sql.view.name
+                kept +=
+                    " WHERE \(isOpen(at: (isRepeated ? old : new) - (sessions?.session.gapMicroseconds ?? 0)))"
             }
+            if deferred.contains(node) { continue }
             if let sessions {
                 let query = sessions.openTime(
                     among: rows, from: "(\(plan.firstOpenValue(of: node, at: "\(new)")))")

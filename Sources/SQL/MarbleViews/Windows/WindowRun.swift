@@ -223,7 +223,8 @@ package struct WindowRun {
         func firstOpen(_ stage: Node, at watermark: String) -> String {
             "(SELECT \(plan.firstOpenValue(of: stage, at: watermark)) FROM \(marks))"
         }
-        let stages = plan.closingStages
+        let deferred = plan.deferredOperators
+        let stages = plan.closingStages.filter { !deferred.contains($0) }
         var closed: [Node: ScratchTable] = [:]
         var pruned: [Node: String] = [:]
         if let sessions = plan.closingSessions {
@@ -266,10 +267,13 @@ package struct WindowRun {
                         from:
                             "\(sql.relation(sql.table(of: node))) WHERE \(plan[node].closing?.column ?? "") < \(firstOpen(node, at: "marble_new"))"
                     ))
-                if rows.rowCount > 0 { (closed[node], pruned[node]) = (rows, rows.name) }
+                closed[node] = rows
+                if rows.rowCount > 0 { pruned[node] = rows.name }
             }
         }
-        if eventTime.isFinal {
+        if !deferred.isEmpty {
+            try await emit(closed, by: sql)
+        } else if eventTime.isFinal {
             var delta = DeltaRun(
                 sql, in: workspace, input: .groups(closed.filter { $0.value.rowCount > 0 }))
             try await delta.run()
@@ -282,6 +286,19 @@ package struct WindowRun {
             if keys.rowCount > 0 { try await workspace.apply(keys, to: sql.table(of: node)) }
         }
         return true
+    }
+
+    /// Computes the results of windows from their closed groups alone, without lookups.
+    private func emit(_ closed: [Node: ScratchTable], by given: OperatorSQL) async throws {
+        guard closed.values.contains(where: { $0.rowCount > 0 }) else { return }
+        var sql = given
+        for node in plan.closingStages {
+            let rows =
+                closed[node]?.name
+                ?? "(\(StageSQL(plan: plan, node: node).computing(from: sql.rows(of: plan[node].inputs[0]))))"
+            sql = sql.reading(sql.table(of: node), from: rows)
+        }
+        try await workspace.insert(sql.rows(of: plan.root), into: sql.view.name)
     }
 
     private func openTime(of sessions: SessionSQL, marks: String) async throws -> Int64? {

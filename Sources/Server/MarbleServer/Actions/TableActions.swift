@@ -270,6 +270,13 @@ struct TableActions: Sendable {
     }
 
     private func apply(_ change: CatalogChange, to table: String?) async throws -> ByteBuffer {
+        let truncated: [String] =
+            switch change {
+            case .truncate(let table): [table]
+            case .write(_, _, _, let extras): extras.truncated
+            default: []
+            }
+        for table in truncated { await engine.views.closeWindows(dependingOn: table) }
         let receipt: CatalogReceipt = try await engine.catalog.applyHere(change)
         return JSONWriter.object { writer in
             if let table { writer.member("table", table) }

@@ -154,6 +154,12 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
+    func closeWindows(dependingOn relation: String) async throws {
+        try await RunningStatements.interruptibly {
+            await engine.views.closeWindows(dependingOn: relation)
+        }
+    }
+
     func perform(_ recomputation: BucketRecomputation, of view: MaterializedView) async throws {
         let request = JSONWriter.object { writer in
             writer.member("materialized_view", view.name)

@@ -241,9 +241,8 @@ struct SystemFlightRows {
     private func watermarks() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
         return try batch(
-            of: sources.database.catalog.watermarkStatuses.filter {
-                access.allows(.reader, table: $0.table)
-            }, WatermarkRows.values)
+            of: sources.database.catalog.watermarkStatuses { access.allows(.reader, table: $0) },
+            WatermarkRows.values)
     }
 
     private func ingestSources() async throws -> ArrowRecordBatch {

@@ -42,7 +42,8 @@ struct ViewExamination {
             if ahead[name, default: 0] > 0 { found.append(Self.rowsAhead(of: name)) }
             if conflicts[name, default: 0] > 0 { found.append(Self.conflict(of: name)) }
             if let seconds = overdue[name], seconds > Self.expiryOverdueSecondsMax {
-                found.append(Self.overdueExpiry(of: name, seconds: seconds))
+                found.append(
+                    Self.overdueExpiry(of: name, seconds: seconds, hasWindows: stalls[name] != nil))
             }
         }
         guard found.isEmpty else { return found }
@@ -109,11 +110,14 @@ struct ViewExamination {
         )
     }
 
-    private static func overdueExpiry(of name: String, seconds: Double) -> Finding {
+    private static func overdueExpiry(of name: String, seconds: Double, hasWindows: Bool) -> Finding
+    {
         .warning(
             subject,
             "materialized view \"\(name)\" keeps rows \(text(seconds: seconds)) beyond their table's retention",
-            "refresh or repair the view and those that it reads, or shorten their refresh_interval; if you remove its appending sinks or drop the view instead, the rows that it lacks expire undelivered"
+            hasWindows
+                ? "its open windows need them; see held_by in the system flight watermarks, set idle_after for a quiet table, and resume or repair the view if it is not current"
+                : "refresh or repair the view and those that it reads, or shorten their refresh_interval; if you remove its appending sinks or drop the view instead, the rows that it lacks expire undelivered"
         )
     }
 

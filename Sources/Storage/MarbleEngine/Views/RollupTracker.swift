@@ -179,7 +179,8 @@ final class RollupTracker: Sendable {
     ///
     /// - Parameter read: returns the source's changes after another position.
     func recordCutoff(
-        of history: RollupHistory?, after changes: SourceChanges, by evaluator: any ViewEvaluator,
+        of history: RollupHistory?, after changes: SourceChanges, in table: String,
+        by evaluator: any ViewEvaluator,
         in next: inout ViewProgress.Position,
         read: (ViewProgress.Position) async throws -> SourceChanges
     ) async throws {
@@ -190,7 +191,7 @@ final class RollupTracker: Sendable {
         }
         next.rollup?.noteExpiry(before: pending?.cutoff)
         guard let history else { return }
-        let cutoff = try await cutoff(of: history, after: pending, by: evaluator)
+        let cutoff = try await cutoff(of: history, after: pending, in: table, by: evaluator)
         next.rollup?.noteExpiry(before: cutoff)
     }
 
@@ -204,10 +205,11 @@ final class RollupTracker: Sendable {
     ///
     /// - Parameter changes: nil if they are unknown.
     private func cutoff(
-        of history: RollupHistory, after changes: SourceChanges?, by evaluator: any ViewEvaluator
+        of history: RollupHistory, after changes: SourceChanges?, in table: String,
+        by evaluator: any ViewEvaluator
     ) async throws -> CommitTime? {
         guard let changes, changes.isComplete else { return history.time }
         guard changes.rows.removedCount > 0 else { return nil }
-        return try await evaluator.cutoff(after: changes.rows, for: view)
+        return try await evaluator.cutoff(after: changes.rows, of: table, for: view)
     }
 }

@@ -79,7 +79,11 @@ final class ViewRefresher: Sendable {
 
     /// The tables that the snapshot must have.
     var tables: [String] {
-        view.sources.map(\.table) + view.ownTables + (rollup?.history.map { [$0.view.name] } ?? [])
+        let earlier = rollup?.history.map {
+            $0.view.followsWatermarks
+                ? $0.view.ownTables + $0.view.sources.map(\.table) : [$0.view.name]
+        }
+        return view.sources.map(\.table) + view.ownTables + (earlier ?? [])
     }
 
     /// Whether another refresh has committed, or the view was published, altered or dropped.
@@ -286,8 +290,7 @@ final class ViewRefresher: Sendable {
         if clock != nil || windows != nil || shared != nil { snapshot.forgetAppendedRows() }
         var changes: [String: WeightedRows]? =
             builds || windows != nil && timeline == nil ? nil : [:]
-        var hasGap = timeline == nil && view.isPublished
-        var expiredTimes: ClosedRange<Int64>?
+        var lateTimes: [ClosedRange<Int64>] = []
         var firstTimes: [CommitTime] = []
         var removalTimes: [String: CommitTime?] = [:]
         var looseRows: WeightedRows?
@@ -317,12 +320,15 @@ final class ViewRefresher: Sendable {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
-            if !own.isComplete { hasGap = view.isPublished }
-            if let cutoff = own.cutoff, view.freeze?.isAdditive != true || builds {
-                expiredTimes =
-                    windows?.expiredTimes(before: cutoff, of: source.table) ?? expiredTimes
+
+            if let cutoff = own.cutoff, view.freeze?.isAdditive != true || builds,
+                let times = windows?.expiredTimes(before: cutoff, of: source.table)
+            {
+                lateTimes.append(times)
             }
-            try await rollup?.recordCutoff(of: history, after: own, by: evaluator, in: &next) {
+            try await rollup?.recordCutoff(
+                of: history, after: own, in: source.table, by: evaluator, in: &next
+            ) {
                 try await read(
                     source, after: $0, through: snapshot.state, and: outputs[source.table],
                     clock: nil)
@@ -330,17 +336,25 @@ final class ViewRefresher: Sendable {
         }
         var windowWork: WindowWork?
         if let windows {
+            var (doubted, earlier): (CommitTime, WindowWork.Earlier?) = (.beginning, nil)
             if changes == nil {
-
-                timeline = try await windows.timeline(ofBuildFrom: snapshot.state, history: history)
-
+                let build = try await windows.timeline(
+                    ofBuildFrom: snapshot.state, history: history)
+                (timeline, earlier) = (build.timeline, build.earlier)
+                if let history,
+                    let skipped = try await WindowTracker(
+                        history.view, after: history.position, on: node)?.skipped(
+                            through: snapshot.state, by: evaluator)
+                {
+                    (lateTimes, doubted) = (lateTimes + skipped.lateTimes, skipped.doubted)
+                }
             }
             guard let timeline else {
                 preconditionFailure("a refresh has the timeline of its changes")
             }
             history?.time = timeline.start
             windowWork = WindowWork(
-                from: timeline.start, to: timeline.end, hasGap: hasGap,
+                from: timeline.start, to: timeline.end, doubting: doubted, after: earlier,
                 openMicroseconds: next.windows?.openMicroseconds)
             next.windows = windows.progress(after: timeline)
             clock = nil
@@ -386,7 +400,9 @@ final class ViewRefresher: Sendable {
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state),
             step: changes != nil && shared?.isCombined == true ? .combine(shared?.partials) : nil,
             windows: windowWork)
-        refresh.lateTimes = expiredTimes
+        refresh.lateTimes = lateTimes.reduce(lateTimes.first) { all, own in
+            all.map { min($0.lowerBound, own.lowerBound)...max($0.upperBound, own.upperBound) }
+        }
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1

@@ -174,6 +174,23 @@ package final class ViewService: Sendable {
         }
     }
 
+    /// Refreshes the views whose windows depend on a table or view, before a change that makes them skip their pending changes.
+    ///
+    /// It doesn't wait long, and ignores failures, because a rebuild reports what it has skipped.
+    package func closeWindows(dependingOn relation: String) async {
+        let all = catalog.views
+        let views = all.withDownstream(
+            all.all.filter { $0.name == relation || $0.relations.contains(relation) }
+        ).filter { $0.followsWatermarks && $0.isPublished }
+        guard !views.isEmpty else { return }
+        await withTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { for view in views { try? await self.refresh(view) } }
+            tasks.addTask { try? await self.node.runtime.sleep(for: .seconds(30)) }
+            await tasks.next()
+            tasks.cancelAll()
+        }
+    }
+
     /// Plans an outdated view again, or else builds its replacement. Returns the error of that step.
     private func advance(outdated view: MaterializedView) async throws -> EngineError? {
         let views = catalog.views

@@ -27,24 +27,72 @@ struct WindowTracker: Sendable {
             let advances = try await advances(after: position.index, through: snapshot)
         else { return nil }
         return WatermarkTimeline(
-            floor: reached(progress),
+            floor: reached(progress.stageMicroseconds ?? progress.closedMicroseconds),
             watermarks: progress.watermarks.map(CommitTime.init(microseconds:)), streams: advances)
     }
 
     /// The watermarks for a build, which keeps the windows that its history has closed.
-    func timeline(ofBuildFrom snapshot: DatabaseState, history: RollupHistory?) async throws
-        -> WatermarkTimeline
-    {
+    func timeline(ofBuildFrom snapshot: DatabaseState, history: RollupHistory?) async throws -> (
+        timeline: WatermarkTimeline, earlier: WindowWork.Earlier?
+    ) {
         var floor = history?.time ?? .beginning
+        var earlier: WindowWork.Earlier?
         if let history, history.view.followsWatermarks {
-            floor = try position(of: history, at: snapshot.index).windows.map(reached) ?? .beginning
+            let progress = try position(of: history, at: snapshot.index).windows
+            floor = progress.map { reached($0.closedMicroseconds) } ?? .beginning
+            earlier = progress.map { (history.view, $0.stageMicroseconds ?? $0.closedMicroseconds) }
         }
         let advances =
             known.index >= snapshot.index
             ? view.streams.map { _ in [] }
             : try await advances(after: known.index, through: snapshot)
         guard let advances else { throw Self.overtaken }
-        return WatermarkTimeline(floor: floor, watermarks: known.times, streams: advances)
+        return (
+            WatermarkTimeline(floor: floor, watermarks: known.times, streams: advances), earlier
+        )
+    }
+
+    /// Examines the changes that a build skips, for which its results may differ from those of a refresh.
+    ///
+    /// - Returns: the times of the late rows, and the watermark up to which closing windows may have lost or gained changes.
+    func skipped(through snapshot: DatabaseState, by evaluator: any ViewEvaluator) async throws -> (
+        lateTimes: [ClosedRange<Int64>], doubted: CommitTime
+    ) {
+        let all = CommitTime(microseconds: .max)
+        let unknown =
+            position.windows?.missedMicroseconds.map(CommitTime.init(microseconds:)) ?? all
+        var (lateTimes, doubted): ([ClosedRange<Int64>], CommitTime) = ([], .beginning)
+        do {
+            guard let timeline = try await timeline(through: snapshot) else { return ([], unknown) }
+            for source in view.sources {
+                // Other columns may have changed their types since.
+                let time = view.streams.first { $0.table == source.table }?.column.flatMap(
+                    source.narrowed)
+                var changes = try SourceChanges(
+                    of: time ?? MaterializedView.Source(table: source.table, columns: []),
+                    for: view, after: position.index(in: source.table),
+                    through: snapshot, in: node.database, clock: FreezeClock(timeline))
+                try await JournalPass.read(into: &changes, on: node)
+                try changes.finish()
+                if !changes.isComplete {
+                    doubted = max(
+                        doubted, changes.truncationIndex.map(timeline.time(before:)) ?? unknown)
+                }
+                guard changes.rows.rowCount > 0 else { continue }
+                if time == nil {
+                    doubted = all
+                } else if let times = try await evaluator.lateTimes(
+                    among: changes.rows, of: source.table, for: view, since: timeline.start)
+                {
+                    lateTimes.append(times)
+                }
+            }
+        } catch {
+            // A view whose changes can't be read can still be rebuilt or replaced.
+            try Task.checkCancellation()
+            doubted = all
+        }
+        return (lateTimes, doubted)
     }
 
     /// Throws if a stream has lost its watermark, as when its table is replaced.
@@ -73,9 +121,9 @@ struct WindowTracker: Sendable {
     }
 
     /// The watermark at which this view would have closed the same windows.
-    private func reached(_ progress: WindowProgress) -> CommitTime {
+    private func reached(_ closedMicroseconds: Int64) -> CommitTime {
         max(
-            CommitTime(microseconds: progress.closedMicroseconds).rewound(
+            CommitTime(microseconds: closedMicroseconds).rewound(
                 by: .zero - view.watermarkDelay), .beginning)
     }
 

@@ -28,6 +28,8 @@ package struct SourceChanges: Sendable {
     package private(set) var lastRowTime: CommitTime?
     /// The commit time of the journal's last change that deletes or overwrites a row, which excludes expiry.
     package private(set) var lastRemovalTime: CommitTime?
+    /// The entry of the journal's last truncation, unless a gap follows it.
+    package private(set) var truncationIndex: RaftIndex?
     /// Nil unless the view is a rollup with a clock.
     private var loose: LooseChanges?
     /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
@@ -163,13 +165,15 @@ package struct SourceChanges: Sendable {
                 if !followsExpiry || clock?.timeline != nil { noteCutoffs(in: run, of: stored) }
             case .watermark: break
             case .truncate:
+                truncationIndex = stored.columns[JournalColumns.index].uint64(
+                    at: run.upperBound - 1)
                 for row in run {
                     try addTruncation(
                         at: Self.time(at: row, in: stored),
                         committed: Self.time(at: row, in: committed))
                 }
             case .former, .current: if !listsTruncations { isComplete = false }
-            case .gap: isComplete = false
+            case .gap: (isComplete, truncationIndex) = (false, nil)
             }
         }
         let written = (0..<columnCount).map { JournalColumns.fixedFields.count + $0 }

@@ -38,7 +38,16 @@ package protocol ViewEvaluator: Sendable {
     ) async -> any Error
 
     /// A time after all rows that some changes of a rollup's source take from its frozen buckets; nil if they take none.
-    func cutoff(after changes: WeightedRows, for view: MaterializedView) async throws -> CommitTime?
+    func cutoff(after changes: WeightedRows, of table: String, for view: MaterializedView)
+        async throws -> CommitTime?
+    /// The event times, in microseconds since 1970, of a stream's changes that may be late; nil if there are none.
+    ///
+    /// - Parameter watermark: removals count only in the windows that were open at it.
+    func lateTimes(
+        among changes: WeightedRows, of table: String, for view: MaterializedView,
+        since watermark: CommitTime
+    )
+        async throws -> ClosedRange<Int64>?
     /// The record of the removals that were late for the buckets of their rows; nil if none was.
     func lateRemovals(among removals: TableRemovals) async throws -> RemovalRecord?
     /// Nil unless rows may leave a view, or one of its upstream views, as time passes.

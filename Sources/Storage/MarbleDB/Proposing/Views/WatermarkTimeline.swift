@@ -35,7 +35,7 @@ package struct WatermarkTimeline: Sendable {
     package var end: CommitTime { advances.last?.time ?? start }
 
     /// The watermark that precedes an entry.
-    func time(before index: RaftIndex) -> CommitTime {
+    package func time(before index: RaftIndex) -> CommitTime {
         var (low, high) = (0, advances.count)
         while low < high {
             let middle = (low + high) / 2

@@ -7,7 +7,8 @@ package struct WatermarkStatus: Sendable {
     package let holder: String
 
     fileprivate init(
-        table: String, rule: WatermarkRule, watermark: Watermark, positions: NamedPositions
+        table: String, rule: WatermarkRule, watermark: Watermark, positions: NamedPositions,
+        mayRead: (String) -> Bool
     ) {
         (self.table, self.rule, self.watermark) = (table, rule, watermark)
         let lowest = watermark.lowestBound(in: positions)
@@ -15,10 +16,9 @@ package struct WatermarkStatus: Sendable {
         if let (producer, bound) = lowest, let highest = watermark.highest,
             bound.time < highest || rule.idleAfter != nil && bound.time == highest
         {
-            holder =
-                "position \(producer)"
-                + (bound.detail.isEmpty ? "" : ": \(bound.detail.prefix(200))")
-        } else if watermark.aheadAt == watermark.writtenAt, watermark.stalledSince != nil {
+            let detail = bound.detail.isEmpty ? "" : ": \(bound.detail.prefix(200))"
+            holder = mayRead(producer) ? "position \(producer)\(detail)" : "a producer's position"
+        } else if watermark.aheadAt == watermark.writtenAt {
             holder = "rows too far ahead"
         } else {
             holder = watermark.highest == nil ? "no rows" : "no later rows"
@@ -38,13 +38,17 @@ package struct StreamStatus: Sendable {
 
 extension SharedCatalog {
     /// By the names of the tables.
-    package var watermarkStatuses: [WatermarkStatus] {
+    ///
+    /// - Parameter mayRead: whether the caller may read a table or a position.
+    package func watermarkStatuses(mayRead: (String) -> Bool) -> [WatermarkStatus] {
         let catalog = current
         return catalog.watermarks.sorted { $0.key < $1.key }.compactMap { name, watermark in
-            guard !StagingTable.isName(name), let rule = catalog.byName[name]?.options.watermark
+            guard !StagingTable.isName(name), mayRead(name),
+                let rule = catalog.byName[name]?.options.watermark
             else { return nil }
             return WatermarkStatus(
-                table: name, rule: rule, watermark: watermark, positions: catalog.positions)
+                table: name, rule: rule, watermark: watermark, positions: catalog.positions,
+                mayRead: mayRead)
         }
     }
 

@@ -35,7 +35,7 @@ package struct BucketRetention: Sendable {
         let shown = Int64(exactly: secondsMin)?.description ?? secondsMin.description
         throw DatabaseError(
             .failedPrecondition,
-            "only the frozen buckets of materialized view \"\(view.name)\" can expire; the retention must be on column \"\(bucket)\", and at least freeze_after plus one bucket (\(shown) seconds)"
+            "only the frozen buckets of materialized view \"\(view.name)\" can expire; the retention must be on column \"\(bucket)\", and at least \(freeze.isFinal == true ? "one window plus any delay of its closing" : "freeze_after plus one bucket") (\(shown) seconds)"
         )
     }
 

@@ -84,7 +84,7 @@ struct RollupRetention: Sendable {
             Int64(exactly: rule.secondsMin)?.description ?? rule.secondsMin.description
         throw DatabaseError(
             .failedPrecondition,
-            "rows of \(subject) would expire before materialized view \"\(view.name)\" freezes their bucket; the retention must be \(column)at least freeze_after plus one bucket\(shift) (\(shown) seconds)"
+            "rows of \(subject) would expire before materialized view \"\(view.name)\" freezes their bucket; the retention must be \(column)at least \(view.freeze?.isFinal == true ? "one window plus any delay of its closing" : "freeze_after plus one bucket")\(shift) (\(shown) seconds)"
         )
     }
 

@@ -121,7 +121,11 @@ struct ViewFollower {
                     view.isOutdated = true
                 }
             }
-            store(view, staleAt: time, in: &catalog)
+            let watermark = view.streams.map { before.watermarks[$0.table]?.time ?? .beginning }
+                .min()
+            store(view, staleAt: time, in: &catalog) {
+                $0.windows?.missedMicroseconds = watermark?.microseconds
+            }
         }
     }
 
@@ -143,9 +147,12 @@ struct ViewFollower {
             position.frozenMicroseconds =
                 earlier.position.frozenMicroseconds ?? position.frozenMicroseconds
             position.earlierOrigins = earlier.origins.entries
-            if view.followsWatermarks {
-                position.windows = earlier.position.windows ?? position.windows
-            }
+            guard let reached = earlier.position.windows, var own = position.windows else { return }
+            (own.stageMicroseconds, own.closedMicroseconds) = (
+                own.closedMicroseconds, reached.closedMicroseconds
+            )
+            own.openMicroseconds = [own, reached].compactMap(\.openMicroseconds).min()
+            position.windows = own
         }
         if table.id != former.id {
             followReplacement(of: former, by: table, at: origin, in: &catalog)
@@ -216,7 +223,11 @@ extension MaterializedView.Freeze {
     fileprivate mutating func rename(
         _ table: String, to name: String, columns: [String: String], isSource: Bool
     ) {
-        if isSource { timeColumn = columns[timeColumn] ?? timeColumn }
+        // A joined table may have another column of that name.
+        let hasTime =
+            watermarkDelayMicroseconds == nil
+            || retentionRules?.contains { $0.table == table && $0.column == timeColumn } == true
+        if isSource, hasTime { timeColumn = columns[timeColumn] ?? timeColumn }
         readOnlyRelations = readOnlyRelations?.map { $0 == table ? name : $0 }
         retentionRules = retentionRules?.map { rule in
             guard rule.table == table else { return rule }

@@ -36,6 +36,7 @@ struct ViewGuard {
                 sources: table.schema.fields.map { old.schema.index(of: $0.name) })
             let published = try table.renamed(old.name)
             try catalog.checkRollups(of: published, since: old)
+            try checkWatermark(of: published)
         case .truncateTable, .alterTable, .addColumns:
             if let table { try views.checkWritable(table.name) }
         case .redefineTable(let command), .changeColumns(let command):
@@ -111,20 +112,30 @@ struct ViewGuard {
         }
     }
 
+    private func checkWatermark(of table: Table) throws(DatabaseError) {
+        let column = table.options.watermark?.column
+        if column != nil, let view = views.owner(of: table.name) {
+            throw DatabaseError(
+                .failedPrecondition,
+                "\"\(view.name)\" is a materialized view, which can't have a watermark; define it on the view's tables"
+            )
+        }
+        for reader in views.readers(of: table.name)
+        where reader.freeze?.yields(to: table.name) != true
+            && reader.streams.contains(where: { $0.table == table.name && $0.column != column })
+        {
+            throw reader.inUse(
+                "the watermark of table \"\(table.name)\" can't be removed, or moved to another column"
+            )
+        }
+    }
+
     private func checkOptions(of table: Table, after change: OptionChange) throws(DatabaseError) {
         for reader in views.readers(of: table.name)
         where reader.freeze?.yields(to: table.name) != true {
             try Self.checkRetention(of: table, for: reader)
-            if change.changesWatermark,
-                reader.streams.contains(where: {
-                    $0.table == table.name && $0.column != table.options.watermark?.column
-                })
-            {
-                throw reader.inUse(
-                    "the watermark of table \"\(table.name)\" can't be removed, or moved to another column"
-                )
-            }
         }
+        if change.changesWatermark { try checkWatermark(of: table) }
         guard let view = views.owner(of: table.name) else { return }
         let options: TableOptions = table.options
         // Release 0.4.0 proposes any retention of a view, and its replicas then refuse it.

@@ -6,6 +6,8 @@ package struct WindowProgress: Codable, Sendable, Equatable {
         case closedMicroseconds = "closedMicroseconds"
         case openMicroseconds = "openMicroseconds"
         case watermarks = "watermarks"
+        case stageMicroseconds = "stageMicroseconds"
+        case missedMicroseconds = "missedMicroseconds"
     }
 
     /// The windows that end by this time are closed.
@@ -14,6 +16,10 @@ package struct WindowProgress: Codable, Sendable, Equatable {
     package var openMicroseconds: Int64?
     /// Those of the view's streams at the position, in their order.
     package var watermarks: [Int64]
+    /// For a replacement that has yet to rebuild the table that it took over: the time by which its own stages are closed.
+    package var stageMicroseconds: Int64?
+    /// The view's watermark when one of its sources was replaced, until it is rebuilt.
+    package var missedMicroseconds: Int64?
 
     /// False while a stream has no watermark yet.
     package var hasClosed: Bool { closedMicroseconds > CommitTime.beginning.microseconds }

@@ -18,7 +18,16 @@ struct ModelEvaluator: ViewEvaluator {
 
     func blocking(_ body: () async throws -> Void) async throws { try await body() }
 
-    func cutoff(after changes: WeightedRows, for view: MaterializedView) -> CommitTime? { nil }
+    func cutoff(after changes: WeightedRows, of table: String, for view: MaterializedView)
+        -> CommitTime?
+    { nil }
+
+    func lateTimes(
+        among changes: WeightedRows, of table: String, for view: MaterializedView,
+        since watermark: CommitTime
+    )
+        -> ClosedRange<Int64>?
+    { nil }
 
     /// The model's plans don't depend on types.
     func replan(_ view: MaterializedView) async throws {
