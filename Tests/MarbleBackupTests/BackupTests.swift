@@ -149,7 +149,7 @@ import Testing
         defer { file.close() }
         var header: ByteBuffer = try #require(try SnapshotFileSource(file: file, name: name).next())
         // The version follows the chunk's prefix and the magic number.
-        header.setInteger(UInt32(9999), at: header.readerIndex + 16, endianness: .little)
+        header.setInteger(UInt32(999_999), at: header.readerIndex + 16, endianness: .little)
         var encoder = SnapshotFileEncoder(name)
         var bytes: ByteBuffer = encoder.header
         for part in encoder.encode(header) { bytes.writeImmutableBuffer(part) }
@@ -157,7 +157,7 @@ import Testing
         try bytes.withUnsafeReadableBytes { try file.write($0, at: 0) }
 
         let refusal = #expect(throws: BackupError.self) { try Self.restored(on: disk) }
-        #expect(refusal?.message.contains("format version 9999") == true)
+        #expect(refusal?.message.contains("format version 999999") == true)
         #expect(try !disk.exists("data"))
         let listing = #expect(throws: DatabaseError.self) {
             try StoredDatabase.files(in: SnapshotFileSource(file: file, name: name))

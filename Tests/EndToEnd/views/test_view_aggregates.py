@@ -273,7 +273,7 @@ def test_clients_cannot_harm_the_functions_for_states(db):
         f"create materialized view v with (refresh = 'full') as {query}",
     ):
         db.refuses(statement, "internal function")
-    db.refuses("select marble_rounded('abc'::blob)", "not the state of a sum")
+    db.refuses("select marble_rounded('abc'::blob)", "not the state of an aggregate")
     # This function finds an aggregate by a computed name, and keeps its states outside DuckDB's blocks.
     db.refuses("select list_aggregate([[1]], 'marble_state_min')", "values of this type")
     db.run("select list_aggregate(range(range % 400), 'marble_state_max_refilled') from range(3000)")
@@ -284,7 +284,7 @@ def test_clients_cannot_harm_the_functions_for_states(db):
         try:
             db.run("select marble_" + call.format(*(f"unhex('{blob.hex()}')" for blob in blobs)))
         except REFUSED as error:
-            assert "not the state of a sum" in str(error)
+            assert "not the state of an aggregate" in str(error)
 
 
 @pytest.mark.slow

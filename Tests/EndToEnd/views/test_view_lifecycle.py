@@ -87,6 +87,8 @@ def test_a_view_follows_its_source_and_reports_its_state(db):
         "clock_time": None,
         "late_from": None,
         "late_to": None,
+        "closed_until": None,
+        "held_by": None,
     }
     assert db.sql("show tables") == [("t",), ("v",)]
     assert sorted(each["name"] for each in act(db.node, "tables")["tables"]) == [db.stored("t"), db.stored("v")]
