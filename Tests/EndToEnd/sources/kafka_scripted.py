@@ -39,8 +39,10 @@ def array(items):
 
 
 def sized(content):
-    assert len(content) < 64
-    return bytes([2 * len(content)]) + content
+    """The length is a zigzag varint of up to two bytes."""
+    high, low = divmod(2 * len(content), 128)
+    assert high < 128
+    return bytes([low | 128, high] if high else [low]) + content
 
 
 def crc32c(content):
@@ -79,7 +81,7 @@ class ScriptedKafka(socketserver.ThreadingTCPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), None)
         self.brokers, self.cluster_id, self.logs = f"127.0.0.1:{self.server_address[1]}", "first", []
-        self.lock, self.fetch_count = threading.Lock(), 0
+        self.lock, self.fetch_count, self.lookup_count = threading.Lock(), 0, 0
         self.tls, self.password = None, None
         self.settings = {"cleanup.policy": "delete", "delete.retention.ms": "86400000"}
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
@@ -163,6 +165,7 @@ class ScriptedKafka(socketserver.ThreadingTCPServer):
 
     def list_offsets(self, request):
         _, is_committed = take(request, "ib")
+        self.lookup_count += is_committed
 
         def answer(log, moment):
             first = next((offset for offset, each in enumerate(log.times) if each >= moment), -1)

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 from kafka_pipeline import Pipeline, single_node  # noqa: F401
+from kafka_scripted import ScriptedKafka
 from rig.kafka import Kafka
 from source_windows import DELAY, FAR_FUTURE, IDLE, START, WATERMARK, Windows, stamp
 
@@ -69,6 +70,26 @@ def test_a_replay_of_uneven_partitions_makes_no_row_late(stream, definition):
     stream.load()
     windows.check(stream.times, until=START + 400 - DELAY)
     assert (windows.watermark, windows.report("held_by")) == (START + 400 - DELAY, "no later rows")
+
+
+@pytest.mark.parametrize("commits", [True, False], ids=["commit", "abort"])
+def test_an_open_transaction_holds_the_watermark_and_its_marker_does_not(single, commits):
+    with ScriptedKafka() as kafka, Stream(single, kafka) as stream:
+        windows = stream.create()
+        stream.emit(0, START)
+        with kafka.transaction(commits):
+            stream.emit(0, START + 1)
+            stream.emit(1, START + 100)
+            command = stream.start()
+            command.wait_until(lambda: stream.offsets() == [1, 1, 0], "the committed messages are read")
+            windows.wait_watermark(START - DELAY)
+            # The source has acted on the first answer before it sends the second request.
+            later = kafka.lookup_count + 2
+            command.wait_until(lambda: kafka.lookup_count >= later, "the source has queried the ends of the partitions")
+            assert windows.watermark == START - DELAY
+            assert windows.report("held_by") == f"position {stream.name}.source.watermark: partition 0"
+        windows.check([START, START + 1] if commits else [START], until=START + 100 - DELAY)
+        assert windows.report("held_by") == "no later rows"
 
 
 @slow

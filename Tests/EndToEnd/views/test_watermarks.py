@@ -7,11 +7,13 @@ import marbledb
 import pyarrow as pa
 import pytest
 from rig.client import act, read_system, write
+from rig.clocks import SharedClock
 from rig.commands import at, marble, try_marble
 from rig.commits import archiving, encoded, in_parts, last_index, restart, restored
+from rig.disks import SmallDisk
 from rig.grants import DENIED, SharedCluster
 from rig.processes import wait_until
-from rig.sql import begin
+from rig.sql import REFUSED, begin
 from view_session import in_new_schema, session
 from window_model import moment
 
@@ -183,6 +185,60 @@ def test_an_outage_of_the_cluster_is_no_idleness(make_cluster):
     with session(cluster.leader()) as db:
         wait_until(lambda: watermark(db) > 100, 30, "the clock counts")
         assert status(db)["highest_time"] >= started + timedelta(seconds=3)
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not SmallDisk.is_available(), reason="needs a mount namespace for a small disk")
+def test_the_clock_advances_no_watermark_while_the_disk_is_full(make_cluster):
+    def is_refused():
+        # The node frees some space by itself.
+        disk.fill()
+        try:
+            db.run("insert into other select repeat(md5(range::text), 300) from range(500)")
+        except REFUSED as error:
+            assert "is full" in str(error)
+            return True
+
+    def is_still_refused():
+        assert is_refused() and watermark(db) == 95
+        return datetime.now(UTC) > due
+
+    cluster = make_cluster(start=False, size=1)
+    disk = SmallDisk(cluster.nodes[0], 600)
+    with session(cluster.start().leader()) as db:
+        # Filling the whole disk can take longer than the period.
+        disk.fill(free_bytes=100 << 20)
+        db.run("create table other (note text)")
+        create(db, "with (idle_after = '5 seconds')")
+        db.create("v", COUNTS + " emit on window close")
+        add(db, 100)
+        wait_until(is_refused, 60, "the node refuses writes")
+        due = datetime.now(UTC) + timedelta(seconds=7)
+        wait_until(is_still_refused, 30, "the period has passed")
+        disk.heal()
+        wait_until(lambda: watermark(db) > 100, 30, "the clock counts")
+
+
+def test_doctor_warns_of_rows_that_do_not_advance_the_watermark(make_cluster, tmp_path):
+    def warnings_after(minutes):
+        clock.set(datetime.now(UTC) + timedelta(minutes=minutes))
+        add(db, 200 + minutes)
+        db.refreshed()
+        findings = json.loads(try_marble("doctor", "--json", *at(db.node)).stdout)["findings"]
+        return [each["text"] for each in findings if each["subject"] == "views" and each["severity"] == "warning"]
+
+    clock = SharedClock(tmp_path)
+    (node,) = make_cluster(size=1, launcher=["env", f"LD_PRELOAD={clock.library}"]).nodes
+    with session(node) as db:
+        create(db)
+        db.create("v", COUNTS + " emit on window close")
+        set_bound(db, None, 50, 100)
+        add(db, 200)
+        assert warnings_after(4) == []
+        (text,) = warnings_after(6)
+        assert 'without advancing the watermark of materialized view "v"' in text
+        set_bound(db, 50, None)
+        assert warnings_after(7) == []
 
 
 def test_a_view_names_its_slowest_table(db):
