@@ -71,6 +71,10 @@ struct MarbleSim: AsyncParsableCommand {
     )
     var workload: Bool = false
 
+    @Flag(
+        help: "With --workload: write only one stream, and check the final results of its windows.")
+    var windows: Bool = false
+
     @Flag(help: "Simulate a cluster with partitioned tables; a run needs about 20000 steps.")
     var shards = false
 
@@ -129,6 +133,7 @@ struct MarbleSim: AsyncParsableCommand {
         guard !partialFailures || shards || workload || commits else {
             throw ValidationError("--partial-failures requires --shards or --workload")
         }
+        guard !windows || workload else { throw ValidationError("--windows requires --workload") }
         try validatePlacementOptions()
         guard !shards || !outcomesOnly && !database && !stale else {
             throw ValidationError(
@@ -206,7 +211,8 @@ struct MarbleSim: AsyncParsableCommand {
         }
         let bug: PlantedPlacementBug? = plant.flatMap(PlantedPlacementBug.init(rawValue:))
         let runs = ShardRuns(
-            kind: !shards ? .workload : distributed ? .distributed(bug) : .replicated,
+            kind: windows
+                ? .windows : !shards ? .workload : distributed ? .distributed(bug) : .replicated,
             hasPartialFailures: partialFailures, firstSeed: seed, seedCount: seeds,
             stepCount: steps,
             deadline: duration.map { .now + .seconds($0) }, jobCount: jobs, isVerbose: verbose)

@@ -5,7 +5,7 @@ struct ShardRuns {
     enum Kind {
         case replicated
         case distributed(PlantedPlacementBug?)
-        case workload
+        case workload, windows
     }
 
     var kind: Kind
@@ -26,6 +26,7 @@ struct ShardRuns {
         case .distributed(let bug):
             "--shards --distributed" + (bug.map { " --plant \($0.rawValue)" } ?? "")
         case .workload: "--workload"
+        case .windows: "--workload --windows"
         }
     }
 
@@ -38,6 +39,7 @@ struct ShardRuns {
         case .replicated: ShardSituation.ofReplication
         case .distributed: ShardSituation.ofPlacement
         case .workload: ShardSituation.ofWorkload
+        case .windows: []
         }
     }
 
@@ -98,6 +100,10 @@ struct ShardRuns {
         switch kind {
         case .replicated: mode = .replicated
         case .distributed(let bug): mode = .distributed(plantedBug: bug)
+        case .windows:
+            return WindowSimulation.run(
+                seed: seed, stepCount: stepCount, hasPartialFailures: hasPartialFailures,
+                onTraceLine: onTraceLine)
         case .workload:
             return WorkloadSimulation.run(
                 seed: seed, stepCount: stepCount, hasPartialFailures: hasPartialFailures,

@@ -92,6 +92,43 @@ def test_an_open_transaction_holds_the_watermark_and_its_marker_does_not(single,
         assert windows.report("held_by") == "no later rows"
 
 
+class SlowUncommittedEnds(ScriptedKafka):
+    """Answers the query for the ends that include open transactions later than the other."""
+
+    uncommitted_count = 0
+
+    def list_offsets(self, request):
+        if not request.getvalue()[request.tell() + 4]:
+            self.lock.release()
+            time.sleep(0.7)
+            self.lock.acquire()
+            self.uncommitted_count += 1
+        return super().list_offsets(request)
+
+
+@slow
+def test_a_transaction_that_opens_between_two_looks_makes_no_row_late(single):
+    with SlowUncommittedEnds() as kafka, Stream(single, kafka) as stream:
+
+        def wait_for_looks(count):
+            later = kafka.uncommitted_count + count
+            command.wait_until(lambda: kafka.uncommitted_count >= later, "the source has queried the ends")
+            # The broker holds its lock until it has the answer.
+            with kafka.lock:
+                pass
+
+        windows = stream.create()
+        stream.emit(0, START)
+        command = stream.start()
+        windows.wait_watermark(START - DELAY)
+        wait_for_looks(1)
+        with kafka.transaction(True):
+            stream.emit(0, START + 1)
+            stream.emit(1, START + 100)
+            wait_for_looks(2)
+        windows.check([START, START + 1], until=START + 100 - DELAY)
+
+
 @slow
 @pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
 def test_a_target_that_gains_a_watermark_survives_an_outage(stream, is_running):

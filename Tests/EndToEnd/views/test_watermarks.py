@@ -215,8 +215,10 @@ def test_the_clock_advances_no_watermark_while_the_disk_is_full(make_cluster):
         wait_until(is_refused, 60, "the node refuses writes")
         due = datetime.now(UTC) + timedelta(seconds=7)
         wait_until(is_still_refused, 30, "the period has passed")
+        healed = datetime.now(UTC)
         disk.heal()
         wait_until(lambda: watermark(db) > 100, 30, "the clock counts")
+        assert status(db)["highest_time"] >= healed + timedelta(seconds=4)
 
 
 def test_doctor_warns_of_rows_that_do_not_advance_the_watermark(make_cluster, tmp_path):

@@ -1,10 +1,13 @@
 """Final results under retention, rebuilds, replacements and late rows, and the work and state of windows."""
 
 import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
 from rig.commits import last_index
+from rig.processes import wait_until
 from view_session import RARELY, in_new_schema
 from window_model import moment
 
@@ -130,15 +133,92 @@ def test_a_rebuild_reports_the_late_rows_that_it_skips(db):
     assert db.status()["late_from"] == moment(103)
 
 
-@pytest.mark.parametrize("deleted", [100, 111, 131], ids=["closed earlier", "closed meanwhile", "open"])
-def test_a_conversion_reports_only_the_windows_that_it_may_change(db, deleted):
-    add(db, 100, 111)
+CHANGES = {
+    "conversion": "alter table t alter n type bigint",
+    "key": "alter table t alter k type bigint",
+    "replacement": "create or replace materialized view v as {} emit on window close",
+}
+
+
+@pytest.mark.quick_cases("session-conversion-0", "tumble-key-0", "hop-replacement-0")
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize(("kind", "change"), [(kind, change) for kind in SOURCES for change in CHANGES if (kind, change) != ("hop", "key")])
+def test_a_rebuild_replays_the_pending_changes(db, kind, change, seed):
+    draw, value = random.Random(f"{kind}{change}{seed}"), "sum(n) * 100 + max(n)"
+    db.run("create table u (taken timestamptz, k int, n int, watermark for taken as taken)")
+    create(db, kind, value)
+    db.run(f"create materialized view w as {query(kind, value).replace('(t', '(u')} emit on window close")
+    for step in range(24):
+        if step == 6:
+            db.run("refresh materialized view v", "alter materialized view v pause")
+        if step == 16:
+            db.run(CHANGES[change].format(query(kind, value)))
+        time = 100 + 7 * step
+        rows = ", ".join(f"(to_timestamp({time - draw.choice([0, 0, 4, 25])}), {draw.randrange(4)}, {draw.randrange(1, 9)})" for _ in range(2))
+        cleanup = draw.choice(["delete from {} where", "update {} set n = n + 1 where"]) + f" taken < to_timestamp({time - draw.randrange(30)})"
+        for table in "tu":
+            db.run(f"insert into {table} values {rows}", cleanup.format(table))
+    db.run("alter materialized view v resume", "refresh materialized view w")
+    assert results(db) == sorted(db.sql("from w")) != []
+
+
+@pytest.mark.parametrize(
+    "change",
+    [*REBUILDS.values(), CHANGES["conversion"], REBUILDS["replacement"].replace("{}", query("tumble", "sum(n + 0 * x)"))],
+    ids=[*REBUILDS, "value", "further column"],
+)
+def test_a_rebuild_loses_no_window_whose_rows_are_being_deleted(db, cluster, change):
+    db.run("alter table t add x int default 1")
+    create(db, "tumble")
+    seconds, stop = [], threading.Event()
+
+    def write():
+        with psycopg.connect(f"postgresql://{db.node.endpoint}/marble", autocommit=True) as connection:
+            while not stop.is_set():
+                second = 100 + 10 * len(seconds)
+                connection.execute(f"insert into {db.stored('t')} (taken) values (to_timestamp({second}))")
+                connection.execute(f"delete from {db.stored('t')} where taken < to_timestamp({second})")
+                seconds.append(second)
+                stop.wait(0.01)
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            wait_until(lambda: len(seconds) > 3, 30, "the first writes")
+            db.run(change.format(query("tumble")))
+        finally:
+            stop.set()
+        writer.result()
+    assert [row[0] for row in results(db)] == [moment(second) for second in seconds[:-1]]
+    assert db.status()["late_from"] is None
+
+
+def test_a_copy_of_a_table_reports_the_windows_that_a_paused_view_lacks(db):
+    add(db, 100)
     create(db, "tumble")
     db.run("alter materialized view v pause")
-    add(db, 131, 132)
-    db.run(f"delete from t where taken = to_timestamp({deleted})", "alter table t alter n type bigint")
-    db.run("alter materialized view v resume", "refresh materialized view v")
-    assert db.status()["late_from"] == (moment(111) if deleted == 111 else None)
+    add(db, 120)
+    db.run("delete from t where taken < to_timestamp(120)", REBUILDS["constraint"], "alter materialized view v resume")
+    assert (results(db), db.status()["late_from"]) == ([], moment(100))
+
+
+def test_a_rebuild_replays_the_changes_that_follow_a_truncation(db):
+    create(db, "tumble")
+    db.run("alter materialized view v pause", "truncate t")
+    add(db, 100, 101)
+    add(db, 120)
+    db.run("delete from t where taken < to_timestamp(120)", "alter materialized view v resume")
+    assert (results(db), db.status()["late_from"]) == ([(moment(100), moment(110), 1, 2)], None)
+
+
+def test_a_replacement_that_fails_on_a_pending_row_leaves_its_predecessor(db):
+    create(db, "tumble", "sum(n)::int")
+    db.run("alter materialized view v pause", "insert into t values (to_timestamp(100), 1, -1)")
+    failing = query("tumble", "sum((n || if(n < 0, 'x', ''))::int)::int")
+    db.refuses(CHANGES["replacement"].format(failing), "-1x")
+    add(db, 200)
+    db.run("alter materialized view v resume")
+    assert results(db) == [(moment(100), moment(110), 1, -1)]
 
 
 def test_an_extreme_time_stops_no_session(db):

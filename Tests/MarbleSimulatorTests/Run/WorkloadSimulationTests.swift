@@ -38,6 +38,16 @@ import Testing
         #expect(report.violation == nil)
     }
 
+    @Test func finalResultsDependOnlyOnTheCommits() {
+        var missing: Set = ["compared final results", "replays", "provisional replays"]
+        for seed: UInt64 in 1...8 {
+            let report = WindowSimulation.run(seed: seed, stepCount: 20_000)
+            #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
+            missing.subtract(report.counts.keys)
+        }
+        #expect(missing.sorted() == [])
+    }
+
     @Test func aSeedReplaysExactly() {
         let reports = (0..<2).map { _ in WorkloadSimulation.run(seed: 1, stepCount: 20_000) }
         #expect(reports[0].traceHash == reports[1].traceHash)

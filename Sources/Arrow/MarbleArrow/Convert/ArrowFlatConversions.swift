@@ -170,7 +170,8 @@ private struct ArrowTickScale {
 }
 
 extension ArrowTimeUnit {
-    fileprivate var nanoseconds: Int64 {
+    /// How many nanoseconds it has.
+    package var nanoseconds: Int64 {
         switch self {
         case .second: 1_000_000_000
         case .millisecond: 1_000_000

@@ -29,26 +29,14 @@ enum ValueKind: Sendable, Equatable {
                 .number(scale: scale)
             case .float16, .float32, .float64: .float
             case .date32: .moment(unit: TimeText.day)
-            case .date64: .moment(unit: ArrowTimeUnit.millisecond.nanoseconds)
-            case .timestamp(let unit, _): .moment(unit: unit.nanoseconds)
-            case .time32(let unit), .time64(let unit): .time(unit: unit.nanoseconds)
-            case .duration(let unit): .duration(unit: unit.nanoseconds)
+            case .date64: .moment(unit: Int128(ArrowTimeUnit.millisecond.nanoseconds))
+            case .timestamp(let unit, _): .moment(unit: Int128(unit.nanoseconds))
+            case .time32(let unit), .time64(let unit): .time(unit: Int128(unit.nanoseconds))
+            case .duration(let unit): .duration(unit: Int128(unit.nanoseconds))
             case .utf8, .largeUtf8, .utf8View: .text
             case .binary, .largeBinary, .binaryView, .fixedSizeBinary: .binary
             default: .unordered
             }
-    }
-}
-
-extension ArrowTimeUnit {
-    /// How many nanoseconds it has.
-    fileprivate var nanoseconds: Int128 {
-        switch self {
-        case .second: 1_000_000_000
-        case .millisecond: 1_000_000
-        case .microsecond: 1000
-        case .nanosecond: 1
-        }
     }
 }
 

@@ -57,13 +57,7 @@ struct BoundKeeper {
     private func highest(in plan: BatchPlan, of batch: MessageBatch, limit: Int64) -> [Int: Int64] {
         guard let (column, messages) = plan.eventTimes, case .timestamp(let unit, _) = column.type
         else { return [:] }
-        let nanoseconds: Int128 =
-            switch unit {
-            case .second: 1_000_000_000
-            case .millisecond: 1_000_000
-            case .microsecond: 1000
-            case .nanosecond: 1
-            }
+        let nanoseconds = Int128(unit.nanoseconds)
         let valueMax = Int64(clamping: Int128(limit) * 1000 / nanoseconds)
         var highest: [Int: Int64] = [:]
         for (row, message) in messages.enumerated() where !column.isNull(row) {

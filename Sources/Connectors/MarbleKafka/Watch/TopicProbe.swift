@@ -13,7 +13,7 @@ final class TopicProbe: Sendable {
 
     private struct State {
         var consumer: KafkaConsumer?
-        var highWatermarks: [Int64] = []
+        var survey: TopicMonitor.Survey?
         var verdict: Verdict?
         var isBusy: Bool = false
     }
@@ -28,8 +28,8 @@ final class TopicProbe: Sendable {
         (self.partitionCount, self.makeConsumer) = (partitionCount, makeConsumer)
     }
 
-    /// The ends of the partitions including open transactions; empty before the first look.
-    var highWatermarks: [Int64] { state.withLock { $0.highWatermarks } }
+    /// The ends of the partitions including open transactions; nil before the first look.
+    var survey: TopicMonitor.Survey? { state.withLock { $0.survey } }
 
     func takeVerdict() -> Verdict? { state.withLock { $0.verdict.take() } }
 
@@ -47,11 +47,12 @@ final class TopicProbe: Sendable {
                 return
             }
             state.withLock { $0.consumer = consumer }
+            let time = TopicWatch.now
             guard (try? consumer.partitionCount()) == partitionCount,
                 let ends = try? consumer.offsets(
                     at: KafkaConsumer.latest, partitionCount: partitionCount)
             else { return }
-            state.withLock { $0.highWatermarks = ends }
+            state.withLock { $0.survey = TopicMonitor.Survey(ends: ends, time: time) }
             guard let (current, next) = anchors, ends.indices.contains(current.partition),
                 current.offset < ends[current.partition],
                 let differs = try? differs(from: current, consumer)

@@ -78,9 +78,11 @@ final class TopicWatch {
 
     /// Nil until the probe has looked at the topic.
     func includingOpenTransactions(_ survey: TopicMonitor.Survey) -> TopicMonitor.Survey? {
-        let ends = zip(survey.ends, probe.highWatermarks).map { max($0, $1) }
-        return ends.count == survey.ends.count
-            ? TopicMonitor.Survey(ends: ends, time: survey.time) : nil
+        guard let other = probe.survey, other.ends.count == survey.ends.count else { return nil }
+        // A transaction may have begun since the earlier of both looks.
+        return TopicMonitor.Survey(
+            ends: zip(survey.ends, other.ends).map { max($0, $1) },
+            time: min(survey.time, other.time))
     }
 
     /// Starts a look at the topic.
@@ -114,7 +116,7 @@ final class TopicWatch {
         case .replace(let next): (notes.anchor, verified, lastVerdict) = (next, requested, .now)
         case nil: break
         }
-        let (now, highWatermarks) = (Self.now, probe.highWatermarks)
+        let (now, highWatermarks) = (Self.now, probe.survey?.ends ?? [])
         reading.note(
             offsets: checkpoint.partitions.map(\.next), survey, highWatermarks: highWatermarks,
             at: now)

@@ -35,9 +35,7 @@ struct AlterTableRun: Sendable {
             let values = options.map { (name: $0.name, text: $0.resolved(in: table.schema).value) }
             return try await objects.apply(.options(table: table.name, values))
         case .column(let change):
-            if change.action.description.uppercased().split(separator: " ") == [
-                "DROP", "WATERMARK",
-            ], table.options.watermark != nil,
+            if change.dropsWatermark, table.options.watermark != nil,
                 !table.schema.fields.contains(where: { $0.name.lowercased() == "watermark" })
             {
                 return try await objects.apply(

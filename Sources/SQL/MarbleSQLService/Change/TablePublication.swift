@@ -37,6 +37,8 @@ struct TablePublication: Sendable {
                 try Task.checkCancellation()
                 try await checkExists(schema)
                 if isReplacing, !host.database.catalog.views.readers(of: name).isEmpty {
+                    // The table's journal ends with it. A copy commits only if no write has followed its snapshot.
+                    try await host.closeWindows(dependingOn: name)
                     try await host.linearize()
                     try await readers.check(
                         schema: try? host.database.catalog.outline(of: staged).schema)

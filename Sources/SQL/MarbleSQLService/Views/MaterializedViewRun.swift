@@ -258,6 +258,12 @@ struct MaterializedViewRun: Sendable {
             try checkSources(of: compiled)
             // A retention may have changed before the view was in the catalog.
             try ViewCompiler(sql: sql).checkRetention(for: compiled)
+            if let old, old.followsWatermarks, old.isOutdated != true,
+                view.succession?.revision == nil
+            {
+                // Only from now on do the journals have the columns that the replacement adds.
+                try await sql.host.closeWindows(dependingOn: old.name)
+            }
             try await sql.host.refresh(view)
         } catch {
             if let own = catalog.views[id: view.id], own.isPaused == true, !own.isPublished {

@@ -98,7 +98,7 @@ final class RefreshExchange {
                     name, condition: rows.condition,
                     selectList: list.joined() + "1 AS \(WeightedRows.weightColumn.sqlName)")
             } else {
-                changes = try pass(refresh.changes?[source.table], number: number, in: &sent)
+                changes = try pass(refresh.appliedChanges?[source.table], number: number, in: &sent)
             }
             request.changes.append(changes)
         }

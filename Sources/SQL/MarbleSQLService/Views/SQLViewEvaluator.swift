@@ -127,16 +127,22 @@ package final class SQLViewEvaluator: ViewEvaluator {
         try await CleanupCheck(sql: sql).lateRemovals(among: removals)
     }
 
-    private func advance(_ refresh: ViewRefresh) async throws {
+    /// Applies the changes of a view that follows watermarks.
+    private func advanceWindows(of refresh: ViewRefresh) async throws {
+        let rollBack = refresh.savepoint()
         do { try await applyChanges(of: refresh) } catch let error as FlightError {
-            if refresh.windows != nil {
-                // The correction of a bad row is late once the watermark has passed that row.
-                guard error.isCausedByValues, let changes = refresh.changes,
-                    changes.values.contains(where: { $0.removedCount > 0 })
-                else { throw error }
-                try refresh.restart(with: changes)
-                return try await applyChanges(of: refresh, isLenient: true)
-            }
+            // The correction of a bad row is late once the watermark has passed that row.
+            guard error.isCausedByValues,
+                refresh.appliedChanges?.values.contains(where: { $0.removedCount > 0 }) == true
+            else { throw error }
+            rollBack()
+            try await applyChanges(of: refresh, isLenient: true)
+        }
+    }
+
+    private func advance(_ refresh: ViewRefresh) async throws {
+        guard refresh.windows == nil else { return try await advanceWindows(of: refresh) }
+        do { try await applyChanges(of: refresh) } catch let error as FlightError {
             guard let repair = try await RollupRepair(of: refresh, after: error, sql: sql) else {
                 throw error
             }
@@ -186,22 +192,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
         }
         let run = PlanRun(plan, view: try refresh.table(view.table), stageTables: view.stageTables)
         if let windows = refresh.windows, let build = WindowBuild(run, in: workspace) {
-            let (old, new) = (windows.times.old.microseconds, windows.times.new.microseconds)
-            let earlier = try windows.earlier.flatMap { earlier in
-                try ViewProgram(earlier.view).plan.flatMap {
-                    StoredSessions(
-                        $0, stageTables: earlier.view.stageTables,
-                        closedMicroseconds: earlier.closedMicroseconds)
-                }
-            }
-            windows.openMicroseconds = try await build.build(
-                from: old, to: new, history: refresh.history.map { try refresh.table($0.table) },
-                sessions: earlier)
-            guard windows.doubtedTime > windows.times.old else { return }
-            refresh.lateTimes = LateSQL.range(
-                covering: try await build.closingTimes(
-                    from: old, to: windows.doubtedTime.microseconds), refresh.lateTimes)
-            return
+            return try await self.build(windows, of: refresh, by: build, in: workspace)
         }
         let findings = try await run.build(
             in: workspace, at: refresh.times.new.microseconds,
@@ -209,6 +200,43 @@ package final class SQLViewEvaluator: ViewEvaluator {
             pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)
         refresh.lateTimes = findings?.lateTimes
         refresh.census = findings?.census
+    }
+
+    private func build(
+        _ windows: WindowWork, of refresh: ViewRefresh, by build: WindowBuild,
+        in workspace: ViewBuildWorkspace
+    ) async throws {
+        let continuation = windows.continuation
+        let (old, new) = (windows.times.old.microseconds, windows.times.new.microseconds)
+        let earlier = try continuation.earlier.flatMap { earlier in
+            try ViewProgram(earlier.view).plan.flatMap {
+                StoredSessions(
+                    $0, stageTables: earlier.view.stageTables,
+                    closedMicroseconds: earlier.closedMicroseconds)
+            }
+        }
+        let pending = try (continuation.replayed ?? [:]).filter { $0.value.rowCount > 0 }
+            .sorted { $0.key < $1.key }.map { ($0.key, try workspace.store($0.value)) }
+        let replays = !pending.isEmpty || continuation.isProvisional
+        windows.openMicroseconds = try await build.build(
+            from: old, to: replays ? old : new, undoing: pending,
+            history: refresh.history.map { try refresh.table($0.table) }, sessions: earlier)
+        if continuation.isProvisional {
+            let (rollBack, open, late) = (
+                refresh.savepoint(), windows.openMicroseconds, refresh.lateTimes
+            )
+            try await advanceWindows(of: refresh)
+            rollBack()
+            (windows.openMicroseconds, refresh.lateTimes, refresh.ignoredChangeCount) = (
+                open, late, 0
+            )
+        } else if replays {
+            try await advanceWindows(of: refresh)
+        }
+        guard continuation.doubtedTime > windows.times.old else { return }
+        refresh.lateTimes = LateSQL.range(
+            covering: try await build.closingTimes(
+                from: old, to: min(continuation.doubtedTime.microseconds, new)), refresh.lateTimes)
     }
 
     private func rollupBuild(of refresh: ViewRefresh, in workspace: ViewBuildWorkspace) throws

@@ -113,7 +113,8 @@ struct AlterationReader {
             SQLAlteration.ColumnChange(
                 action: tokens[start..<min(clause ?? end, notNull ?? end)],
                 name: isAdding ? input.takeName() : nil, defaultValue: expression,
-                isRequired: notNull != nil, declarations: declarations))
+                isRequired: notNull != nil, declarations: declarations,
+                dropsWatermark: end == start + 2 && tokens.areWords(start, ["DROP", "WATERMARK"])))
     }
 
     /// Whether a `NOT NULL` at a position ends the statement or precedes `DEFAULT`.

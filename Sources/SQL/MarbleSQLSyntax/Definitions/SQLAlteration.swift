@@ -32,6 +32,8 @@ package struct SQLAlteration: Sendable, Equatable {
         /// Whether an added column is `NOT NULL`.
         package var isRequired: Bool
         package var declarations: SQLDeclarations
+        /// Whether it is `DROP WATERMARK`, which may also mean a column with that name.
+        package var dropsWatermark: Bool = false
     }
 
     package enum IdentityChange: Sendable, Equatable {

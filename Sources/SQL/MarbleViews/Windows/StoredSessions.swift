@@ -58,6 +58,6 @@ package struct StoredSessions {
             case .source(_, let names): keys.map { $0.substituting(names.mapValues(\.quotedName)) }
             default: keys
             }
-        }.map { $0.filter { $0 != "(" && $0 != ")" } }
+        }
     }
 }

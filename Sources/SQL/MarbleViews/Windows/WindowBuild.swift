@@ -19,15 +19,20 @@ package struct WindowBuild {
     /// Computes the windows that were open at one watermark, and closes those that end by another.
     ///
     /// - Parameters:
+    ///   - pending: some sources, each with the scratch table of the changes that the build must not see.
     ///   - history: the table with the results of the earlier windows, which stay; nil for a new view.
     ///   - earlier: the sessions of that table's view.
     /// - Returns: the start of the oldest open session.
     package func build(
-        from old: Int64, to new: Int64, history: PlanRun.Table?, sessions earlier: StoredSessions?
+        from old: Int64, to new: Int64, undoing pending: [(table: String, changes: String)],
+        history: PlanRun.Table?, sessions earlier: StoredSessions?
     ) async throws
         -> Int64?
     {
-        var (sql, closed) = (run.sql, run.sql)
+        var sql = pending.reduce(run.sql) {
+            $0.reading($1.table, from: rows(of: $1.table, before: $1.changes))
+        }
+        var closed = sql
         var openTime: Int64?
         let deferred = plan.deferredOperators
         for stage in StageSQL.all(of: plan) {
@@ -91,6 +96,19 @@ package struct WindowBuild {
         try await workspace.replace(
             sql.view.name, with: "SELECT \(columns.list) FROM (\(parts.unionAll))")
         return openTime
+    }
+
+    /// All rows of a table without the effects of some changes. `EXCEPT ALL` sorts its rows, so it gets only those that have changed.
+    private func rows(of table: String, before changes: String) -> String {
+        let names = (plan.sources[table] ?? []).map(\.quotedName)
+        let keys = names.map { Lookup.Key(expression: $0, values: $0, matchesNulls: true) }
+        let all = "SELECT \((names + ["0"]).list) FROM \(run.sql.relation(table))"
+        let inserted = "SELECT * FROM \(changes) WHERE \"marble:weight\" > 0"
+        var sql = run.sql
+        sql.later = [table: changes]
+        let changed = sql.undoing(table, in: "(\(OperatorSQL.matching(all, keys, in: inserted)))")
+        return
+            "(\(OperatorSQL.matching(all, keys, in: inserted, isAnti: true)) UNION ALL SELECT * FROM \(changed))"
     }
 
     /// The event times of the windows that close between two watermarks; nil if there are none.

@@ -23,6 +23,7 @@ final class ServerRaft: RaftPort {
     var leaderID: RaftNodeID? { server.load()?.leader?.nodeID }
     var leadingTerm: RaftTerm? { server.load()?.leadingTerm }
     var appliedIndex: RaftIndex { server.load()?.appliedIndex ?? 0 }
+    var isSpaceLow: Bool { server.load()?.shards?.isSpaceLow ?? false }
     var shards: (any ShardsPort)? { server.load()?.shards }
 
     func distance(to member: RaftNodeID) -> PeerDistance {

@@ -42,6 +42,7 @@ struct Maintenance: Sendable {
         let unfinished = expiries.takeUnfinished()
         defer { expiries.endWaits(of: unfinished) }
         for table in unfinished { planner.retry(table: table) }
+        if node.raft.isSpaceLow { planner.noteOutage() }
         let earlier = planner
         func plan(at time: CommitTime) async throws -> ([ByteBuffer], UpkeepPlanner) {
             try await worker.run {

@@ -11,6 +11,8 @@ package protocol RaftPort: Sendable {
     /// Nil unless this node considers itself the leader.
     var leadingTerm: RaftTerm? { get }
     var appliedIndex: RaftIndex { get }
+    /// Whether the disk is so full that this node, as the leader, refuses writes.
+    var isSpaceLow: Bool { get }
     /// Nil while the node isn't running.
     var shards: (any ShardsPort)? { get }
 

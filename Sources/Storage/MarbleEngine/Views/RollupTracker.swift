@@ -65,7 +65,8 @@ final class RollupTracker: Sendable {
             next.rollup?.census = refresh.census
         }
         // Each rebuild finds the same differences again, so only those outside the recorded range count, however old that is.
-        if refresh.changes == nil, let times = refresh.lateTimes?.clamped(to: RollupProgress.times)
+        if refresh.changes == nil, refresh.ignoredChangeCount == 0,
+            let times = refresh.lateTimes?.clamped(to: RollupProgress.times)
         {
             let known = next.rollup?.lateRows(at: CommitTime(microseconds: 0))
             let isKnown = known.map { $0.start <= times.lowerBound && times.upperBound < $0.end }

@@ -52,6 +52,7 @@ final class ViewRefresher: Sendable {
     /// A large refresh waits at most so long for the flush of its snapshot's sealed rows.
     private static let flushWaitMax: Duration = .seconds(10)
     private static let flushCheckInterval: Duration = .milliseconds(20)
+    private static let largeReplayRowCountMin: Int = 100_000
 
     private var catalog: SharedCatalog { node.database.catalog }
 
@@ -67,7 +68,8 @@ final class ViewRefresher: Sendable {
         rollup = RollupTracker(
             view, after: progress.position, on: node, clock: clock, at: now,
             recomputation: recomputation)
-        windows = WindowTracker(view, after: progress.position, on: node)
+        windows = WindowTracker(
+            view, after: progress.position, setAt: progress.positionEntry, on: node)
         backlog = catalog.backlogTime(of: view, at: progress.position) ?? now
         watermarks = catalog.views.sourceViews(of: view).map {
             ($0.table, catalog.watermark(of: $0) ?? now)
@@ -135,6 +137,7 @@ final class ViewRefresher: Sendable {
     /// Whether its rows must be computed again, whatever the journals have.
     func needsBuild(for version: String) -> Bool {
         !view.isIncremental || progress.position.staleMicroseconds != nil
+            || progress.position.windows?.recordedIndex != nil
             || ![version, version + Self.sharedSuffix].contains(progress.position.evaluatorVersion)
     }
 
@@ -167,6 +170,7 @@ final class ViewRefresher: Sendable {
         let version = try await evaluator.version()
         var builds = needsBuild(for: version)
         var shared = shared
+        var replays = true
         let aging = AgingTracker(
             view, after: progress.position, on: node, by: evaluator, verifiedAt: verifiedAt,
             replacedWatermark: replacedWatermark)
@@ -176,7 +180,8 @@ final class ViewRefresher: Sendable {
             next.clockMicroseconds = time?.microseconds
             (next.staleMicroseconds, next.confirmedMicroseconds) = (nil, nil)
             let (refresh, origin, first) = try await begin(
-                from: &snapshot, after: outputs, builds: builds, by: evaluator, aging: aging,
+                from: &snapshot, after: outputs, builds: builds, replays: replays, by: evaluator,
+                aging: aging,
                 shared: builds ? nil : shared, next: &next)
             if hasReaders { try refresh.recordChanges() }
             running.withLockedValue { $0.refresh = refresh }
@@ -194,6 +199,9 @@ final class ViewRefresher: Sendable {
                 } else if shared?.isCombined != false {
                     try await evaluator.evaluate(refresh)
                 }
+            } catch let error where Self.preventsReplay(error, of: refresh) {
+                (builds, replays) = (true, false)
+                continue
             } catch is ViewRefresh.Divergence
                 where !builds
             {
@@ -254,6 +262,17 @@ final class ViewRefresher: Sendable {
         }
     }
 
+    /// Whether a build has failed because of the changes that it replays, such as a bad row that has been deleted since.
+    private static func preventsReplay(_ error: any Error, of refresh: ViewRefresh) -> Bool {
+        guard let changes = refresh.windows?.continuation.replayed?.values else { return false }
+        let failure = EngineError(answering: error)
+        // A small replay's shortage may be another view's fault.
+        return error is ViewRefresh.Divergence
+            || [.invalidArgument, .outOfRange].contains(failure.code)
+            || failure.reason == .outOfMemory
+                && changes.contains { $0.rowCount >= largeReplayRowCountMin }
+    }
+
     /// Called once the evaluation has committed.
     func noteCommit() { rollup?.noteCommit() }
 
@@ -272,7 +291,8 @@ final class ViewRefresher: Sendable {
     /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
     private func begin(
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
-        by evaluator: any ViewEvaluator, aging: AgingTracker?, shared: ShardRound.Result?,
+        replays: Bool, by evaluator: any ViewEvaluator, aging: AgingTracker?,
+        shared: ShardRound.Result?,
         next: inout ViewProgress.Position
     ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) {
         var history = rollup?.history
@@ -285,7 +305,7 @@ final class ViewRefresher: Sendable {
             of: view, at: progress.position,
             overtaken: expired.flatMap { $0 > min(backlog, upstream) ? $0 : nil })
         try windows?.checkStreams(in: snapshot.state)
-        var timeline = try await windows?.timeline(through: snapshot.state)
+        let timeline = try await windows?.timeline(through: snapshot.state)
         if let timeline { clock = FreezeClock(timeline) }
         if clock != nil || windows != nil || shared != nil { snapshot.forgetAppendedRows() }
         var changes: [String: WeightedRows]? =
@@ -336,28 +356,15 @@ final class ViewRefresher: Sendable {
         }
         var windowWork: WindowWork?
         if let windows {
-            var (doubted, earlier): (CommitTime, WindowWork.Earlier?) = (.beginning, nil)
-            if changes == nil {
-                let build = try await windows.timeline(
-                    ofBuildFrom: snapshot.state, history: history)
-                (timeline, earlier) = (build.timeline, build.earlier)
-                if let history,
-                    let skipped = try await WindowTracker(
-                        history.view, after: history.position, on: node)?.skipped(
-                            through: snapshot.state, by: evaluator)
-                {
-                    (lateTimes, doubted) = (lateTimes + skipped.lateTimes, skipped.doubted)
+            let step =
+                if changes != nil, let timeline { windows.step(along: timeline) } else {
+                    try await windows.step(
+                        ofBuildFrom: snapshot.state, and: outputs, history: history,
+                        replays: replays, by: evaluator)
                 }
-            }
-            guard let timeline else {
-                preconditionFailure("a refresh has the timeline of its changes")
-            }
-            history?.time = timeline.start
-            windowWork = WindowWork(
-                from: timeline.start, to: timeline.end, doubting: doubted, after: earlier,
-                openMicroseconds: next.windows?.openMicroseconds)
-            next.windows = windows.progress(after: timeline)
-            clock = nil
+            (windowWork, next.windows, clock) = (step.work, step.progress, nil)
+            history?.time = step.work.times.old
+            lateTimes += step.lateTimes
         }
         rollup?.recordUnknownCutoff(of: history, in: &next)
         // Only the journal has the exact time of the first change.
@@ -385,7 +392,7 @@ final class ViewRefresher: Sendable {
                 through: snapshot.state, and: outputs, watermark: watermark, advancing: &next)
         }
         let work = try await rollup?.work(
-            advancing: &next, watermark: timeline?.end ?? watermark,
+            advancing: &next, watermark: windowWork?.times.new ?? watermark,
             origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended,

@@ -3,9 +3,19 @@ internal import MarbleRaft
 
 /// Follows the watermarks of a view's streams through one refresh (`docs/internals/event-time.md`).
 struct WindowTracker: Sendable {
+    /// What a refresh does about the windows, and how far they then are.
+    struct Step: Sendable {
+        var work: WindowWork
+        var progress: WindowProgress
+        /// The times of the late rows that a build skips.
+        var lateTimes: [ClosedRange<Int64>] = []
+    }
+
     private let view: MaterializedView
     /// Where the refresh starts.
     private let position: ViewProgress.Position
+    /// The entry that set that position. For a new view, it is no earlier than the definition.
+    private let positionEntry: RaftIndex
     private let node: NodeContext
     /// The streams' watermarks before the refresh's snapshot, which include all entries up to an index.
     private let known: (index: RaftIndex, times: [CommitTime])
@@ -13,9 +23,12 @@ struct WindowTracker: Sendable {
     private var catalog: SharedCatalog { node.database.catalog }
 
     /// Nil unless the view follows watermarks. It precedes the snapshot.
-    init?(_ view: MaterializedView, after position: ViewProgress.Position, on node: NodeContext) {
+    init?(
+        _ view: MaterializedView, after position: ViewProgress.Position, setAt entry: RaftIndex,
+        on node: NodeContext
+    ) {
         guard view.followsWatermarks else { return nil }
-        (self.view, self.position, self.node) = (view, position, node)
+        (self.view, self.position, positionEntry, self.node) = (view, position, entry, node)
         let index = node.database.lastApplied
         let all = node.database.catalog.watermarks
         known = (index, view.streams.map { all[$0.table]?.time ?? .beginning })
@@ -31,68 +44,94 @@ struct WindowTracker: Sendable {
             watermarks: progress.watermarks.map(CommitTime.init(microseconds:)), streams: advances)
     }
 
-    /// The watermarks for a build, which keeps the windows that its history has closed.
-    func timeline(ofBuildFrom snapshot: DatabaseState, history: RollupHistory?) async throws -> (
-        timeline: WatermarkTimeline, earlier: WindowWork.Earlier?
-    ) {
-        var floor = history?.time ?? .beginning
-        var earlier: WindowWork.Earlier?
-        if let history, history.view.followsWatermarks {
-            let progress = try position(of: history, at: snapshot.index).windows
-            floor = progress.map { reached($0.closedMicroseconds) } ?? .beginning
-            earlier = progress.map { (history.view, $0.stageMicroseconds ?? $0.closedMicroseconds) }
-        }
+    /// The step of a refresh that applies changes.
+    func step(along timeline: WatermarkTimeline) -> Step {
+        step(along: timeline, WindowWork.Continuation())
+    }
+
+    /// The step of a build, which keeps the windows that its history has closed.
+    ///
+    /// - Parameters:
+    ///   - outputs: by name, those of the sources that the round has refreshed.
+    ///   - replays: false if the build must skip the pending changes, because their replay has failed.
+    func step(
+        ofBuildFrom snapshot: DatabaseState, and outputs: [String: ViewOutput],
+        history: RollupHistory?, replays: Bool, by evaluator: any ViewEvaluator
+    ) async throws -> Step {
         let advances =
             known.index >= snapshot.index
             ? view.streams.map { _ in [] }
             : try await advances(after: known.index, through: snapshot)
         guard let advances else { throw Self.overtaken }
-        return (
-            WatermarkTimeline(floor: floor, watermarks: known.times, streams: advances), earlier
-        )
+        var current = WatermarkTimeline(
+            floor: history?.time ?? .beginning, watermarks: known.times, streams: advances)
+        guard let history, history.view.followsWatermarks else { return step(along: current) }
+        let start = try position(of: history, at: snapshot.index)
+        let floor = start.windows.map { reached($0.closedMicroseconds) } ?? .beginning
+        current = WatermarkTimeline(floor: floor, watermarks: known.times, streams: advances)
+        var continuation = WindowWork.Continuation(
+            after: start.windows.map {
+                (history.view, $0.stageMicroseconds ?? $0.closedMicroseconds)
+            })
+        let pending = PendingChanges(
+            former: history.view, position: start, snapshot: snapshot, node: node)
+        let recorded =
+            pending.covers(view)
+            ? start.windows?.recordedIndex ?? 0 : position.windows?.recordedIndex ?? positionEntry
+        var (timeline, replay): (WatermarkTimeline, PendingChanges.Replay?) = (current, nil)
+        do {
+            if replays, let whole = try await self.timeline(of: pending, from: floor, to: current) {
+                replay = try await pending.replay(
+                    for: view, by: whole, after: recorded, and: outputs)
+                if replay != nil { (timeline, continuation.replayed) = (whole, replay?.rows) }
+            }
+        } catch  where !EngineError(answering: error).passesByItself {
+            // A view whose changes can't be read can still be rebuilt or replaced.
+        }
+        if replay != nil, !view.isPublished, catalog.isInheritingTable(view) {
+            continuation.isProvisional = true
+            var step = step(along: timeline, continuation)
+            step.progress.closedMicroseconds = floor.rewound(by: view.watermarkDelay).microseconds
+            step.progress.missedMicroseconds = timeline.end.microseconds
+            step.progress.recordedIndex = recorded
+            return step
+        }
+
+        let former = try? await WindowTracker(
+            history.view, after: start, setAt: positionEntry, on: node)?.timeline(through: snapshot)
+        try Task.checkCancellation()
+        let doubts = try await pending.doubts(besides: replay, by: former, evaluator)
+        continuation.doubtedTime = doubts.watermark
+        var step = step(along: timeline, continuation)
+        step.lateTimes = doubts.lateTimes
+        return step
     }
 
-    /// Examines the changes that a build skips, for which its results may differ from those of a refresh.
-    ///
-    /// - Returns: the times of the late rows, and the watermark up to which closing windows may have lost or gained changes.
-    func skipped(through snapshot: DatabaseState, by evaluator: any ViewEvaluator) async throws -> (
-        lateTimes: [ClosedRange<Int64>], doubted: CommitTime
-    ) {
-        let all = CommitTime(microseconds: .max)
-        let unknown =
-            position.windows?.missedMicroseconds.map(CommitTime.init(microseconds:)) ?? all
-        var (lateTimes, doubted): ([ClosedRange<Int64>], CommitTime) = ([], .beginning)
-        do {
-            guard let timeline = try await timeline(through: snapshot) else { return ([], unknown) }
-            for source in view.sources {
-                // Other columns may have changed their types since.
-                let time = view.streams.first { $0.table == source.table }?.column.flatMap(
-                    source.narrowed)
-                var changes = try SourceChanges(
-                    of: time ?? MaterializedView.Source(table: source.table, columns: []),
-                    for: view, after: position.index(in: source.table),
-                    through: snapshot, in: node.database, clock: FreezeClock(timeline))
-                try await JournalPass.read(into: &changes, on: node)
-                try changes.finish()
-                if !changes.isComplete {
-                    doubted = max(
-                        doubted, changes.truncationIndex.map(timeline.time(before:)) ?? unknown)
-                }
-                guard changes.rows.rowCount > 0 else { continue }
-                if time == nil {
-                    doubted = all
-                } else if let times = try await evaluator.lateTimes(
-                    among: changes.rows, of: source.table, for: view, since: timeline.start)
-                {
-                    lateTimes.append(times)
-                }
-            }
-        } catch {
-            // A view whose changes can't be read can still be rebuilt or replaced.
-            try Task.checkCancellation()
-            doubted = all
-        }
-        return (lateTimes, doubted)
+    private func step(along timeline: WatermarkTimeline, _ continuation: WindowWork.Continuation)
+        -> Step
+    {
+        Step(
+            work: WindowWork(
+                along: timeline, continuation, openMicroseconds: position.windows?.openMicroseconds),
+            progress: WindowProgress(
+                closed: timeline.end.rewound(by: view.watermarkDelay),
+                watermarks: timeline.watermarks))
+    }
+
+    /// The watermarks since the pending changes began; nil unless the journals have them, up to the current ones.
+    private func timeline(
+        of pending: PendingChanges, from floor: CommitTime, to current: WatermarkTimeline
+    ) async throws -> WatermarkTimeline? {
+        guard view.streams.map(\.table) == pending.former.streams.map(\.table),
+            let watermarks = pending.position.windows?.watermarks,
+            watermarks.count == view.streams.count,
+            let advances = try await advances(
+                after: pending.position.index, through: pending.snapshot)
+        else { return nil }
+        let timeline = WatermarkTimeline(
+            floor: floor, watermarks: watermarks.map(CommitTime.init(microseconds:)),
+            streams: advances)
+        return zip(timeline.watermarks, current.watermarks).allSatisfy(>=) ? timeline : nil
     }
 
     /// Throws if a stream has lost its watermark, as when its table is replaced.
@@ -104,11 +143,6 @@ struct WindowTracker: Sendable {
                 "table \"\(stream.table)\" has no watermark on column \"\(stream.column ?? "")\"; set its option watermark_column"
             )
         }
-    }
-
-    func progress(after timeline: WatermarkTimeline) -> WindowProgress {
-        WindowProgress(
-            closed: timeline.end.rewound(by: view.watermarkDelay), watermarks: timeline.watermarks)
     }
 
     /// The event times that an expiry has taken from open windows, because it doesn't wait for this view; nil if there are none.

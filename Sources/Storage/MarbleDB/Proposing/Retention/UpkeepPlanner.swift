@@ -82,6 +82,9 @@ package struct UpkeepPlanner: Sendable {
     /// Makes the next call examine all tables again, after a command has failed.
     package mutating func retry() { (checks, expiryUptime, tenure) = ([:], .zero, nil) }
 
+    /// Notes that producers can't write now, so that the time until now doesn't count as idleness.
+    package mutating func noteOutage() { tenure = nil }
+
     /// Makes the next call examine one table again.
     package mutating func retry(table name: String) {
         guard let table = database.catalog.current.byName[name] else { return }

@@ -15,7 +15,7 @@ package struct SourceChanges: Sendable {
     package private(set) var merges: [JournalMerge] = []
     package private(set) var rows: WeightedRows
     /// False after a truncation or a gap. The view must then be built again.
-    package private(set) var isComplete: Bool
+    package private(set) var isComplete: Bool = false
     /// The commit time of the first change; nil if none has been added.
     package private(set) var firstTime: CommitTime?
     /// The first change's time in `rows`.
@@ -28,8 +28,8 @@ package struct SourceChanges: Sendable {
     package private(set) var lastRowTime: CommitTime?
     /// The commit time of the journal's last change that deletes or overwrites a row, which excludes expiry.
     package private(set) var lastRemovalTime: CommitTime?
-    /// The entry of the journal's last truncation, unless a gap follows it.
-    package private(set) var truncationIndex: RaftIndex?
+    /// The entry of the last truncation or gap that has been added.
+    package private(set) var breakIndex: RaftIndex?
     /// Nil unless the view is a rollup with a clock.
     private var loose: LooseChanges?
     /// For a `RollupBacklog`: a truncation becomes a row with the weight 0, and only a gap makes the changes incomplete.
@@ -43,19 +43,34 @@ package struct SourceChanges: Sendable {
     /// equals the new one.
     private let previousColumns: [Int]
     private let followsExpiry: Bool
+    private let isForBuild: Bool
 
     /// See `LooseChanges.rows`.
     package var looseRows: WeightedRows? { loose?.rows }
 
     /// The changes after an entry, and up to a snapshot of the source.
     ///
-    /// - Parameter shards: those whose changes are needed if the source is partitioned; nil for all.
+    /// - Parameters:
+    ///   - shards: those whose changes are needed if the source is partitioned; nil for all.
+    ///   - isForBuild: whether it reads across changes of the columns, and converts the values of their former types.
+    ///   - end: the last entry, if that precedes the snapshot.
     package init(
         of source: MaterializedView.Source, for view: MaterializedView, after start: RaftIndex,
         through snapshot: DatabaseState, in database: Database, clock: FreezeClock?,
-        shards: ShardSet? = nil
+        shards: ShardSet? = nil, isForBuild: Bool = false, end: RaftIndex = .max
     ) throws(DatabaseError) {
-        self.clock = clock
+        try self.init(
+            of: source, for: view, through: snapshot, in: database, clock: clock,
+            isForBuild: isForBuild)
+        try select(source, after: start, through: end, of: snapshot, in: database, shards: shards)
+    }
+
+    private init(
+        of source: MaterializedView.Source, for view: MaterializedView,
+        through snapshot: DatabaseState,
+        in database: Database, clock: FreezeClock?, isForBuild: Bool
+    ) throws(DatabaseError) {
+        (self.clock, self.isForBuild) = (clock, isForBuild)
         let table: Table = try snapshot.captured(source.table).table
         let fields: [ArrowField] = table.typedSchema.select(
             source.columns.compactMap(table.schema.index(of:))
@@ -78,22 +93,39 @@ package struct SourceChanges: Sendable {
         {
             loose = try LooseChanges(of: fields[column], at: column, in: database)
         }
+    }
+
+    /// Finds the `merges`.
+    private mutating func select(
+        _ source: MaterializedView.Source, after position: RaftIndex, through limit: RaftIndex,
+        of snapshot: DatabaseState, in database: Database, shards: ShardSet?
+    ) throws(DatabaseError) {
+        let table: Table = try snapshot.captured(source.table).table
         let catalog: Catalog = database.catalog.current
-        let journal: ChangeJournal? = catalog.journal(of: source.table, asOf: snapshot.index)
+        guard position > 0, let journal = catalog.journal(of: source.table, asOf: snapshot.index)
+        else { return }
+        // The advances continue across a replacement of the table, whose entry records the watermark.
+        let start = readsOnlyAdvances ? max(position, journal.begin - 1) : position
         isComplete =
-            start > 0 && start <= snapshot.index && journal?.reachesBack(toView: start) == true
-        guard isComplete, let journal else { return }
+            max(start, journal.begin) <= snapshot.index
+            && (readsOnlyAdvances
+                ? start >= journal.expiredIndex : journal.reachesBack(toView: start))
+        guard isComplete else { return }
         var index: RaftIndex = start
         // The snapshot's index may be that of an entry without a command, which other nodes' databases never reach.
-        while case let last = min(snapshot.index, journal.lastIndex), index < last {
-            let (current, next) = journal.segment(after: index)
+        while case let last = min(snapshot.index, journal.lastIndex, limit), index < last {
+            let (current, next) = journal.segment(after: max(index, journal.begin))
             guard let segment = catalog.byID[current.tableID],
                 case let stored = JournalColumns(ofSegment: segment.schema),
                 case let positions = source.columns(after: index).compactMap(
                     stored.table.index(of:)),
                 positions.count == columnCount, stored.keyPositions.isEmpty != isKeyed,
                 shards == nil || (segment.partitioned == nil) == (table.partitioned == nil),
-                zip(positions, fields).allSatisfy({ stored.table.fields[$0].type.matches($1.type) })
+                zip(positions, rows.schema.fields).allSatisfy({ [isForBuild] in
+                    let type = stored.table.fields[$0].type
+                    return type.matches($1.type)
+                        || isForBuild && ArrowConversion(from: type, to: $1.type) != nil
+                })
             else {
                 isComplete = false
                 return
@@ -116,9 +148,12 @@ package struct SourceChanges: Sendable {
         through snapshot: DatabaseState, in database: Database
     ) throws(DatabaseError) {
         try self.init(
-            of: MaterializedView.Source(table: table, columns: []), for: view, after: start,
-            through: snapshot, in: database, clock: nil)
+            of: MaterializedView.Source(table: table, columns: []), for: view,
+            through: snapshot, in: database, clock: nil, isForBuild: false)
         readsOnlyAdvances = true
+        try select(
+            MaterializedView.Source(table: table, columns: []), after: start, through: .max,
+            of: snapshot, in: database, shards: nil)
         // The first shard has all advances.
         for number in merges.indices { merges[number].keep(only: ShardSet(shards: [0])) }
     }
@@ -165,15 +200,16 @@ package struct SourceChanges: Sendable {
                 if !followsExpiry || clock?.timeline != nil { noteCutoffs(in: run, of: stored) }
             case .watermark: break
             case .truncate:
-                truncationIndex = stored.columns[JournalColumns.index].uint64(
-                    at: run.upperBound - 1)
+                breakIndex = stored.columns[JournalColumns.index].uint64(at: run.upperBound - 1)
                 for row in run {
                     try addTruncation(
                         at: Self.time(at: row, in: stored),
                         committed: Self.time(at: row, in: committed))
                 }
-            case .former, .current: if !listsTruncations { isComplete = false }
-            case .gap: (isComplete, truncationIndex) = (false, nil)
+            case .former, .current: if !listsTruncations, !isForBuild { isComplete = false }
+            case .gap:
+                isComplete = false
+                breakIndex = stored.columns[JournalColumns.index].uint64(at: run.upperBound - 1)
             }
         }
         let written = (0..<columnCount).map { JournalColumns.fixedFields.count + $0 }
@@ -271,6 +307,16 @@ package struct SourceChanges: Sendable {
         CommitTime(microseconds: stored.columns[JournalColumns.time].int64(at: row))
     }
 
+    private func converted(_ columns: [ArrowArray]) throws -> [ArrowArray] {
+        try zip(columns, rows.schema.fields).map { column, field in
+            guard !column.type.matches(field.type),
+                let conversion = ArrowConversion(from: column.type, to: field.type)
+            else { return column }
+            var byteCountMax = 1 << 30
+            return try conversion.convert(column, name: field.name, byteCountMax: &byteCountMax)
+        }
+    }
+
     private mutating func append(
         _ selected: [Range<Int>], of stored: ArrowRecordBatch, _ committed: ArrowRecordBatch,
         columns: [Int], weight: Int8
@@ -284,7 +330,9 @@ package struct SourceChanges: Sendable {
         }
         let weighted = try ArrowRecordBatch(
             schema: rows.schema,
-            columns: values.columns + [.repeating(weight, values.rowCount, as: .int8)])
+            columns: (isForBuild ? converted(values.columns) : values.columns) + [
+                .repeating(weight, values.rowCount, as: .int8)
+            ])
         try rows.append(weighted)
         guard loose != nil,
             LooseChanges.isLoose(

@@ -101,6 +101,10 @@ package final class ViewRefresh: Sendable {
     package let view: MaterializedView
     /// By the names of the sources; nil if the view is computed from all rows.
     package var changes: [String: WeightedRows]? { sourceChanges.withLock { $0 } }
+    /// `changes`, or those that a build replays.
+    package var appliedChanges: [String: WeightedRows]? {
+        changes ?? windows?.continuation.replayed
+    }
     /// The changes of the sources that `changes` lacks.
     package let appended: [String: AppendedRows]
     /// For a build with `freeze_after`: the table whose buckets stay, as far as they were frozen at a time.
@@ -185,7 +189,7 @@ package final class ViewRefresh: Sendable {
 
     /// The changes, and the rows that scans and deletes have examined so far.
     package var examinedRowCount: Int {
-        let changed = changes?.values.reduce(0) { $0 + $1.rowCount } ?? 0
+        let changed = appliedChanges?.values.reduce(0) { $0 + $1.rowCount } ?? 0
         let missed = transaction.withLock { $0.missedRowCount }
         return scannedRows.withLock { $0 }.reduce(changed + missed) { $0 + $1() }
     }
@@ -216,6 +220,15 @@ package final class ViewRefresh: Sendable {
 
     package func countScannedRows(by count: @escaping @Sendable () -> Int) {
         scannedRows.withLock { $0.append(count) }
+    }
+
+    /// Returns a function that discards the writes that follow this call.
+    package func savepoint() -> @Sendable () -> Void {
+        let (own, changes) = (transaction.withLock { $0 }, recorded.withLock { $0 })
+        return { [self] in
+            transaction.withLock { $0 = own }
+            recorded.withLock { $0 = changes }
+        }
     }
 
     /// Discards all writes, so that the evaluator can apply other changes to the same snapshot.

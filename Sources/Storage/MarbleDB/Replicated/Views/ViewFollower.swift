@@ -141,7 +141,12 @@ struct ViewFollower {
             microseconds: max(
                 built.originMicroseconds ?? 0, earlier.position.originMicroseconds ?? 0))
         store(view, in: &catalog) { position in
-            guard table.id == former.id else { return }
+            guard table.id == former.id else {
+                if position.windows?.recordedIndex != nil {
+                    position.staleMicroseconds = origin.microseconds
+                }
+                return
+            }
             position.staleMicroseconds = origin.microseconds
             position.upstreamIndex = earlier.position.baseIndex
             position.frozenMicroseconds =
@@ -152,6 +157,15 @@ struct ViewFollower {
                 own.closedMicroseconds, reached.closedMicroseconds
             )
             own.openMicroseconds = [own, reached].compactMap(\.openMicroseconds).min()
+            if own.recordedIndex != nil {
+                // The next build replays the changes that the predecessor has left.
+                (position.index, position.sourceIndexes) = (
+                    earlier.position.index, earlier.position.sourceIndexes
+                )
+                (own.watermarks, own.missedMicroseconds) = (
+                    reached.watermarks, reached.missedMicroseconds
+                )
+            }
             position.windows = own
         }
         if table.id != former.id {

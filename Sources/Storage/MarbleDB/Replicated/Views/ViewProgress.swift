@@ -291,4 +291,9 @@ extension SharedCatalog {
 
     /// Whether a table's changes are recorded, for subscribers or for views.
     package func hasJournal(_ table: String) -> Bool { withLock { $0.journals[table] != nil } }
+
+    /// The entry that started a table's journal, or replaced the table; nil if it has none.
+    package func journalBegin(of table: String) -> RaftIndex? {
+        withLock { $0.journals[table]?.begin }
+    }
 }

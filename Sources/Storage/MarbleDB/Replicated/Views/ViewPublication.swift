@@ -13,16 +13,7 @@ struct ViewPublication {
     func publish(_ view: MaterializedView, isFollowed: Bool) throws(DatabaseError) {
         let staged = try catalog.find(view.stagingTable)
         let old = isFollowed ? catalog.current.byName[view.name] : nil
-        if let old, view.succession?.keepsTable == true,
-            view.succession?.predecessor == catalog.views.owner(of: view.name)?.id,
-            old.typedSchema.fields.elementsEqual(
-                staged.typedSchema.fields, by: { $0.name == $1.name && TypeWidening.isSame($0, $1) }
-            ),
-            (old.partitioning == nil) == (staged.partitioning == nil),
-            old.partitioning?.rowHash == staged.partitioning?.rowHash
-        {
-            return try keep(old, insteadOf: staged)
-        }
+        if let old, catalog.isInheritingTable(view) { return try keep(old, insteadOf: staged) }
         let command = PublishTableCommand(
             tableID: staged.writeID, name: view.name, isReplacing: true)
         let earlier = journals.earlier(than: .publishTable(command))
@@ -59,6 +50,22 @@ struct ViewPublication {
             try? definitions.setOptions(
                 OptionChange(IndexChange(kind, index)), ofTable: table.writeID, verdict: nil)
         }
+    }
+}
+
+extension SharedCatalog {
+    /// Whether the publication of a view gives it its predecessor's table, instead of its staging table.
+    package func isInheritingTable(_ view: MaterializedView) -> Bool {
+        let catalog = current
+        guard let old = catalog.byName[view.name], let staged = catalog.byName[view.stagingTable]
+        else { return false }
+        return view.succession?.keepsTable == true
+            && view.succession?.predecessor == catalog.views.owner(of: view.name)?.id
+            && old.typedSchema.fields.elementsEqual(staged.typedSchema.fields) {
+                $0.name == $1.name && TypeWidening.isSame($0, $1)
+            }
+            && (old.partitioning == nil) == (staged.partitioning == nil)
+            && old.partitioning?.rowHash == staged.partitioning?.rowHash
     }
 }
 

@@ -8,6 +8,7 @@ package struct WindowProgress: Codable, Sendable, Equatable {
         case watermarks = "watermarks"
         case stageMicroseconds = "stageMicroseconds"
         case missedMicroseconds = "missedMicroseconds"
+        case recordedIndex = "recordedIndex"
     }
 
     /// The windows that end by this time are closed.
@@ -20,6 +21,8 @@ package struct WindowProgress: Codable, Sendable, Equatable {
     package var stageMicroseconds: Int64?
     /// The view's watermark when one of its sources was replaced, until it is rebuilt.
     package var missedMicroseconds: Int64?
+    /// For a replacement that has yet to replay its predecessor's pending changes: the entry after which the journals have all its columns.
+    package var recordedIndex: UInt64?
 
     /// False while a stream has no watermark yet.
     package var hasClosed: Bool { closedMicroseconds > CommitTime.beginning.microseconds }

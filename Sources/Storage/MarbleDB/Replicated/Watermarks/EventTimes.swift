@@ -14,13 +14,7 @@ package struct EventTimes: Sendable, Equatable {
     /// Includes the values of a column. Nulls, other types and times before the year 1 don't count.
     package mutating func add(_ column: ArrowArray, limit: CommitTime) {
         guard case .timestamp(let unit, _) = column.type else { return }
-        let nanoseconds: Int128 =
-            switch unit {
-            case .second: 1_000_000_000
-            case .millisecond: 1_000_000
-            case .microsecond: 1000
-            case .nanosecond: 1
-            }
+        let nanoseconds = Int128(unit.nanoseconds)
         let valueMax = Int64(clamping: Int128(limit.microseconds) * 1000 / nanoseconds)
         let (values, hasNulls) = (column.values, column.nullCount > 0)
         var best = Int64.min

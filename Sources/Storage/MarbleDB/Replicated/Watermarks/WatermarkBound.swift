@@ -24,8 +24,4 @@ package struct WatermarkBound: Sendable, Equatable {
             detail: String(decoding: rest.dropFirst(number.count + 1), as: UTF8.self))
     }
 
-    /// The value of the position.
-    package var value: String {
-        "\(Self.prefix)\(time.microseconds)\(detail.isEmpty ? "" : " ")\(detail)"
-    }
 }

@@ -25,8 +25,9 @@ final class WatermarkStateMachine: Sendable {
 
     private func note(_ change: (inout Entry) -> Void) {
         entry.withLock { entry in
-            if entry == nil { entry = Entry() }
-            change(&entry!)
+            var own = entry.take() ?? Entry()
+            change(&own)
+            entry = own
         }
     }
 
@@ -154,7 +155,9 @@ final class WatermarkStateMachine: Sendable {
                 let hasAdvanced = own.advance(
                     by: rule, positions: catalog.positions, at: journal.entryTime)
                 catalog.watermarks[name] = own
-                return hasAdvanced && catalog.hasWindows(on: name)
+                // The journal of a replaced table begins with the watermark.
+                let isNew = hasAdvanced || entry.defined.contains(name)
+                return isNew && catalog.hasWindows(on: name)
                     ? own.time.map { (table, $0) } : nil
             }
             if let (table, time) = advance { journal.appendWatermark(time, to: table, at: index) }

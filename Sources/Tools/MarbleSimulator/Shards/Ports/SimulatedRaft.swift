@@ -16,6 +16,7 @@ struct SimulatedRaft: RaftPort {
         process.isRunning && driver.core.role == .leader ? driver.core.term : nil
     }
     var appliedIndex: RaftIndex { driver.appliedIndex }
+    var isSpaceLow: Bool { process.log.isSpaceLow }
     var shards: (any ShardsPort)? { process.isRunning ? SimulatedShards(process: process) : nil }
 
     func distance(to member: RaftNodeID) -> PeerDistance { PeerDistance() }
