@@ -309,7 +309,8 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
     page.wait(lambda: page.texts("#move-list li") and len(page.nodes("State")) == 30, "the cluster")
     assert page.table("#members")[8] == {
         "Node": "9 localhost:5009", "State": "live", "Role": "learner, draining", "Zone": HOSTILE,
-        "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Disk free": "1.0 GiB of 100.0 GiB",
+        "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Memory": "unknown",
+        "Disk free": "1.0 GiB of 100.0 GiB",
     }  # fmt: skip
     assert page.texts("#problems .critical strong") == [f"Node 9: {HOSTILE}."]
     marks = {int(row[""].split()[1]): row["8"] for row in page.table("#shard-map") if row["8"]}

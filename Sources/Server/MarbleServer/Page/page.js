@@ -6,6 +6,7 @@ import { setUpEditor } from "./modules/editor.js";
 import { setUpLive } from "./modules/live.js";
 import { setUpLogin } from "./modules/login.js";
 import { refresh, startMonitor } from "./modules/monitor.js";
+import { setUpPipeline } from "./modules/pipeline.js";
 import { setUpPlot } from "./modules/plot.js";
 import { setUpResult } from "./modules/result.js";
 import { setUpRunner } from "./modules/runner.js";
@@ -20,6 +21,7 @@ if (window.top === window) {
     setUpResult();
     setUpPlot();
     setUpLive();
+    setUpPipeline();
     setUpTables();
     setUpEditor();
     startMonitor();

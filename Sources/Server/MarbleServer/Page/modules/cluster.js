@@ -17,6 +17,11 @@ function gauge(metrics, name) {
     return metrics?.metrics.find((each) => each.name === name)?.value ?? null;
 }
 
+/** The memory of this node from its metrics, or that of another node from its condition. */
+function memoryOf(isHere, assessed, metrics) {
+    return (isHere ? gauge(metrics, "process_resident_memory_bytes") : null) ?? assessed?.condition?.memory_bytes ?? null;
+}
+
 function stateOf({ id, leader, reports }, assessed, report) {
     if (!assessed) return "unknown";
     if (assessed.state === "down" && report?.state === "dead") return "dead";
@@ -43,6 +48,9 @@ function describeNode(cluster, root, member, metrics) {
     const hasReported = Boolean(report?.disk_total_bytes);
     const isReportOld = hasReported && (reports.isOld || isAbsent);
     let disk = hasReported ? { free: report.disk_free_bytes, total: report.disk_total_bytes, isOld: isReportOld } : null;
+    if (assessed?.condition?.disk_total_bytes && !isAbsent) {
+        disk = { free: assessed.condition.disk_free_bytes, total: assessed.condition.disk_total_bytes, isOld: false };
+    }
     if (isHere && gauge(metrics, "data_disk_bytes")) {
         disk = { free: gauge(metrics, "data_disk_free_bytes"), total: gauge(metrics, "data_disk_bytes"), isOld: false };
     }
@@ -61,6 +69,7 @@ function describeNode(cluster, root, member, metrics) {
         bytes: hasReported ? report.bytes : null,
         isReportOld,
         disk,
+        memory: memoryOf(isHere, assessed, metrics),
         lag: lagOf(cluster, root, member),
     };
 }

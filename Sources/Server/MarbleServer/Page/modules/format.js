@@ -3,6 +3,9 @@
 export const numbers = new Intl.NumberFormat("en");
 export const count = (number, thing) => `${numbers.format(number)} ${thing}${number === 1 ? "" : "s"}`;
 
+/** A rate, with one decimal place if it is small. */
+export const decimal = (rate) => (rate < 10 ? String(Math.round(rate * 10) / 10) : numbers.format(Math.round(rate)));
+
 export function duration(milliseconds) {
     if (milliseconds < 1000) return `${Math.round(milliseconds)} ms`;
     return milliseconds < 60000

@@ -1,5 +1,6 @@
 // Keeps the tables and the state of the cluster up to date while the page is visible, and marks data that is old.
 
+import { activityQuery, showActivity } from "./activity.js";
 import { describeCluster } from "./cluster.js";
 import { $, say } from "./dom.js";
 import { age, capitalized } from "./format.js";
@@ -7,6 +8,7 @@ import { showIngestSources, showSinks } from "./ingest.js";
 import { isLoginNeeded } from "./login.js";
 import { showMoves } from "./moves.js";
 import { showNodes } from "./nodes.js";
+import { recordThroughput, showPipeline } from "./pipeline.js";
 import { showShards } from "./placement.js";
 import { showProblems } from "./problems.js";
 import { recordRates, showRates } from "./rates.js";
@@ -16,23 +18,30 @@ import { showViews } from "./views.js";
 
 const interval = 2500;
 
+function recordAndRender(source) {
+    recordThroughput(source);
+    render();
+}
+
 // Each action is polled separately: in an incident, some of them block while others still respond.
 const sources = {
     status: new Source("status", interval, render),
     balance: new Source("balance", interval, render),
     metrics: new Source("metrics", interval, (source) => {
         recordRates(source);
-        render();
+        recordAndRender(source);
     }),
     views: new Source("materialized_views", interval, render),
-    ingest: new Source("sources", interval, render),
-    sinks: new Source("sinks", interval, render),
+    ingest: new Source("sources", interval, recordAndRender),
+    sinks: new Source("sinks", interval, recordAndRender),
     // The list of tables can be long.
-    tables: new Source("tables", 12000, ({ value, error }) => {
-        if (!error) showTables(value.tables);
-        render();
+    tables: new Source("tables", 12000, (source) => {
+        if (!source.error) showTables(source.value.tables);
+        recordAndRender(source);
     }),
 };
+// This statement calls every node, so it runs only while its list is open.
+const activity = new Source("sql", interval, render, activityQuery);
 
 /** Why nothing on the page is current; null if the node responds. */
 function outage(now) {
@@ -67,6 +76,8 @@ function render() {
     say($("offline"), outage(now));
     say($("tables-note"), tablesNote(now));
     $("tables").classList.toggle("old", sources.tables.isOld(now));
+    showPipeline(sources, now);
+    showActivity(activity, now);
     showViews(sources.views, now);
     showIngestSources(sources.ingest, now);
     showSinks(sources.sinks, now);
@@ -86,18 +97,20 @@ function render() {
 function tick() {
     if (document.hidden) return;
     if (!isLoginNeeded) for (const source of Object.values(sources)) source.poll(Date.now());
+    if (!isLoginNeeded && $("activity").open) activity.poll(Date.now());
     // Data becomes old without any event.
     render();
 }
 
 /** Requests everything again now. */
 export function refresh() {
-    for (const source of Object.values(sources)) source.expire();
+    for (const source of [...Object.values(sources), activity]) source.expire();
     tick();
 }
 
 export function startMonitor() {
     document.addEventListener("visibilitychange", tick);
+    $("activity").addEventListener("toggle", tick);
     setInterval(tick, 1000);
     tick();
 }

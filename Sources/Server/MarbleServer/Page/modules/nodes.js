@@ -50,6 +50,7 @@ function columnsOf(cluster) {
         hasShards && ["Replicas", ({ id }) => shardCount(({ replicas }) => replicas.includes(id), isOld), true],
         hasShards && ["Leaders", leaders, true],
         cluster.reports?.distributed && ["Shard data", (node) => figure(node.bytes, bytes, node.isReportOld), true],
+        ["Memory", ({ memory, isAbsent }) => figure(memory, bytes, isOld || isAbsent), true],
         ["Disk free", (node) => diskCell(node, cluster), true],
         nodes.some(({ scrubAge }) => scrubAge !== null) && ["Scrub age", ({ scrubAge }) => figure(scrubAge, age, isOld), true],
     ].filter(Boolean);

@@ -1,14 +1,12 @@
 // Recent rates, computed from the differences between responses of `metrics`.
 
 import { $, draw, make, show } from "./dom.js";
-import { bytes, known, numbers } from "./format.js";
+import { bytes, decimal, known } from "./format.js";
 
 /** The period that the charts cover, in milliseconds. */
 const period = 180000;
 /** Samples that are further apart than this don't yield a rate. */
 const gapMax = 15000;
-
-const decimal = (rate) => (rate < 10 ? String(Math.round(rate * 10) / 10) : numbers.format(Math.round(rate)));
 
 /** The sum of a metric's series. A counter has no series until it first counts. */
 function sum(metrics, name, test = () => true) {

@@ -7,8 +7,8 @@ const grace = 4000;
 
 export class Source {
     /** `interval` is in milliseconds. `onSettled` is called after each response or failure. */
-    constructor(action, interval, onSettled) {
-        Object.assign(this, { action, interval, onSettled });
+    constructor(action, interval, onSettled, body = {}) {
+        Object.assign(this, { action, interval, onSettled, body });
         /** The latest response; null before the first. It is kept when later calls fail. */
         this.value = null;
         /** The wall-clock time of `value`. Unlike `performance.now()`, that clock advances while the computer sleeps. */
@@ -39,7 +39,7 @@ export class Source {
         this.isPending = true;
         this.calledAt = now;
         try {
-            this.value = await call(this.action);
+            this.value = await call(this.action, this.body);
             this.receivedAt = Date.now();
             this.error = null;
         } catch (error) {
