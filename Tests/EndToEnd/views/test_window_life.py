@@ -202,6 +202,54 @@ def test_a_copy_of_a_table_reports_the_windows_that_a_paused_view_lacks(db):
     assert (results(db), db.status()["late_from"]) == ([], moment(100))
 
 
+@pytest.mark.parametrize("change", ["conversion", "replacement"])
+def test_a_rebuild_remembers_a_closed_session_whose_rows_are_gone(db, change):
+    create(db, "session")
+    add(db, 100)
+    db.run("insert into t (taken, k) values (to_timestamp(112), 2)", "refresh materialized view v", "delete from t where k = 1")
+    db.run(CHANGES[change].format(query("session")))
+    add(db, 105)
+    add(db, 300)
+    assert [(row[0], row[2]) for row in results(db)] == [(moment(100), 1), (moment(112), 2)]
+
+
+def test_a_rebuild_replays_across_renames(db):
+    db.run("create table u (taken timestamptz, k int default 1, n int default 1, watermark for taken as taken)")
+    db.create("v", query("tumble").replace("(t,", "((from t union all from u),") + " emit on window close")
+    db.run("alter materialized view v pause")
+    for second in (100, 200):
+        db.run(*(f"insert into {table} (taken) values (to_timestamp({second}))" for table in "tu"))
+    db.run("delete from t where taken < to_timestamp(200)", "alter table t rename n to m", "alter table t rename to z")
+    db.run("alter table z alter m type bigint", "alter materialized view v resume")
+    assert (results(db), db.status()["late_from"]) == ([(moment(100), moment(110), 1, 2)], None)
+
+
+def test_a_rebuild_reports_the_skipped_changes_of_a_joined_stream(db):
+    db.run("create table u (taken timestamptz, watermark for taken as taken)")
+    pairs = "(select t.* from t join u on u.taken between t.taken and t.taken + interval 30 second)"
+    text = query("tumble", "{}").replace("(t,", f"({pairs},")
+    db.create("v", text.format("sum(k)") + " emit on window close")
+    add(db, 10)
+    db.run("insert into u values (to_timestamp(50))", "refresh materialized view v", "alter materialized view v pause")
+    for table, second in (("t", 105), ("u", 130), ("t", 145), ("u", 145)):
+        db.run(f"insert into {table} (taken) values (to_timestamp({second}))")
+    db.run("delete from u where taken = to_timestamp(130)", CHANGES["replacement"].format(text.format("sum(n)")))
+    assert db.status()["late_from"] <= moment(100) < db.status()["late_to"]
+
+
+def test_the_repair_of_a_value_reports_the_windows_that_see_later_changes_of_a_joined_table(db):
+    db.run("create table d as select 1 as k, 'a' as label")
+    value = "sum((n || if(n < 0, 'x', ''))::int), label"
+    db.create("v", query("tumble", value).replace("group", "join d using (k) group") + " emit on window close")
+    add(db, 50)
+    db.run("refresh materialized view v", "alter materialized view v pause")
+    add(db, 100, 200)
+    db.run("update d set label = 'b'", "insert into t values (to_timestamp(201), 1, -1)")
+    add(db, 300)
+    db.run("update t set n = 1 where n < 0", "alter materialized view v resume", "refresh materialized view v")
+    assert db.status()["late_from"] <= moment(100)
+
+
 def test_a_rebuild_replays_the_changes_that_follow_a_truncation(db):
     create(db, "tumble")
     db.run("alter materialized view v pause", "truncate t")

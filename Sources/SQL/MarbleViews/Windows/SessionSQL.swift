@@ -94,11 +94,14 @@ struct SessionSQL {
         let groups =
             "SELECT \((keys + items + ["\(weight) AS marble_kept"]).list) FROM (\(rows))"
             + (keys + ["marble_session"]).clause("GROUP BY")
-        return OperatorSQL.select(
-            [
-                stage.key, "\(order(of: session.start)) AS marble_order",
-                "CAST(0 AS BIGINT) AS marble_row",
-            ] + plan[stage.node].columns,
-            weight: "marble_kept", from: "(\(groups))")
+        return OperatorSQL.select(storedItems, weight: "marble_kept", from: "(\(groups))")
+    }
+
+    /// The select list that adds the table's primary key to the operator's columns.
+    var storedItems: [String] {
+        [
+            stage.key, "\(order(of: session.start)) AS marble_order",
+            "CAST(0 AS BIGINT) AS marble_row",
+        ] + plan[stage.node].columns
     }
 }

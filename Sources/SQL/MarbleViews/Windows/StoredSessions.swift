@@ -18,9 +18,7 @@ package struct StoredSessions {
     /// Those input rows of another stage that are in the stored sessions, or would not be late now. For other sessions, all rows.
     func punctualRows(among input: String, for own: SessionSQL, by sql: OperatorSQL) -> String {
         let (plan, time, gap) = (own.stage.plan, own.session.time, own.session.gap)
-        guard let freeze = plan.freeze, gap == sessions.session.gap,
-            Self.keyOrigins(of: own) == Self.keyOrigins(of: sessions)
-        else { return input }
+        guard let freeze = plan.freeze, matches(own) else { return input }
         let closed = freeze.time(of: "\(closedMicroseconds)", in: plan)
         let keys = zip(sessions.stage.keys, own.stage.keys).enumerated().map { number, key in
             (
@@ -48,6 +46,31 @@ package struct StoredSessions {
                 "\(time) + \(gap) >= \(closed)", "ANTI",
                 on: ["\(time) <= marble_to", "(marble_to < \(closed) OR \(time) >= marble_from)"]),
         ].unionAll
+    }
+
+    /// The rows of another stage, with the stored closed sessions in the place of its own. Their rows may be gone, but a row that
+    /// would extend one must still be late. They have only their keys and bounds, because they never change again.
+    func keepingClosed(in rows: String, for own: SessionSQL, by sql: OperatorSQL) -> String {
+        let plan = own.stage.plan
+        guard let freeze = plan.freeze, matches(own) else { return rows }
+        let closed = freeze.time(of: "\(closedMicroseconds)", in: plan)
+        let origins = Dictionary(
+            zip(
+                own.stage.keys + [own.session.start, own.session.end],
+                sessions.stage.keys + [sessions.session.start, sessions.session.end])
+        ) { first, _ in first }
+        let items = plan[own.stage.node].columns.map { column in
+            "\(origins[column].map { "CAST(marble_stored.\($0) AS \(plan.type(of: column)))" } ?? plan.null(like: column)) AS \(column)"
+        }
+        let stored =
+            "SELECT \(items.list) FROM \(sql.relation(table)) AS marble_stored WHERE marble_stored.\(sessions.session.end) < \(closed)"
+        return
+            "(SELECT \(own.stage.columns.list) FROM \(rows) WHERE \(own.session.end) >= \(closed) UNION ALL SELECT \(own.storedItems.list) FROM (\(stored)))"
+    }
+
+    private func matches(_ own: SessionSQL) -> Bool {
+        own.session.gap == sessions.session.gap
+            && Self.keyOrigins(of: own) == Self.keyOrigins(of: sessions)
     }
 
     /// The expressions of the keys, in terms of the sources' columns.

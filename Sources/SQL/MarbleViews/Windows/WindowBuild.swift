@@ -54,7 +54,9 @@ package struct WindowBuild {
             let rows = try await workspace.store(stage.computing(from: input)) {
                 stage.lean?.computing(from: input)
             }
-            var kept = "SELECT \(stage.columns.list) FROM \(rows)"
+            let all =
+                sessions.flatMap { earlier?.keepingClosed(in: rows, for: $0, by: sql) } ?? rows
+            var kept = "SELECT \(stage.columns.list) FROM \(all)"
             (sql, closed) = (sql.reading(table, from: rows), closed.reading(table, from: rows))
             if closing != nil {
                 closed = closed.reading(

@@ -123,11 +123,10 @@ package struct WindowRun {
                 if !isSession || epoch.isLenient { epoch = found }
                 if isLate { epoch.lateTables.append(table) }
                 if isConfined {
-                    guard isLate, !isSession else { continue }
+                    guard isLate, !isSession, !epoch.isLenient else { continue }
                     offending = late
                 }
             }
-            guard !epoch.isLenient else { continue }
             let rows = try await workspace.texts(
                 of: """
                     SELECT CAST(min("marble:index") AS VARCHAR), CAST(min(\(watermark)) AS VARCHAR), CAST(\(open) AS VARCHAR) AS marble_open \
@@ -140,6 +139,13 @@ package struct WindowRun {
                     $0[2]
                 )
             }
+        }
+        if epoch.isLenient, let last = cuts.map(\.cut.watermark).max() {
+            // These windows see changes of a joined table that have followed their closing.
+            let start = min(epoch.start.watermark, last)
+            epoch.lateTimes = LateSQL.range(
+                covering: start - freeze.microseconds...last - freeze.microseconds, epoch.lateTimes)
+            cuts = []
         }
         var seen: Set<String?> = []
         epoch.cuts = cuts.sorted { $0.cut.index < $1.cut.index }.filter {

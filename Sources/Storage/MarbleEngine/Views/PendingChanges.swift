@@ -31,7 +31,7 @@ struct PendingChanges: Sendable {
             && view.sources.allSatisfy { source in
                 former.sources.contains {
                     $0.table == source.table && Set(source.columns).isSubset(of: $0.columns)
-                        && (view.id == former.id || !$0.isRenamed(after: position.index))
+
                 }
             }
     }
@@ -46,7 +46,7 @@ struct PendingChanges: Sendable {
         and outputs: [String: ViewOutput]
     ) async throws -> Replay? {
         var replay = Replay()
-        for source in view.sources {
+        for source in view.id == former.id ? view.sources : view.sources(withRenamesOf: former) {
             guard let begin = node.database.catalog.journalBegin(of: source.table) else {
                 return nil
             }
@@ -108,7 +108,9 @@ struct PendingChanges: Sendable {
             clock: FreezeClock(timeline), isForBuild: true, end: end)
         try await JournalPass.read(into: &changes, on: node)
         try changes.finish()
-        if !changes.isComplete || time == nil && changes.rows.rowCount > 0 {
+        // A view that follows expiry has rows that affect other windows than those of their own times.
+        if !changes.isComplete || (time == nil || former.followsExpiry) && changes.rows.rowCount > 0
+        {
             doubts.watermark = max(doubts.watermark, timeline.time(before: end))
         }
         if !changes.isComplete, changes.breakIndex == nil {

@@ -122,9 +122,7 @@ struct WindowTracker: Sendable {
     private func timeline(
         of pending: PendingChanges, from floor: CommitTime, to current: WatermarkTimeline
     ) async throws -> WatermarkTimeline? {
-        guard view.streams.map(\.table) == pending.former.streams.map(\.table),
-            let watermarks = pending.position.windows?.watermarks,
-            watermarks.count == view.streams.count,
+        guard let watermarks = pending.position.windows?.watermarks(of: pending.former, for: view),
             let advances = try await advances(
                 after: pending.position.index, through: pending.snapshot)
         else { return nil }

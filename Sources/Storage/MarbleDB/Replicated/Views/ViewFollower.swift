@@ -140,7 +140,9 @@ struct ViewFollower {
         let origin = CommitTime(
             microseconds: max(
                 built.originMicroseconds ?? 0, earlier.position.originMicroseconds ?? 0))
-        store(view, in: &catalog) { position in
+        var stored = view
+        if built.windows?.recordedIndex != nil { stored.sources = view.sources(withRenamesOf: old) }
+        store(stored, in: &catalog) { position in
             guard table.id == former.id else {
                 if position.windows?.recordedIndex != nil {
                     position.staleMicroseconds = origin.microseconds
@@ -163,7 +165,7 @@ struct ViewFollower {
                     earlier.position.index, earlier.position.sourceIndexes
                 )
                 (own.watermarks, own.missedMicroseconds) = (
-                    reached.watermarks, reached.missedMicroseconds
+                    reached.watermarks(of: old, for: view) ?? [], reached.missedMicroseconds
                 )
             }
             position.windows = own

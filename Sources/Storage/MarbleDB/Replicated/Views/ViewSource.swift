@@ -93,3 +93,21 @@ package struct ViewSource: Codable, Sendable, Equatable {
         }
     }
 }
+
+extension MaterializedView {
+    /// Its sources, with the former names that its predecessor knows for their columns.
+    package func sources(withRenamesOf other: MaterializedView) -> [ViewSource] {
+        sources.map { source in
+            guard let known = other.sources.first(where: { $0.table == source.table }),
+                let renames = known.renames
+            else { return source }
+            var result = source
+            result.renames = renames.map { rename in
+                let names = Dictionary(zip(known.columns, rename.columns)) { first, _ in first }
+                return ViewSource.Rename(
+                    index: rename.index, columns: source.columns.map { names[$0] ?? $0 })
+            }
+            return result
+        }
+    }
+}

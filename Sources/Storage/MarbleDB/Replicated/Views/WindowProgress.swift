@@ -27,6 +27,13 @@ package struct WindowProgress: Codable, Sendable, Equatable {
     /// False while a stream has no watermark yet.
     package var hasClosed: Bool { closedMicroseconds > CommitTime.beginning.microseconds }
 
+    /// The watermarks of a view's streams, in the order of another view's; nil unless both have the same streams.
+    package func watermarks(of view: MaterializedView, for other: MaterializedView) -> [Int64]? {
+        let known = Dictionary(zip(view.streams.map(\.table), watermarks)) { first, _ in first }
+        let found = other.streams.compactMap { known[$0.table] }
+        return found.count == other.streams.count && found.count == view.streams.count ? found : nil
+    }
+
     package init(closed: CommitTime, watermarks: [CommitTime]) {
         (closedMicroseconds, self.watermarks) = (
             closed.microseconds, watermarks.map(\.microseconds)
