@@ -256,7 +256,8 @@ let package = Package(
         .target(
             name: "MarbleSQLService",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
+                "MarbleArrow", "MarbleArrowNIO", "MarbleConnector", "MarbleDB", "MarbleEnvironment",
+                "MarbleFlight",
                 "MarbleJSON", "MarblePostgresValues", "MarbleQuery", "MarbleReplication",
                 "MarbleSQLProcess", "MarbleSQLSyntax", "MarbleStore", "MarbleViews", locks, nioCore,
             ],

@@ -2,6 +2,8 @@
 package protocol Connector: Sendable {
     /// See `ConnectorStatus.kind`.
     var kind: String { get }
+    /// Whether it was asked for a new copy, which a restart without that request would not make.
+    var owesRecopy: Bool { get }
 
     /// Reads the stored position, and continues from there until the task is cancelled. It is called again at once if it
     /// returns, and after a pause if it throws a transient error.

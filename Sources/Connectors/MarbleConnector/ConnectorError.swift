@@ -6,6 +6,8 @@ package struct ConnectorError: Error, CustomStringConvertible {
     package var description: String
     /// Whether starting again from the stored position may succeed.
     package var isTransient: Bool
+    /// Whether the cluster has caused it, and not the other system.
+    package private(set) var isOfCluster: Bool = false
 
     package init(_ description: String, isTransient: Bool = false) {
         (self.description, self.isTransient) = (description, isTransient)
@@ -27,5 +29,6 @@ package struct ConnectorError: Error, CustomStringConvertible {
                 || [.positionMismatch, .transactionNotFound, .tableAltered, .overloaded, .diskFull]
                     .contains(failure.reason)
         )
+        isOfCluster = true
     }
 }

@@ -7,6 +7,7 @@ package final class ConnectorProgress: Sendable {
         var status: ConnectorStatus
         var isActive: Bool = false
         var isFinished: Bool = false
+        var isEstablished: Bool = false
         var runningReportCount: Int = 0
         var notices: Set<String> = []
         /// The number of times that a change of the problems was logged.
@@ -38,6 +39,12 @@ package final class ConnectorProgress: Sendable {
     package var isActive: Bool {
         get { state.withLock { $0.isActive } }
         set { state.withLock { $0.isActive = newValue } }
+    }
+
+    /// Whether the other system has accepted the connector, and a source's tables exist.
+    package var isEstablished: Bool {
+        get { state.withLock { $0.isEstablished } }
+        set { state.withLock { $0.isEstablished = newValue } }
     }
 
     /// Clears `isActive`, and waits for the reports in flight, which would restore a status that is removed next.
@@ -81,6 +88,12 @@ package final class ConnectorProgress: Sendable {
         var (status, waitStart) = state.withLock { ($0.status, $0.waitStart) }
         if let waitStart {
             status.lagSeconds = max(status.lagSeconds ?? 0, (now - waitStart) / .seconds(1))
+        }
+        if let reword = Confinement.current?.reword {
+            status.error = status.error.map(reword)
+            status.problems = status.problems?.map {
+                ConnectorStatus.Problem($0.kind, table: $0.table, reword($0.message))
+            }
         }
         return StoredStatus.of(status)
     }

@@ -3,7 +3,7 @@ package import MarbleFlight
 /// Keeps a source or sink running through failures of the other system and of nodes.
 package struct ConnectorRunner: Sendable {
     private let connector: any Connector
-    private let progress: ConnectorProgress
+    package let progress: ConnectorProgress
     private let node: @Sendable () async throws -> FlightClientConfiguration
 
     private static let backoff: FlightBackoff = .doubling(from: .milliseconds(100), to: .seconds(5))
@@ -19,7 +19,9 @@ package struct ConnectorRunner: Sendable {
     }
 
     /// Returns once the task is cancelled, or after `ConnectorProgress.finish`. Throws a `ConnectorError` that needs the operator.
-    package func run() async throws {
+    ///
+    /// - Parameter willRetry: receives each transient error.
+    package func run(willRetry: (ConnectorError) -> Void = { _ in }) async throws {
         var (failureCount, logged): (Int, String?) = (0, nil)
         while !Task.isCancelled, !progress.isFinished {
             let start: ContinuousClock.Instant = .now
@@ -27,6 +29,7 @@ package struct ConnectorRunner: Sendable {
                 guard !Task.isCancelled else { break }
                 let failure: ConnectorError = ConnectorError(classifying: error)
                 guard failure.isTransient else { throw failure }
+                willRetry(failure)
                 if .now - start > Self.backoff.pauseMax { (failureCount, logged) = (0, nil) }
                 if exchange(&logged, with: failure.description) != failure.description {
                     progress.log("retrying: \(failure)")

@@ -2,7 +2,10 @@
 package struct Standby {
     private var lastReport: (index: UInt64, time: Duration)?
 
-    private static let patience: Duration = ConnectorStatus.reportInterval * 2.5
+    /// A node starts a connector only once the former node has been silent, too.
+    private static var patience: Duration {
+        ConnectorStatus.reportInterval * (Confinement.current == nil ? 2.5 : 1.2)
+    }
 
     package init() {}
 

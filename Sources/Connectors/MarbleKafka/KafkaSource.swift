@@ -13,6 +13,7 @@ package final class KafkaSource: Connector {
     private static let surveyInterval: Duration = .seconds(2)
 
     package let kind: String = "kafka"
+    package let owesRecopy: Bool = false
     private let options: KafkaOptions
     private let hasStarted: Mutex<Bool> = Mutex(false)
 
@@ -258,6 +259,10 @@ package final class KafkaSource: Connector {
             try watch.update(
                 writer.checkpoint, survey,
                 timestamp: writer.lastTimestamp ?? batch.messages.first?.timestamp)
+            // The first messages create the table.
+            if writer.checkpoint.hasTable || writer.checkpoint.backlog(ends: survey.ends) == 0 {
+                progress.isEstablished = true
+            }
             batch =
                 if let next = try await early { next } else {
                     try await blocking { try consumer.poll() }
@@ -269,6 +274,7 @@ package final class KafkaSource: Connector {
     /// Waits while another copy of the command commits or reports. Only efficiency depends on this: commits are conditional.
     private func standBy(_ target: ConnectorClient, _ progress: ConnectorProgress) async throws {
         progress.isActive = false
+        progress.isEstablished = true
         progress.log("standing by: another copy of the command advances the source")
         var (standby, start): (Standby, ContinuousClock.Instant) = (Standby(), .now)
         while true {

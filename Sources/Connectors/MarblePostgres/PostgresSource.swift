@@ -24,6 +24,8 @@ package final class PostgresSource: Connector {
         address = try PostgresAddress(url)
     }
 
+    package var owesRecopy: Bool { recopies && !hasReset.load(ordering: .relaxed) }
+
     package func follow(into cluster: ConnectorClient, progress: ConnectorProgress) async throws {
         address.warnOfPassword(progress)
         let state = try await SourceState(of: name, in: cluster)
@@ -96,7 +98,7 @@ package final class PostgresSource: Connector {
         let fresh: Checkpoint = Checkpoint(
             upstream: upstream.identity, publication: publication, schema: schema,
             slot: earlier.checkpoint?.slot ?? ReplicationSlot.newName(for: name))
-        let resets: Bool = recopies && !hasReset.load(ordering: .relaxed)
+        let resets: Bool = owesRecopy
         if earlier.checkpoint == nil || resets {
             let catalog = PublicationCatalog(publication: publication, connection: control)
             let tables =
@@ -107,12 +109,19 @@ package final class PostgresSource: Connector {
                 throw ConnectorError(report)
             }
         }
-        if earlier.checkpoint == nil { try await earlier.store(fresh) }
+        if earlier.checkpoint == nil {
+            // A creation that PostgreSQL refuses for replication must not leave tables behind.
+            if Confinement.current != nil {
+                _ = try await PostgresConnection(to: address, isReplication: true)
+            }
+            try await earlier.store(fresh)
+        }
         let slot: ReplicationSlot = ReplicationSlot(name: fresh.slot, control: control)
         var (standby, start) = (Standby(), ContinuousClock.now)
         while try await !slot.lock() {
             guard !resets else { throw running }
             progress.isActive = false
+            progress.isEstablished = true
             progress.notice("another command follows source \"\(name)\"; waiting to take over")
             let signs = try await cluster.positions([
                 name + ".source", name + ConnectorStatus.suffix,

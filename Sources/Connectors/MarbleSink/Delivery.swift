@@ -129,6 +129,7 @@ final class Delivery: @unchecked Sendable {
             )
         }
         progress.update { $0.state = start.index == nil ? .copying : .following }
+        progress.isEstablished = true
         progress.isActive = true
         progress.log(
             start.index.map { "following \"\(layout.table)\" after index \($0)" }

@@ -37,6 +37,14 @@ package final class Sink: Connector {
     }
 
     package var kind: String { destination.kind }
+    package var owesRecopy: Bool { memory.withLock { $0.recopies } }
+
+    /// Removes what the cluster stores for the sink. The destination's record stays, because it may be another sink's.
+    package func release(in cluster: ConnectorClient) async throws {
+        let holds = HoldCalls(name: request.name, cluster: cluster)
+        if try await holds.exists() { try await holds.remove() }
+        try await removeReport(in: cluster)
+    }
 
     package func follow(into cluster: ConnectorClient, progress: ConnectorProgress) async throws {
         let holds = HoldCalls(name: request.name, cluster: cluster)
@@ -48,6 +56,7 @@ package final class Sink: Connector {
             progress.finish()
         } catch is SinkSuperseded {
             progress.isActive = false
+            progress.isEstablished = true
             try await standBy(in: cluster)
         }
     }

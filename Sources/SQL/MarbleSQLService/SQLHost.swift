@@ -76,6 +76,9 @@ package protocol SQLHost: Sendable {
     @discardableResult
     func apply(_ change: CatalogChange) async throws -> Int64
 
+    /// Releases the changes that the cluster retains for a sink, if there are any.
+    func removeHold(named name: String) async throws
+
     /// Runs `body`, which truncates a table in an open transaction, and records that in the audit log.
     func auditingTruncation(of table: String, _ body: () async throws -> Int64?) async throws
         -> Int64?

@@ -6,6 +6,7 @@ package enum StatementKind: Sendable, CaseIterable {
     case createView, alterView, dropView
     case createMaterializedView, alterMaterializedView, dropMaterializedView, refresh, refreshRange
     case createSchema, dropSchema, createSequence, alterSequence, dropSequence, createType, dropType
+    case createSource, alterSource, dropSource, createSink, alterSink, dropSink
     case begin, startTransaction, commit, rollback, savepoint, release, rollbackTo
     case setTransaction, setConstraints, set, reset
     case declare, fetch, move, close, closeAll, prepare, execute, deallocate, deallocateAll
@@ -48,6 +49,12 @@ package enum StatementKind: Sendable, CaseIterable {
         case .dropSequence: T("DROP SEQUENCE", .name, .admin, .defines)
         case .createType: T("CREATE TYPE", .name, .writer, .defines)
         case .dropType: T("DROP TYPE", .name, .admin, .defines)
+        case .createSource: T("CREATE SOURCE", .name, .admin, .defines)
+        case .alterSource: T("ALTER SOURCE", .name, .admin, .defines)
+        case .dropSource: T("DROP SOURCE", .name, .admin, .defines)
+        case .createSink: T("CREATE SINK", .name, .admin, .defines)
+        case .alterSink: T("ALTER SINK", .name, .admin, .defines)
+        case .dropSink: T("DROP SINK", .name, .admin, .defines)
         case .begin: T("BEGIN", .name, .reader, .beginsOrEnds)
         case .startTransaction: T("START TRANSACTION", .name, .reader, .beginsOrEnds)
         case .commit: T("COMMIT", .name, .reader, .beginsOrEnds)

@@ -2,7 +2,7 @@
 package enum UnsupportedStatement {
     private static let supported: String = """
         the statements are SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, CREATE, ALTER and DROP of tables, views, \
-        schemas, indexes, sequences and types, USE, BEGIN, COMMIT, ROLLBACK, SAVEPOINT, RELEASE, and EXPLAIN of a query or a change of rows
+        schemas, indexes, sequences, types, sources and sinks, USE, BEGIN, COMMIT, ROLLBACK, SAVEPOINT, RELEASE, and EXPLAIN of a query or a change of rows
         """
 
     /// What to do instead, by a statement's first word.
@@ -45,10 +45,8 @@ package enum UnsupportedStatement {
     private static let objectRemedies: [String: String] = byWord([
         (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
         (["TRIGGER"], "subscribe to the table's changes instead"),
-        (["SOURCE"], "a source is a separate process; see marble ingest --help"),
-        (["SINK"], "a sink is a separate process; see marble sink --help"),
         (["DATABASE"], oneCatalog),
-        (["SECRET"], "statements can't access files or other services"),
+        (["SECRET"], "an operator stores each secret as a file in the nodes' secrets_dir"),
         (["USER", "ROLE"], accessList),
     ])
 

@@ -11,8 +11,11 @@ struct ConfigCommand: AsyncParsableCommand {
 
     /// Which node, and how it is asked.
     struct Target: ParsableArguments {
-        @Option(help: "The node to connect to: HOST:PORT.")
-        var endpoint = "localhost:5001"
+        @Option(
+            help:
+                "The node to connect to: HOST:PORT. The default is the first node in MARBLE_CONNECT, if that is set."
+        )
+        var endpoint = String(ClusterAddress.defaultText.prefix { $0 != "," })
 
         @Flag(help: "Print JSON.")
         var json = false

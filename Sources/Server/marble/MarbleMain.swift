@@ -55,7 +55,10 @@ struct MarbleCommand: ParsableCommand {
         groupedSubcommands: [
             CommandGroup(
                 name: "Server",
-                subcommands: [ServeCommand.self, DemoCommand.self, SQLProcessCommand.self]),
+                subcommands: [
+                    ServeCommand.self, DemoCommand.self, SQLProcessCommand.self,
+                    ConnectorCommand.self,
+                ]),
             CommandGroup(
                 name: "Data",
                 subcommands: [

@@ -34,6 +34,9 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.advertisedEndpoint) var advertisedEndpoint: String?
     @Option(.listenHost) var listenHost: String?
     @Option(.allowedHosts) var allowedHosts: String?
+    @Option(.connectorHosts) var connectorHosts: String?
+    @Option(.secretsDirectory) var secretsDirectory: String?
+    @Option(.connectorMemoryByteCountMax) var connectorMemoryByteCountMax: Int?
     @Flag(.enablePostgres) var enablePostgres: Bool?
     @Option(.electionTimeout) var electionTimeout: Int?
     @Option(.heartbeatInterval) var heartbeatInterval: Int?
@@ -121,6 +124,9 @@ struct ServeCommand: AsyncParsableCommand {
         settings.sqlLibraryPath = sqlLibraryPath
         settings.sqlMemoryByteCountMax = sqlMemoryByteCountMax
         settings.sqlSpillByteCountMax = sqlSpillByteCountMax
+        settings.connectorHosts = connectorHosts?.split(separator: ",").map(String.init)
+        settings.secretsDirectory = secretsDirectory
+        settings.connectorMemoryByteCountMax = connectorMemoryByteCountMax
         settings.sqlStatementCountMax = sqlStatementCountMax
         settings.sqlStatementTimeoutMilliseconds = sqlStatementTimeoutMilliseconds
         security.apply(to: &settings)

@@ -75,6 +75,9 @@ struct MarbleSim: AsyncParsableCommand {
         help: "With --workload: write only one stream, and check the final results of its windows.")
     var windows: Bool = false
 
+    @Flag(help: "With --workload: only define sources and sinks, and check where they run.")
+    var connectors: Bool = false
+
     @Flag(help: "Simulate a cluster with partitioned tables; a run needs about 20000 steps.")
     var shards = false
 
@@ -133,7 +136,10 @@ struct MarbleSim: AsyncParsableCommand {
         guard !partialFailures || shards || workload || commits else {
             throw ValidationError("--partial-failures requires --shards or --workload")
         }
-        guard !windows || workload else { throw ValidationError("--windows requires --workload") }
+        guard !windows && !connectors || workload && windows != connectors else {
+            throw ValidationError(
+                "--windows and --connectors require --workload, and exclude each other")
+        }
         try validatePlacementOptions()
         guard !shards || !outcomesOnly && !database && !stale else {
             throw ValidationError(
@@ -211,8 +217,11 @@ struct MarbleSim: AsyncParsableCommand {
         }
         let bug: PlantedPlacementBug? = plant.flatMap(PlantedPlacementBug.init(rawValue:))
         let runs = ShardRuns(
-            kind: windows
-                ? .windows : !shards ? .workload : distributed ? .distributed(bug) : .replicated,
+            kind: connectors
+                ? .connectors
+                : windows
+                    ? .windows
+                    : !shards ? .workload : distributed ? .distributed(bug) : .replicated,
             hasPartialFailures: partialFailures, firstSeed: seed, seedCount: seeds,
             stepCount: steps,
             deadline: duration.map { .now + .seconds($0) }, jobCount: jobs, isVerbose: verbose)

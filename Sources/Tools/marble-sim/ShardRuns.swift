@@ -5,7 +5,7 @@ struct ShardRuns {
     enum Kind {
         case replicated
         case distributed(PlantedPlacementBug?)
-        case workload, windows
+        case workload, windows, connectors
     }
 
     var kind: Kind
@@ -27,6 +27,7 @@ struct ShardRuns {
             "--shards --distributed" + (bug.map { " --plant \($0.rawValue)" } ?? "")
         case .workload: "--workload"
         case .windows: "--workload --windows"
+        case .connectors: "--workload --connectors"
         }
     }
 
@@ -39,7 +40,7 @@ struct ShardRuns {
         case .replicated: ShardSituation.ofReplication
         case .distributed: ShardSituation.ofPlacement
         case .workload: ShardSituation.ofWorkload
-        case .windows: []
+        case .windows, .connectors: []
         }
     }
 
@@ -102,6 +103,10 @@ struct ShardRuns {
         case .distributed(let bug): mode = .distributed(plantedBug: bug)
         case .windows:
             return WindowSimulation.run(
+                seed: seed, stepCount: stepCount, hasPartialFailures: hasPartialFailures,
+                onTraceLine: onTraceLine)
+        case .connectors:
+            return ConnectorSimulation.run(
                 seed: seed, stepCount: stepCount, hasPartialFailures: hasPartialFailures,
                 onTraceLine: onTraceLine)
         case .workload:

@@ -48,6 +48,18 @@ import Testing
         #expect(missing.sorted() == [])
     }
 
+    @Test func everyConnectorEndsUpOnOneNode() {
+        var missing: Set = [
+            "started connectors", "moved connectors", "removed connectors", "crashed connectors",
+        ]
+        for seed: UInt64 in 1...8 {
+            let report = ConnectorSimulation.run(seed: seed, stepCount: 20_000)
+            #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
+            missing.subtract(report.counts.keys)
+        }
+        #expect(missing.sorted() == [])
+    }
+
     @Test func aSeedReplaysExactly() {
         let reports = (0..<2).map { _ in WorkloadSimulation.run(seed: 1, stepCount: 20_000) }
         #expect(reports[0].traceHash == reports[1].traceHash)

@@ -57,6 +57,7 @@ typedef struct {
   X(int, conf_set, (marble_kafka_ref, const char *, const char *, char *, size_t)) \
   X(void, conf_set_events, (marble_kafka_ref, int)) \
   X(void, conf_set_log_cb, (marble_kafka_ref, void *)) \
+  X(void, conf_set_connect_cb, (marble_kafka_ref, void *)) \
   X(marble_kafka_ref, new, (int, marble_kafka_ref, char *, size_t)) \
   X(void, destroy, (marble_kafka_ref)) \
   X(char *, clusterid, (marble_kafka_ref, int)) \

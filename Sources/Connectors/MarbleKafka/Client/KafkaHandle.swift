@@ -38,6 +38,9 @@ enum KafkaHandle: Int32 {
         }
         // The library's own log would bypass the removal of secrets.
         library.pointee.conf_set_log_cb(configuration, nil)
+        if Confinement.current != nil {
+            library.pointee.conf_set_connect_cb(configuration, BrokerGuard.callback)
+        }
         configure(configuration)
         guard let client = library.pointee.new(rawValue, configuration, &reason, reason.count)
         else {

@@ -33,6 +33,18 @@ struct KafkaProperties: Sendable {
         "bootstrap.servers", "metadata.broker.list", "group.id", "auto.commit.enable", "debug",
         "log_level",
     ]
+    /// The properties of a declared connector. Others can load libraries, run programs or call further servers.
+    private static let confinedPrefixes: [String] = [
+        "security.protocol", "sasl.mechanism", "sasl.username", "sasl.password", "ssl.ca.",
+        "ssl.certificate.", "ssl.key.",
+        "ssl.keystore.", "ssl.crl.location", "ssl.cipher.suites",
+        "ssl.endpoint.identification.algorithm",
+        "enable.ssl.certificate.verification", "client.id", "client.rack", "broker.address.family",
+        "compression.", "fetch.",
+        "queued.", "batch.", "linger.ms", "message.max.bytes", "receive.message.max.bytes",
+        "socket.timeout.ms",
+        "transaction.timeout.ms", "partitioner",
+    ]
     private static let secretWords: [String] = [
         "password", "passphrase", "secret", ".pem", ".config",
     ]
@@ -42,6 +54,9 @@ struct KafkaProperties: Sendable {
 
     /// - Parameter controlled: further properties that can have only the given value.
     init(path: String?, controlled: [String: String] = [:]) throws {
+        let declared = try Confinement.current?.settings()
+        // The options of a definition override its file.
+        defer { client += (declared ?? [:]).sorted(by: <).map { ($0.key, $0.value, "an option") } }
         guard let path else { return }
         guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
             throw ConnectorError(
@@ -69,6 +84,9 @@ struct KafkaProperties: Sendable {
             }
             if let known = Registry(rawValue: name) {
                 registry[known] = parts[1]
+            } else if declared != nil, !Self.confinedPrefixes.contains(where: name.hasPrefix) {
+                throw ConnectorError(
+                    "\(place): a declared source or sink can't have this property; remove the line")
             } else {
                 client.append((parts[0], parts[1], place))
             }

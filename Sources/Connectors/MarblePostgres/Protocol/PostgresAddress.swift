@@ -55,18 +55,29 @@ struct PostgresAddress: Sendable {
         }
     }
 
+    /// A declared connector has only its own secrets, and none of the files or tickets of the node's user.
+    private static func confinedParameters() throws -> [(key: String, value: String)] {
+        guard let settings = try Confinement.current?.settings() else { return [] }
+        let missing = "/nonexistent/marble"
+        let defaults = [
+            "passfile": missing, "sslcert": missing, "sslkey": missing, "gssencmode": "disable",
+        ]
+        return defaults.merging(settings) { $1 }.sorted(by: <)
+    }
+
     /// It blocks. The caller finishes the connection.
     ///
     /// - Parameter isKnownToWork: whether a rejection is temporary, as that of a server without free connections is.
     func connect(isReplication: Bool, isKnownToWork: Bool) throws -> OpaquePointer {
         // The connection string overrides the parameters before it.
-        let parameters: KeyValuePairs<String, String> = [
+        let common: KeyValuePairs<String, String> = [
             "connect_timeout": "10", "keepalives_idle": "15", "keepalives_interval": "5",
             "keepalives_count": "3", "tcp_user_timeout": "60000",
             "fallback_application_name": application, "dbname": url, "client_encoding": "UTF8",
             // libpq omits an empty value. PgBouncer refuses a connection that has this parameter.
             "replication": isReplication ? "database" : mentionsReplication ? "false" : "",
         ]
+        let parameters = try Array(common) + Self.confinedParameters()
         let lists: [[UnsafePointer<CChar>?]] = [parameters.map(\.key), parameters.map(\.value)].map
         { $0.map { UnsafePointer(strdup($0)) } + [nil] }
         defer { for text in lists.joined() { free(UnsafeMutablePointer(mutating: text)) } }

@@ -109,6 +109,7 @@ struct CatchUp {
             return try await (link.endOfLog(), .all, validate())
         }
         ledger.progress.update { $0.state = .copying }
+        ledger.progress.isEstablished = true
         if isFirst { try await link.slot.drop() }
         let snapshot =
             try await isFirst || link.isStandby ? slotSnapshot() : Snapshot(through: link)

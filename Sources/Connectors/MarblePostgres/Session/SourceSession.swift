@@ -153,6 +153,7 @@ final class SourceSession {
         }
         monitor.setHeld(false)
         progress.update { ($0.state, $0.lagSeconds) = (.following, 0) }
+        progress.isEstablished = true
         var nextPoll = ContinuousClock.now + Self.pollInterval
         while true {
             let tally = try await stream.advance()

@@ -148,6 +148,22 @@ package struct TableAccess: Sendable {
             ? error : "the cause is shown only to readers of all its sources"
     }
 
+    /// Throws if a declared source or sink, other than the caller, uses one of some tables that are about to be dropped.
+    package func checkNoConnector(using tables: Set<String>) throws(FlightError) {
+        guard
+            let connector = database.catalog.connectors(using: tables, besides: restrictedName)
+                .first
+        else { return }
+        let table = database.catalog.tables(of: connector).first(where: tables.contains) ?? ""
+        let cause =
+            nameUnlessAdministrator == nil
+            ? "\(connector.subject) uses it; drop that \(connector.noun) first, or use CASCADE"
+            : "a \(connector.noun) uses it, which only an administrator of the whole cluster can drop"
+        throw FlightError(
+            .failedPrecondition, "\(shown(table: table)) can't be dropped, because \(cause)",
+            reason: .objectInUse)
+    }
+
     // MARK: Schemas
 
     /// Whether the caller has a role for a whole schema, which needn't exist.

@@ -55,6 +55,7 @@ struct ObjectChangeRun: Sendable {
             try await MaterializedViewRun(self).refresh(name, in: range)
         case .sequence(let change):
             try await SequenceChangeRun(objects: self, change: change).perform()
+        case .connector(let change): try await ConnectorRun(objects: self).perform(change)
         }
     }
 

@@ -20,7 +20,9 @@ struct DependentViews: Sendable {
     /// The views in the schema go with it, unless they have to precede a view in another schema.
     func drop(readingSchema schema: String) async throws {
         let catalog: CatalogObjects = host.database.catalog.objects
-        let names: [String] = catalog.materializedViews.all.flatMap { [$0.name] + $0.relations }
+        let names: [String] =
+            catalog.materializedViews.all.flatMap { [$0.name] + $0.relations }
+            + host.database.catalog.connectors.flatMap(host.database.catalog.tables(of:))
         try await drop(
             reading: Set(names).filter {
                 catalog.qualifiedName(ofStored: $0).schema.sqlKey == schema.sqlKey
@@ -33,10 +35,13 @@ struct DependentViews: Sendable {
         let readers: [MaterializedView] = all.all.filter {
             !dropped.contains($0.name) && !dropped.isDisjoint(with: $0.relations)
         }
-        guard !readers.isEmpty else { return }
+
         let views: [MaterializedView] = all.withDownstream(readers)
         try Self.checkFrozenBuckets(
             of: views.filter { !dropped.contains($0.name) }, reading: dropped)
+        try await ConnectorRun(objects: objects).release(
+            dropped.union(views.map(\.name)), isCascading: true)
+        guard !views.isEmpty else { return }
         try await remove(views)
         try await host.linearize()
     }

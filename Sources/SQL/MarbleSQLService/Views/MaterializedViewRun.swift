@@ -164,6 +164,8 @@ struct MaterializedViewRun: Sendable {
         try DependentViews.checkFrozenBuckets(
             of: views.filter { !named.contains($0) && !access.allows(.admin, table: $0.name) },
             reading: Set(named.map(\.name)))
+        try await ConnectorRun(objects: objects).release(
+            Set(views.filter(\.isPublished).map(\.name)), isCascading: isCascading)
         try await DependentViews(objects: objects).remove(views)
     }
 

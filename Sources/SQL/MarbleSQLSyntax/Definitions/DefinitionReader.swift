@@ -8,6 +8,9 @@ struct DefinitionReader {
 
     /// Nil for any other statement, and for an unbalanced one that isn't about a table.
     func read() throws(SQLError) -> StatementTree? {
+        if let change = try ConnectorReader(input: input).read() {
+            return .object(.connector(change))
+        }
         if input.skip("CREATE") { return try create() }
         if input.skip("TRUNCATE") { return try truncate() }
         if input.skip("ALTER", "TABLE") { return .alter(try AlterationReader(input).read()) }

@@ -1,4 +1,4 @@
-/// A statement about schemas, views or sequences. Views have their stored names.
+/// A statement about schemas, views, sequences, sources or sinks. Views have their stored names.
 package enum SQLObjectChange: Sendable, Equatable {
     /// What `CREATE` does if the name is taken.
     package enum IfExists: Sendable { case fail, keep, replace }
@@ -17,6 +17,7 @@ package enum SQLObjectChange: Sendable, Equatable {
     case refreshMaterializedView(String)
     case refreshBuckets(String, SQLBucketRange)
     case sequence(SQLSequenceChange)
+    case connector(SQLConnectorChange)
 
     var kind: StatementKind {
         switch self {
@@ -30,6 +31,7 @@ package enum SQLObjectChange: Sendable, Equatable {
         case .alterMaterializedView, .pauseMaterializedView: .alterMaterializedView
         case .refreshMaterializedView: .refresh
         case .refreshBuckets: .refreshRange
+        case .connector(let change): change.kind
         case .sequence(let change):
             switch change.action {
             case .create: .createSequence
@@ -46,7 +48,7 @@ package enum SQLObjectChange: Sendable, Equatable {
             ifExists == .replace
         case .sequence(let change): change.isReplacing
         case .dropSchema, .dropView, .renameView, .dropMaterializedView, .alterMaterializedView,
-            .pauseMaterializedView, .refreshMaterializedView, .refreshBuckets:
+            .pauseMaterializedView, .refreshMaterializedView, .refreshBuckets, .connector:
             false
         }
     }
@@ -60,7 +62,7 @@ package enum SQLObjectChange: Sendable, Equatable {
         case .dropMaterializedView(let name, _, _), .refreshMaterializedView(let name): name
         case .dropView(let name, _, _), .renameView(let name, _, _), .refreshBuckets(let name, _):
             name
-        case .createSchema, .dropSchema, .sequence: nil
+        case .createSchema, .dropSchema, .sequence, .connector: nil
         }
     }
 }

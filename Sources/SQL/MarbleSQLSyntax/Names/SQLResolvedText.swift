@@ -31,7 +31,8 @@ package struct SQLResolvedText: Sendable {
     private init(
         _ written: SQLTokens, path: SQLSearchPath, isOuterCommonTable: ([String]) -> Bool
     ) throws(SQLError) {
-        tokens = try SequenceReferences.resolved(in: written, path: path)
+        tokens = try SequenceReferences.resolved(
+            in: ConnectorReader.showingCreation(in: written), path: path)
         guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
         tokens = try WindowFunctions.expanded(in: tokens, from: start, path: path)
         tokens = ViewWaitSetting.resolved(

@@ -66,6 +66,12 @@ struct CallAccess: Sendable {
 
     func check(_ kind: ServerAction, _ body: ByteBuffer) async throws {
         let (role, what): (FlightRole, String) = (kind.requiredRole, "the action \(kind.rawValue)")
+        if kind == .dropTable, !router.node.database.catalog.connectors.isEmpty,
+            let name = (try? JSONValue(parsing: body, subject: what))?["table"]?.stringValue,
+            tables.allows(.admin, table: name)
+        {
+            try tables.checkNoConnector(using: [name])
+        }
         guard !tables.isUnrestricted else { return try tables.requireClusterWide(role, for: what) }
         func members() throws -> JSONObjectReader {
             try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")

@@ -1,4 +1,5 @@
 internal import MarbleConnector
+internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleJSON
 internal import MarbleSQLService
@@ -18,6 +19,8 @@ struct SinkListAction: Sendable {
                 writer.member("kind", (status?.kind).map(JSONValue.string) ?? .null)
                 writer.member("table", report.table.map(JSONValue.string) ?? .null)
                 writer.member("state", report.state.rawValue)
+                writer.member("declared", report.command?.declared != nil)
+                writer.member("node", orNull: report.command?.declared?.node)
                 writer.member("position", orNull: report.position)
                 writer.member("lag_seconds", report.lagSeconds.map(JSONValue.number) ?? .null)
                 writer.member("retained_bytes", orNull: report.retainedByteCount)

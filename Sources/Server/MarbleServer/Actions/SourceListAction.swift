@@ -1,5 +1,7 @@
 internal import MarbleConnector
+internal import MarbleDB
 internal import MarbleEngine
+internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
 internal import NIOCore
@@ -31,6 +33,13 @@ struct SourceListAction: Sendable {
                     writer.member("message", problem.message)
                 }
                 writer.member("omitted_problems", report.problems.omittedCount)
+                writer.member("declared", report.declared != nil)
+                writer.member("node", orNull: report.declared?.node)
+                let catalog = observations.database.catalog
+                let tables =
+                    report.declared?.table.map { [$0] } ?? catalog.tables(ofSource: report.name)
+                writer.member(
+                    "tables", strings: tables.filter { access.allows(.reader, table: $0) })
             }
         }
     }

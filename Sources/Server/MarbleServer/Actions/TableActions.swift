@@ -207,6 +207,7 @@ struct TableActions: Sendable {
                 !ViewProgress.isPositionName($0.name) && !SequenceCounter.isPositionName($0.name)
                     && $0.name != ExpirySuspension.positionName
                     && !EffectMarker.isPositionName($0.name)
+                    && !ConnectorNodeReport.isPositionName($0.name)
                     && access.allows(.reader, table: $0.name)
             }
         return JSONWriter.object { writer in

@@ -1,6 +1,7 @@
 internal import Configuration
 internal import Logging
 internal import MarbleCluster
+internal import MarbleConnector
 internal import MarbleEnvironment
 internal import MarbleJSON
 
@@ -139,6 +140,14 @@ private struct NodeConfigurationLoader {
                 .configuration,
                 "allowed_hosts (--allowed-hosts): \"\(host)\" is not a host name; omit the scheme and the port"
             )
+        }
+        configuration.connectors.hosts = try await strings(.connectorHosts) ?? []
+        do { _ = try PermittedHosts(configuration.connectors.hosts) } catch {
+            throw ServerError(.configuration, "connector_hosts (--connector-hosts): \(error)")
+        }
+        configuration.connectors.secretsDirectory = try await path(.secretsDirectory)
+        if let byteCount = try await number(.connectorMemoryByteCountMax) {
+            configuration.connectors.memoryByteCountMax = byteCount
         }
         configuration.sql.libraryPath = try await path(.sqlLibraryPath)
         if let byteCount = try await number(.sqlMemoryByteCountMax) {

@@ -76,6 +76,8 @@ public struct NodeConfiguration: Sendable {
     public var security: NodeSecurity
     /// How the node runs SQL.
     public var sql = NodeSQL()
+    /// How the node runs declared sources and sinks.
+    public var connectors: NodeConnectors = NodeConnectors()
     /// What the settings were read from; nil where a program has made them.
     var origin: NodeConfigurationOrigin?
     /// The settings that were changed while the node runs.

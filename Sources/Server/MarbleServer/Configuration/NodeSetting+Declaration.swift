@@ -297,6 +297,27 @@ extension NodeSetting {
                 details:
                     "Spill files are stored in `data_dir` while the statement runs. The limit applies to each SQL process",
                 canChange: true)
+        case .connectorHosts:
+            Declaration(
+                kind: .list, placeholder: "HOST,HOST:PORT,…",
+                text: "The servers to which the sources and sinks on this node may connect.",
+                details:
+                    "An entry can also be `*.DOMAIN` or `*`. Without an entry, the node runs no [source or sink](../usage/connectors.md)"
+            )
+        case .secretsDirectory:
+            Declaration(
+                placeholder: "PATH",
+                text: "The directory with one file for each secret of a source or sink.",
+                details:
+                    "Every cluster-wide administrator can have its files sent to the `connector_hosts`, so keep nothing else there"
+            )
+        case .connectorMemoryByteCountMax:
+            Declaration(
+                kind: .number((64 << 20)...Int.max), placeholder: "BYTES", standard: "\(1 << 30)",
+                text: "The memory limit of each source or sink on this node.",
+                details:
+                    "It is in addition to the node's own memory. A source or sink that exceeds it fails"
+            )
         case .sqlStatementCountMax:
             Declaration(
                 kind: .number(1...1024), placeholder: "COUNT",

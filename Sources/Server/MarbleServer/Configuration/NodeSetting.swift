@@ -51,6 +51,10 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case sqlStatementCountMax = "sql_statements_max"
     case sqlStatementTimeout = "sql_statement_timeout_ms"
 
+    case connectorHosts = "connector_hosts"
+    case secretsDirectory = "secrets_dir"
+    case connectorMemoryByteCountMax = "connector_memory_bytes"
+
     case enableSSL = "enable_ssl"
     case tlsCertificatePath = "tls_cert_path"
     case tlsKeyPath = "tls_key_path"

@@ -48,6 +48,9 @@ public struct NodeSettings: Sendable {
     public var sqlSpillByteCountMax: Int?
     public var sqlStatementCountMax: Int?
     public var sqlStatementTimeoutMilliseconds: Int?
+    public var connectorHosts: [String]?
+    public var secretsDirectory: String?
+    public var connectorMemoryByteCountMax: Int?
     public var enableSSL: Bool?
     public var tlsCertificatePath: String?
     public var tlsKeyPath: String?
@@ -73,6 +76,9 @@ public struct NodeSettings: Sendable {
         set(.advertisedEndpoint, advertisedEndpoint.map { .string($0) })
         set(.listenHost, listenHost.map { .string($0) })
         set(.allowedHosts, allowedHosts.map { .stringArray($0) })
+        set(.connectorHosts, connectorHosts.map { .stringArray($0) })
+        set(.secretsDirectory, secretsDirectory.map { .string($0) })
+        set(.connectorMemoryByteCountMax, connectorMemoryByteCountMax.map { .int($0) })
         set(.enablePostgres, enablePostgres.map { .bool($0) })
         set(.nodeEndpoints, nodeEndpoints.map { .stringArray($0) })
         set(.join, join.map { .string($0) })

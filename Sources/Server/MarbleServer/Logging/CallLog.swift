@@ -2,6 +2,7 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleQuery
 internal import MarbleSQLSyntax
 internal import NIOCore
 
@@ -74,6 +75,9 @@ struct CallLog: Sendable {
         }
         let request: ByteBuffer = JSONWriter.object {
             let (kind, name): (CatalogObject.Kind, String) = object.subject
+            if kind == .connector {
+                return Self.describe(object, among: catalog.connectors, in: &$0)
+            }
             guard kind == .materializedView else { return $0.member("\(kind)", name) }
             if let view = object.materializedView(in: catalog.views) {
                 $0.member("materialized_view", view.name)
@@ -84,6 +88,18 @@ struct CallLog: Sendable {
             $0.member("id", name)
         }
         return try await auditing(action: object.name, request, by: origin, body)
+    }
+
+    private static func describe(
+        _ change: ObjectChange, among known: [ConnectorDefinition], in writer: inout JSONWriter
+    ) {
+        var connector = known.first { $0.id == change.subject.name }
+        if case .define(let object, _) = change {
+            connector = ConnectorDefinition(jsonText: object.definition)
+        }
+        guard let connector else { return writer.member("id", change.subject.name) }
+        writer.member(connector.noun, connector.name)
+        writer.member("state", connector.isPaused ? "paused" : connector.phase.rawValue)
     }
 
     /// The same for a request that has no equivalent action.

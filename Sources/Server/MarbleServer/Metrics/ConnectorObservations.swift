@@ -15,8 +15,8 @@ package enum ConnectorObservations {
         var urgency: Int {
             switch state {
             case .failed, .silent, .retrying, .degraded, .rejecting: 2
-            case .stopped: 1
-            case .copying, .following:
+            case .stopped, .paused, .dropping: 1
+            case .copying, .following, .starting:
                 problemCounts.contains { $0.count > 0 } || lagSeconds ?? 0 > lagSecondsMax ? 1 : 0
             }
         }

@@ -82,9 +82,22 @@ struct NodeObservations: Sendable {
     /// - Parameter access: selects the sources by the names of their status positions; nil for all.
     func sourceReports(for access: TableAccess?, role: ConnectorRole = .source) -> [SourceReport] {
         let now: Date = Date()
-        return database.catalog.positions.sorted
-            .filter { access?.allows(.reader, table: $0.name) ?? true }
-            .compactMap { SourceReport($0, role: role, now: now) }
+        var reports = database.catalog.positions.sorted.compactMap {
+            SourceReport($0, role: role, now: now)
+        }
+        for connector in database.catalog.connectors where connector.isSource == (role == .source) {
+            let known = reports.firstIndex { $0.name.exact == connector.name.exact }.map {
+                reports.remove(at: $0)
+            }
+            reports.append(SourceReport(connector, reported: known, now: now))
+        }
+        return reports.filter {
+            access?.allows(.reader, table: $0.name + role.statusSuffix) ?? true
+        }
+        .sorted {
+            ($0.name + role.statusSuffix).utf8.lexicographicallyPrecedes(
+                ($1.name + role.statusSuffix).utf8)
+        }
     }
 
     /// The sinks that have a hold or a status, by name.

@@ -28,6 +28,7 @@ public final class MarbleNode: Service {
     private let raft: RaftServer
     private let services: NodeServices
     private let credentials: NodeCredentials
+    private let limitsOfPort: FlightServerConfiguration
 
     /// Creates a node. No data is opened and no port is bound until `start()`.
     ///
@@ -114,6 +115,7 @@ public final class MarbleNode: Service {
                 configuration.allowedHosts
                 + [configuration.endpoint, configuration.advertisedEndpoint].compactMap { $0?.host }
         }
+        limitsOfPort = serverConfiguration
         MetricCatalog.describe(in: metrics)
         serverConfiguration.health = services.resources.flightHealth
         let transport = ArrowFlightTransport(
@@ -183,6 +185,8 @@ public final class MarbleNode: Service {
             services.backups.loadLeases(
                 into: raft, byteCountMax: configuration.archiveLogByteCountMax)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
+            services.connectorProcesses.serve(
+                DatabaseFlightService(services: services), like: limitsOfPort)
             services.start()
         } catch let error as RaftError {
             throw ServerError(Self.code(of: error), error.message, cause: error)
@@ -229,6 +233,7 @@ public final class MarbleNode: Service {
 
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
+        await services.connectors.leave()
         services.prepareToStop()
         await raft.stop()
         await services.stop()

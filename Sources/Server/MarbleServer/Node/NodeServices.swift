@@ -30,6 +30,8 @@ final class NodeServices: Sendable {
     let flightSQL: FlightSQLResources
     let reads: ReadService
     let postgres: PostgresServer
+    let connectorProcesses: ConnectorProcesses
+    let connectors: ConnectorSupervisor
     private let sqlProcesses: SQLProcesses
     private let sql: SQLResources
     private let viewEvaluator: SQLViewEvaluator
@@ -72,6 +74,9 @@ final class NodeServices: Sendable {
             messageByteCountMax: configuration.messageByteCountMax, logger: logger)
         engine = Engine(node)
         router = LeaderRouter(configuration: configuration, peers: peers, node: node)
+        connectorProcesses = ConnectorProcesses(
+            configuration, catalog: database.catalog, logger: logger)
+        connectors = ConnectorSupervisor(engine, launcher: connectorProcesses)
 
         settings = LiveSettings(
             running, router: router, sqlProcesses: sqlProcesses, statements: statements,
@@ -133,6 +138,7 @@ final class NodeServices: Sendable {
         engine.views.start(viewEvaluator, analysis: ExpiryAnalysis.exposure, in: engine.jobs)
         engine.views.correctLagsAfterReplay()
         postgres.start()
+        connectors.start(in: engine.jobs)
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)
         }
@@ -159,6 +165,8 @@ final class NodeServices: Sendable {
     /// Ends the SQL processes, and closes the connections to other nodes.
     func stop() async {
         engine.stop()
+        await connectors.leave()
+        connectorProcesses.stop()
         await sqlProcesses.stop()
         await router.peers.close()
     }

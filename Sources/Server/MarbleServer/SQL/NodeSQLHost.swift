@@ -154,6 +154,25 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
+    func removeHold(named name: String) async throws {
+        guard database.catalog.hold(named: name) != nil else { return }
+        let request = JSONWriter.object {
+            $0.member("name", name)
+            $0.member("remove", true)
+        }
+        try await answering {
+            try await engine.node.leader.perform(
+                "the removal of a hold", remedy: "repeat the statement"
+            ) { _ in
+                _ = try await engine.catalog.applyHere(HoldCommand(name: name, .remove))
+            } there: { leader in
+                _ = try await router.peers.forward(
+                    FlightAction(type: ServerAction.holdChanges.rawValue, body: request), to: leader
+                )
+            }
+        }
+    }
+
     func closeWindows(dependingOn relation: String) async throws {
         try await RunningStatements.interruptibly {
             await engine.views.closeWindows(dependingOn: relation)

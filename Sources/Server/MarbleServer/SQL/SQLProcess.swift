@@ -26,8 +26,6 @@ final class SQLProcess: Sendable {
     /// Whether the node has ended the process while it was still running.
     private let wasKilled: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
-    /// A process could otherwise inherit the pipes of another one that starts at the same time.
-    private static let launchLock: NIOLock = NIOLock()
     /// The views' scheduler limits the number of refreshes, so `sql_statements_max` doesn't apply to them.
     private static let refreshCountMax: Int = 128
 
@@ -42,7 +40,7 @@ final class SQLProcess: Sendable {
                 "SQL requires the marble executable, whose path is not configured; specify it when you open the database (marbleProgram), or read tables without SQL"
             )
         }
-        let directory = try Self.makeDirectory()
+        let directory = try ChildPipes.makeDirectory(for: "sql")
         let sockets = SQLSockets(directory: directory)
         var serving = FlightServerConfiguration(unixSocketPath: sockets.node)
         serving.concurrentStreamsMax = SQLSockets.callCountMax
@@ -96,18 +94,7 @@ final class SQLProcess: Sendable {
     private static func launch(_ process: Process) async throws -> (
         writer: FileHandle, reader: FileHandle
     ) {
-        let (input, reader, output) = try launchLock.withLock {
-            let (input, output) = (Pipe(), Pipe())
-            let reader = FileHandle(
-                fileDescriptor: dup(input.fileHandleForReading.fileDescriptor), closeOnDealloc: true
-            )
-            process.standardInput = input
-            process.standardOutput = output
-            try process.run()
-            // Else the end of the process wouldn't be seen.
-            try? output.fileHandleForWriting.close()
-            return (input.fileHandleForWriting, reader, output.fileHandleForReading)
-        }
+        let (input, reader, output) = try ChildPipes.launch(process)
         let text: String = await withCheckedContinuation { continuation in
             Thread.detachNewThread {
                 continuation.resume(
@@ -188,14 +175,4 @@ final class SQLProcess: Sendable {
         return reply != nil || !isRunning
     }
 
-    /// A directory of this user's alone. Its path is short, as those of sockets have to be.
-    private static func makeDirectory() throws -> String {
-        var template = Array("/tmp/marble-sql-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else {
-            throw FlightError(
-                .unavailable,
-                "can't create a directory in /tmp: \(String(cString: strerror(errno)))")
-        }
-        return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
 }

@@ -9,15 +9,30 @@ package struct Interruption: Sendable {
 
     /// Nil if the state is a working one.
     ///
-    /// - Parameter risk: what happens while the command is down.
-    package init?(_ state: SourceState, of role: ConnectorRole, risk: String) {
+    /// - Parameters:
+    ///   - isDeclared: whether the cluster runs it.
+    ///   - risk: what happens while it is down.
+    package init?(_ state: SourceState, of role: ConnectorRole, isDeclared: Bool, risk: String) {
+        let subject = role.rawValue.uppercased()
         let (command, peer) =
             role == .source ? ("marble ingest", "upstream system") : ("the command", "destination")
         isCritical = state == .failed || state == .silent
         switch state {
         case .failed:
             symptom = "has failed"
-            remedy = "fix the cause, and start \(command) again; until then, \(risk)"
+            remedy =
+                "fix the cause, and \(isDeclared ? "run ALTER \(subject) … RESUME" : "start \(command) again"); until then, \(risk)"
+        case .silent where isDeclared:
+            symptom = "has stopped reporting"
+            remedy =
+                "read the log of its node, which marble.connectors names, and check that node's clock; while it is down, \(risk)"
+        case .paused:
+            symptom = "is paused"
+            remedy = "run ALTER \(subject) … RESUME, or DROP \(subject); until then, \(risk)"
+        case .dropping:
+            symptom = "is being dropped"
+            remedy =
+                "check the \(peer) and the network, or give up with DROP \(subject) … FORCE; until then, \(risk)"
         case .silent:
             symptom = "has stopped reporting"
             remedy =
@@ -29,7 +44,7 @@ package struct Interruption: Sendable {
             symptom = "was stopped"
             remedy =
                 "start \(command) again, or remove the \(role) with --remove; until then, \(risk)"
-        case .copying, .following, .degraded, .rejecting: return nil
+        case .copying, .following, .degraded, .rejecting, .starting: return nil
         }
     }
 }

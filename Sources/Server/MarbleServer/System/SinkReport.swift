@@ -45,14 +45,20 @@ struct SinkReport: Sendable {
         return max((Double(now.microseconds) - Double(oldest.microseconds)) / 1e6, 0)
     }
 
+    /// Whether a declared sink lacks its hold only because it is being created or dropped.
+    private var isInTransition: Bool {
+        held == nil && [.creating, .dropping].contains(command?.declared?.phase)
+    }
+
     var state: SourceState {
-        guard intact != nil else { return .failed }
+        guard intact != nil || isInTransition else { return .failed }
         guard let state = command?.state else { return .silent }
         guard [.following, .degraded, .rejecting].contains(state) else { return state }
         return problems.isEmpty ? .following : .degraded
     }
 
     var problems: [Problem] {
+        if isInTransition { return [interruption].compactMap(\.self) }
         guard let intact else { return [loss] }
         return [interruption, viewFailure, nettedExpiry, delay, Self.shortage(of: intact)]
             .compactMap { $0 }
@@ -71,7 +77,10 @@ struct SinkReport: Sendable {
             }
         return Problem(
             kind: .lost, isCritical: true, message: "can't continue, because \(cause)",
-            remedy: "\(preparation)run the command with --recopy, or remove the sink with --remove")
+            remedy: preparation
+                + (command?.declared == nil
+                    ? "run the command with --recopy, or remove the sink with --remove"
+                    : "run ALTER SINK … RECOPY, or DROP SINK"))
     }
 
     private var interruption: Problem? {
@@ -84,7 +93,8 @@ struct SinkReport: Sendable {
             )
         }
         return Interruption(
-            command.state, of: .sink, risk: "its changes use disk space in the cluster"
+            command.state, of: .sink, isDeclared: command.declared != nil,
+            risk: "its changes use disk space in the cluster"
         ).map {
             Problem(
                 kind: .interrupted, isCritical: $0.isCritical, message: $0.symptom,
@@ -118,7 +128,9 @@ struct SinkReport: Sendable {
     }
 
     private var delay: Problem? {
-        guard let command, ![.failed, .silent, .stopped].contains(command.state) else { return nil }
+        guard let command,
+            ![.failed, .silent, .stopped, .paused, .dropping].contains(command.state)
+        else { return nil }
         // A change can wait one interval for its commit, and another for its confirmation.
         let limit = ConnectorObservations.lagSecondsMax + 2 * (command.status.intervalSeconds ?? 0)
         guard let lagSeconds, lagSeconds > limit else { return nil }

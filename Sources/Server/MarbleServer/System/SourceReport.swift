@@ -11,6 +11,8 @@ struct SourceReport: Sendable {
     let problems: SourceProblems
     /// Whether a command that should be running has ceased to report.
     private let isSilent: Bool
+    /// Nil for a command.
+    private(set) var declared: ConnectorDefinition?
 
     private static let silenceMilliseconds: Int64 = 30_000
     /// Until the year 9000, so that clients can represent the time in any zone.
@@ -19,6 +21,16 @@ struct SourceReport: Sendable {
 
     /// The command cannot store the states that derive from problems, because nodes of 0.4.0 ignore a status with an unknown state.
     var state: SourceState {
+        if let declared {
+            if declared.phase == .dropping { return .dropping }
+            if declared.isPaused { return .paused }
+            if declared.phase == .failed || declared.node == nil && declared.problem != nil {
+                return .failed
+            }
+            if declared.phase != .running { return declared.problem == nil ? .starting : .retrying }
+            // The last report is that of an earlier process.
+            if [.stopped, .failed].contains(status.state) { return isSilent ? .silent : .starting }
+        }
         if isSilent { return .silent }
         guard status.state == .following else { return SourceState(status.state) }
         if problems.count(of: .rejecting) > 0 { return .rejecting }
@@ -40,6 +52,17 @@ struct SourceReport: Sendable {
         name = String(decoding: bytes.dropLast(suffix.count), as: UTF8.self)
         let age: Int64 = Int64(now.timeIntervalSince1970 * 1000) - status.reportedMilliseconds
         isSilent = age > Self.silenceMilliseconds && ![.failed, .stopped].contains(status.state)
+    }
+
+    /// The definition knows more than the last report, which may be missing.
+    init(_ connector: ConnectorDefinition, reported: SourceReport?, now: Date) {
+        let milliseconds = Int64(now.timeIntervalSince1970 * 1000)
+        var own = reported?.status ?? ConnectorStatus(kind: connector.system, state: .stopped)
+        if reported == nil { own.reportedMilliseconds = milliseconds }
+        own.error = connector.problem ?? own.error
+        (name, status, declared) = (connector.name, own, connector)
+        problems = reported?.problems ?? SourceProblems(status: .null)
+        isSilent = milliseconds - own.reportedMilliseconds > Self.silenceMilliseconds
     }
 
     /// Ignores the keys that a later version may add.
@@ -75,6 +98,8 @@ struct SourceReport: Sendable {
 /// The state of a source or sink, as a node sees it.
 package enum SourceState: String, CaseIterable, Sendable {
     case copying, following, retrying, failed, stopped, silent, degraded, rejecting
+    /// Only a declared source or sink has these.
+    case starting, paused, dropping
 
     fileprivate init(_ reported: ConnectorStatus.State) {
         self =

@@ -8,6 +8,7 @@ internal import NIOCore
 enum SystemFlight: String, CaseIterable {
     case activity
     case compactions
+    case connectors
     case log
     case materializedViews = "materialized_views"
     case members
@@ -35,7 +36,7 @@ enum SystemFlight: String, CaseIterable {
 
     /// Whether its rows come from the replicated catalog, which a witness lacks.
     var needsCatalog: Bool {
-        [.tables, .materializedViews, .sinks, .sources, .watermarks].contains(self)
+        [.tables, .connectors, .materializedViews, .sinks, .sources, .watermarks].contains(self)
     }
 
     /// Whether a caller may read it.
@@ -46,7 +47,7 @@ enum SystemFlight: String, CaseIterable {
         // `SystemFlightRows` filters their rows.
         case .compactions, .materializedViews, .metrics, .sources, .sstables, .statements, .tables:
             true
-        case .activity, .sinks, .transactions, .watermarks: true
+        case .activity, .connectors, .sinks, .transactions, .watermarks: true
         case .log: access.isUnrestricted
         }
     }
@@ -150,6 +151,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("changed_bytes", .uint64, nullable: false),
             ])
         case .watermarks: WatermarkRows.schema
+        case .connectors: ConnectorRows.schema
         case .log:
             ArrowSchema([
                 ArrowField("index", .uint64, nullable: false),

@@ -54,6 +54,7 @@ struct SystemFlightRows {
         case .pins: try await emit(pins())
         case .shards: try await emit(sources.shardReport().rows())
         case .sinks: try await emit(sinks())
+        case .connectors: try await emit(connectors())
         case .sources: try await emit(ingestSources())
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
@@ -257,6 +258,14 @@ struct SystemFlightRows {
                 .uint(UInt64(report.problems.count(of: .stoppedTable))),
                 report.problems.text.map(ArrowValue.text),
             ]
+        }
+    }
+
+    private func connectors() async throws -> ArrowRecordBatch {
+        try await sources.router.node.barrier.linearize()
+        let catalog = sources.database.catalog
+        return try batch(of: access.nameUnlessAdministrator == nil ? catalog.connectors : []) {
+            ConnectorRows.values(of: $0, in: catalog)
         }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import MarbleCluster
 import MarbleFlight
 import MarbleServer
@@ -8,22 +9,30 @@ struct ClusterAddress: ParsableArguments {
     @Option(
         name: .customLong("endpoint"),
         help: ArgumentHelp(
-            "Any node of the cluster: HOST:PORT. Repeat the option, or separate nodes with commas, to use the first that is available (default: \(fallback)).",
+            "Any node of the cluster: HOST:PORT. Repeat the option, or separate nodes with commas, to use the first that is available (default: the variable MARBLE_CONNECT, or else \(fallback)).",
             valueName: "endpoint"))
     private var given: [String] = []
 
     private static let fallback = "localhost:5001"
+
+    /// The nodes to use without the option.
+    static var defaultText: String {
+        ProcessInfo.processInfo.environment["MARBLE_CONNECT"].flatMap { $0.isEmpty ? nil : $0 }
+            ?? fallback
+    }
 
     /// Whether the option was used.
     var isSpecified: Bool { !given.isEmpty }
 
     /// At least one `host:port`, in the order given.
     func endpoints() throws(ServerError) -> [String] {
-        let endpoints = (given.isEmpty ? [Self.fallback] : given)
+        let endpoints = (given.isEmpty ? [Self.defaultText] : given)
             .flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
             .map { String($0.trimmingPrefix(while: \.isWhitespace)) }
         for endpoint in endpoints {
-            do { _ = try Endpoint(endpoint, field: "--endpoint") } catch {
+            do {
+                _ = try Endpoint(endpoint, field: isSpecified ? "--endpoint" : "MARBLE_CONNECT")
+            } catch {
                 throw ServerError(.configuration, error.message, cause: error)
             }
         }

@@ -132,6 +132,11 @@ struct RestoreCommand: AsyncParsableCommand {
         defer { database.close() }
         let tables = try database.expiries(at: .now)
         if suspendExpiry { try database.suspendExpiry() }
+        for connector in try database.pauseConnectors() {
+            StandardOutput.error(
+                "\(connector.noun) \"\(connector.name)\" is paused, because it would compete with the original cluster; once that is gone, run ALTER \(connector.noun.uppercased()) … RESUME"
+            )
+        }
         return ExpiryNotice(tables: tables, isSuspended: database.isExpirySuspended)
     }
 

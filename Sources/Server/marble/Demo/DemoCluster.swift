@@ -1,4 +1,5 @@
 import Foundation
+import MarbleConnector
 import MarbleServer
 import ServiceLifecycle
 
@@ -34,7 +35,9 @@ struct DemoCluster: Service {
                     "--nodes", endpoints.joined(separator: ","),
                     "--cluster-id", Self.clusterID,
                     "--data-dir", url.appendingPathComponent("node-\(index + 1)").path,
-                    "--log-level", "notice",
+                    "--log-level", "notice", "--connector-hosts",
+                    PermittedHosts.loopback.joined(separator: ","),
+                    "--secrets-dir", url.appendingPathComponent("secrets").path,
                 ],
                 logPath: url.appendingPathComponent("node-\(index + 1).log").path)
         }

@@ -68,7 +68,10 @@ struct ConnectorExamination {
             source["kind"]?.stringValue == "postgres"
             ? "its replication slot retains PostgreSQL's log" : "unread messages can expire"
         let state = source["state"]?.stringValue.flatMap(SourceState.init)
-        if let state, let found = Interruption(state, of: role, risk: risk) {
+        if let state,
+            let found = Interruption(
+                state, of: role, isDeclared: source["declared"]?.booleanValue == true, risk: risk)
+        {
             return finding(
                 "\(name) \(found.symptom)\(position)\(state == .stopped ? "" : error)",
                 found.remedy, isCritical: found.isCritical)

@@ -131,7 +131,7 @@ struct KafkaCommand: AsyncParsableCommand {
         try await source.run(isFinite: replay) { KafkaSource(try options()) }
     }
 
-    private func options() throws -> KafkaOptions {
+    func options() throws -> KafkaOptions {
         var options: KafkaOptions = KafkaOptions(
             name: source.name, brokers: brokers ?? "", topic: topic ?? "", table: table ?? "",
             values: try ImportOptions(

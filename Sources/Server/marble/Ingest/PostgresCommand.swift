@@ -62,7 +62,7 @@ struct PostgresCommand: AsyncParsableCommand {
         }
     }
 
-    private func postgres() throws -> PostgresSource {
+    func postgres() throws -> PostgresSource {
         try PostgresSource(
             name: source.name, url: url, publication: publication ?? "", schema: schema,
             recopies: recopy)

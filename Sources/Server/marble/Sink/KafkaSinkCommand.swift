@@ -86,7 +86,7 @@ struct KafkaSinkCommand: AsyncParsableCommand {
         try await sink.run { KafkaDestination(options) }
     }
 
-    private var options: KafkaSinkOptions {
+    var options: KafkaSinkOptions {
         var options = KafkaSinkOptions(name: sink.name, brokers: brokers, topic: topic)
         (options.registry, options.envelope) = (schemaRegistry, envelope)
         (options.propertiesPath, options.partitionCount) = (properties, partitions)

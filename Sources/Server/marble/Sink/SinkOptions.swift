@@ -37,11 +37,14 @@ struct SinkOptions: ParsableArguments {
         }
     }
 
+    var request: SinkRequest {
+        let columns = key?.split(separator: ",").map { String($0.trimmingPrefix(" ")) }
+        return SinkRequest(
+            name: name, table: table ?? "", key: columns, recopies: recopy, follows: !once)
+    }
+
     /// Runs a sink until a signal arrives, or removes it.
     func run(_ destination: () throws -> any SinkDestination) async throws {
-        let columns = key?.split(separator: ",").map { String($0.trimmingPrefix(" ")) }
-        let request = SinkRequest(
-            name: name, table: table ?? "", key: columns, recopies: recopy, follows: !once)
         try await ConnectorProcess(
             name: name, role: .sink, cluster: cluster, access: access, isFinite: once
         )

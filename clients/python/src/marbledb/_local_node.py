@@ -77,6 +77,8 @@ class LocalNode:
             "node_endpoints": [self.endpoint],
             "data_dir": self._folder,
             "auth_tokens_path": access_list,
+            "connector_hosts": ["localhost", "127.0.0.1", "[::1]"],
+            "secrets_dir": self._folder / "secrets",
             **settings,
         }
         configuration.write_text(json.dumps(values, default=os.fspath))

@@ -80,6 +80,26 @@ package final class RestoredDatabase {
         guard !isExpirySuspended else { return }
         let index: UInt64 = name.index
         database.catalog.withLock { $0.positions.apply([ExpirySuspension.begin], at: index) }
+        try save()
+    }
+
+    /// Pauses the declared sources and sinks, which would otherwise take the slots and destinations of the original cluster. Returns them.
+    package func pauseConnectors() throws -> [ConnectorDefinition] {
+        let all = database.catalog.connectors
+        guard !all.isEmpty else { return [] }
+        database.catalog.withLock { catalog in
+            for var connector in all {
+                // Even a removal would reach the other system.
+                connector.restart(connector.phase == .failed ? .failed : .starting)
+                (connector.isPaused, connector.node) = (true, nil)
+                catalog.objects.add(connector.object)
+            }
+        }
+        try save()
+        return all
+    }
+
+    private func save() throws {
         var capture = try database.state.capture()
         capture.patience = .untilFailure
         try snapshots.write(name, capture)

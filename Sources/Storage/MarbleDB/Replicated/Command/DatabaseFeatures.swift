@@ -106,6 +106,9 @@ extension RaftFeatures {
     /// Watermarks, the views that follow them, and version 3 of their plans.
     package static let watermarks: RaftFeatures = RaftFeatures(rawValue: 1 << 43)
 
+    /// Catalog objects for the sources and sinks that the cluster runs.
+    package static let connectors: RaftFeatures = RaftFeatures(rawValue: 1 << 44)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
@@ -114,7 +117,7 @@ extension RaftFeatures {
         .rollupRules, .sessionMarks, .positionLimitsPerSchema, .importLedger, .deferredJournals,
         .viewGroups, .viewPlans, .journalTails, .changeHolds, .checkedExpiry, .sessionTargets,
         .rollupCensus, .pausedViews, .requestedSeals, .rowHashes, .narrowJournals, .shardRefreshes,
-        .watermarks,
+        .watermarks, .connectors,
     ]
 }
 

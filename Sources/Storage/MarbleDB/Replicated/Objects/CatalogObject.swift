@@ -17,6 +17,8 @@ package struct CatalogObject: Sendable, Equatable {
         case sequence = 6
         /// Its name is an ID, and its definition a `ForeignKey`, which replicas keep current.
         case foreignKey = 7
+        /// Its name is the ID of its `ConnectorDefinition`.
+        case connector = 8
 
         /// The kinds that have stored names, and so belong to a schema or session.
         static let named: [Kind] = [.view, .type, .sequence]
@@ -27,6 +29,7 @@ package struct CatalogObject: Sendable, Equatable {
             case .schema, .view, .type, .session: .sqlObjects
             case .materializedView: .materializedViews
             case .sequence, .foreignKey: .generatedValues
+            case .connector: .connectors
             }
         }
 
@@ -124,7 +127,7 @@ struct NamePrefix: Sendable {
         switch kind {
         case .schema: bytes = "\(name).".caseFolded
         case .session: bytes = QualifiedName.prefix(ofSession: name).caseFolded
-        case .view, .type, .materializedView, .sequence, .foreignKey: return nil
+        case .view, .type, .materializedView, .sequence, .foreignKey, .connector: return nil
         }
     }
 

@@ -16,6 +16,8 @@ package struct CatalogObjects: Sendable {
 
     /// By their IDs.
     package private(set) var foreignKeys: [String: ForeignKey] = [:]
+    /// By their IDs.
+    package private(set) var connectors: [String: ConnectorDefinition] = [:]
 
     package var isEmpty: Bool { objects.isEmpty }
     var count: Int { objects.count }
@@ -63,6 +65,9 @@ package struct CatalogObjects: Sendable {
 
     /// Adds an object, in place of the one with its kind and name.
     mutating func add(_ object: CatalogObject) {
+        if object.kind == .connector {
+            connectors[object.name] = ConnectorDefinition(jsonText: object.definition)
+        }
         if object.kind == .foreignKey {
             foreignKeys[object.name] = ForeignKey(jsonText: object.definition)
         }
@@ -77,6 +82,7 @@ package struct CatalogObjects: Sendable {
     }
 
     mutating func remove(_ object: CatalogObject) {
+        if object.kind == .connector { connectors[object.name] = nil }
         if object.kind == .foreignKey { foreignKeys[object.name] = nil }
         if object.kind == .materializedView { materializedViews.remove(id: object.name) }
         let key = Key(kind: object.kind, name: object.name.caseFolded)

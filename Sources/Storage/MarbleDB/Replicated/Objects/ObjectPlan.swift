@@ -53,6 +53,7 @@ struct ObjectPlan: Sendable {
     }
 
     private mutating func add(_ object: CatalogObject, in catalog: Catalog) throws(DatabaseError) {
+        if object.kind == .connector { try ConnectorRules.check(object, in: catalog) }
         if object.kind == .foreignKey { try ForeignKeyRules.check(object, in: catalog) }
         if object.kind == .view {
             let key: [UInt8] = object.name.caseFolded

@@ -24,6 +24,11 @@ struct SourceCheckpoints {
         }
     }
 
+    /// The tables that a source writes.
+    func targets(ofSource name: String) -> [String] {
+        positions[name + Self.suffix].map(targets) ?? []
+    }
+
     private func targets(of checkpoint: NamedPositions.Position) -> [String] {
         func json(_ text: String) -> JSONValue? {
             try? JSONValue(parsing: ByteBuffer(string: text), subject: "a checkpoint")

@@ -143,6 +143,7 @@ final class ShardProcess: @unchecked Sendable {
         if world.profile.hasPartialFailures { FileUpkeep(process: self).start() }
         SimulatedRouter.start(in: self)
         engine?.start()
+        if let engine { world.workload?.start(engine, in: self) }
         if let engine, let evaluator = world.workload?.evaluator(in: self) {
             engine.views.start(evaluator, in: engine.jobs)
         }

@@ -16,6 +16,9 @@ protocol ClusterWorkload: AnyObject, Sendable {
     /// What computes materialized views on a node; nil if the run has none.
     func evaluator(in process: ShardProcess) -> (any ViewEvaluator)?
 
+    /// Starts further background work on a node that has started.
+    func start(_ engine: Engine, in process: ShardProcess)
+
     /// Runs as a client task. It must return some time after `cluster.isHealed`, and at once if it is cancelled.
     func run(on cluster: SimulatedCluster) async
 
@@ -32,6 +35,7 @@ protocol ClusterWorkload: AnyObject, Sendable {
 extension ClusterWorkload {
     func configure(_ configuration: inout DatabaseConfiguration) {}
     func evaluator(in process: ShardProcess) -> (any ViewEvaluator)? { nil }
+    func start(_ engine: Engine, in process: ShardProcess) {}
     func committed(_ entry: RaftEntry) {}
     func applied(
         _ entries: [RaftEntry], outcomes: [ByteBuffer], through index: RaftIndex,

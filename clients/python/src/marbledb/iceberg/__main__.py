@@ -76,7 +76,7 @@ def _parse() -> argparse.Namespace:
     )
     add("--once", action="store_true", help="Deliver what is committed, and exit.")
     add("--remove", action="store_true", help="Remove the sink, release its retained changes, and exit.")
-    add("--endpoint", action="append", help="Nodes as HOST:PORT, separated by commas (default: localhost:5001).")
+    add("--endpoint", action="append", help="Nodes as HOST:PORT, separated by commas (default: MARBLE_CONNECT, or localhost:5001).")
     add = parser.add_argument_group("TLS and credentials for MarbleDB").add_argument
     add("--tls", action="store_true", help="Connect with TLS, verifying nodes against the system trust store.")
     add_file = partial(add, metavar="FILE", type=Path)
@@ -113,7 +113,7 @@ def _read_token(path: Path) -> str:
 
 def _settings(options: argparse.Namespace) -> Settings:
     return Settings.of(
-        ",".join(options.endpoint or ["localhost:5001"]),
+        ",".join(options.endpoint or [os.environ.get("MARBLE_CONNECT") or "localhost:5001"]),
         token=partial(_read_token, options.token_file) if options.token_file else os.getenv("MARBLE_TOKEN") or None,
         tls=options.tls or None,
         tls_root_certs=options.tls_root,

@@ -1,0 +1,306 @@
+internal import MarbleConnector
+package import MarbleDB
+internal import MarbleFlight
+internal import MarbleQuery
+internal import MarbleSQLProcess
+internal import MarbleSQLSyntax
+
+/// Runs a statement about a source or sink. It changes the definition, and waits for the node that runs the connector.
+struct ConnectorRun: Sendable {
+    let objects: ObjectChangeRun
+
+    private static let pollInterval: Duration = .milliseconds(50)
+    /// It covers the loss of the connector's node, and a connection that times out.
+    private static let patience: Duration = .seconds(30)
+
+    private var sql: SQLService { objects.sql }
+    private var catalog: SharedCatalog { sql.host.database.catalog }
+
+    /// The caller has linearized.
+    func perform(_ change: SQLConnectorChange) async throws {
+        try sql.host.require(.connectors, for: "a declared source or sink")
+        let known = catalog.objects.connector(named: change.name, isSource: change.isSource)
+        if case .create(let system, let table, let options) = change.action {
+            if known != nil, change.isConditional { return }
+            return try await create(
+                definition(change, system: system, table: table, options: options))
+        }
+        guard let known else {
+            if change.isConditional { return }
+            throw FlightError(
+                .notFound,
+                "there is no \(change.isSource ? "source" : "sink") \"\(change.name)\" that a statement has created; marble.connectors lists them",
+                reason: .objectNotFound)
+        }
+        if case .drop(let isForced) = change.action {
+            return try await drop(known, isForced: isForced)
+        }
+        switch (change.action, known.phase) {
+        case (_, .creating), (_, .dropping):
+            throw FlightError(
+                .failedPrecondition,
+                "\(known.subject) is being \(known.phase == .creating ? "created" : "dropped"), so it can't be altered"
+            )
+        case (.set(let options), _): try await set(options, of: known)
+        case (.pause, _):
+            try await amend(known) { $0.isPaused = true }
+            _ = try await wait(for: known, within: Self.patience) { $0.node == nil || !$0.isPaused }
+        case (.resume, _):
+            let next = try await amend(known) {
+                if $0.isPaused || $0.phase == .failed { $0.restart() }
+                $0.isPaused = false
+            }
+            try await awaitStart(of: next)
+        case (.recopy, _):
+            guard !known.isSource || known.system == "postgres" else {
+                throw FlightError(
+                    .unimplemented,
+                    "a source from Kafka has no RECOPY; drop it, empty its table, and create it again"
+                )
+            }
+            try await awaitStart(
+                of: amend(known) {
+                    $0.restart()
+                    $0.recopies = true
+                })
+        case (.create, _), (.drop, _): preconditionFailure("these actions have returned")
+        }
+    }
+
+    // MARK: Creating and altering
+
+    private func definition(
+        _ change: SQLConnectorChange, system: String, table: String?,
+        options: [String: SQLConnectorChange.Value]
+    ) throws -> ConnectorDefinition {
+        var connector = ConnectorDefinition(
+            id: RandomID.make(), name: change.name, isSource: change.isSource, system: system)
+        if let table {
+            guard !QualifiedName.isTemporary(table) else {
+                throw FlightError(
+                    .invalidArgument, "a \(connector.noun) can't use a temporary table")
+            }
+            connector.table =
+                try change.isSource ? (try? sql.table(table).name) ?? table : sql.table(table).name
+        }
+        var options = options
+        if !change.isSource || system == "postgres",
+            let value = options.removeValue(forKey: "recopy")
+        {
+            guard [.text("true"), .text("false")].contains(value) else {
+                throw FlightError(.invalidArgument, "the option recopy must be true or false")
+            }
+            connector.recopies = value == .text("true")
+        }
+        try connector.apply(options)
+        connector.isAdopted =
+            change.isSource
+            ? catalog.positions[change.name + ".source"] != nil
+            : catalog.hold(named: change.name) != nil
+        return connector
+    }
+
+    private func create(_ connector: ConnectorDefinition) async throws {
+        try await objects.apply(connector.creation, ignoring: nil)
+        let found: ConnectorDefinition?
+        do {
+            found = try await RunningStatements.interruptibly {
+                try await wait(for: connector, within: nil) {
+                    $0.phase != .creating || $0.problem != nil
+                }
+            }
+        } catch {
+            await Task { try? await abandon(connector) }.value
+            throw error
+        }
+        guard let found, found.phase != .dropping else {
+            throw FlightError(.aborted, "\(connector.subject) was dropped during its creation")
+        }
+        if let problem = found.problem, [.creating, .failed].contains(found.phase) {
+            // The process has removed what it had created.
+            try await objects.apply(connector.removal, ignoring: .objectNotFound)
+            throw FlightError(
+                .failedPrecondition, "\(connector.subject) can't be created: \(problem)")
+        }
+        if let table = connector.table, connector.isSource, (try? sql.table(table)) == nil {
+            sql.notices?.add(
+                "table \"\(table)\" will be created from the topic's first messages; to use it before that, create it yourself"
+            )
+        }
+    }
+
+    private func abandon(_ connector: ConnectorDefinition) async throws {
+        guard !connector.isAdopted else {
+            return try await objects.apply(connector.removal, ignoring: .objectNotFound)
+        }
+        try await amend(connector) { $0.restart(.dropping) }
+    }
+
+    /// The former options return if the new ones don't work. Those of a paused connector aren't tried.
+    private func set(_ options: [String: SQLConnectorChange.Value?], of known: ConnectorDefinition)
+        async throws
+    {
+        let next = try await amend(known) {
+            try $0.apply(options)
+            $0.restart()
+        }
+        guard !next.isPaused else { return }
+        let found = try await wait(for: next, within: Self.patience) {
+            $0.phase != .starting || $0.problem != nil
+        }
+        guard let found, found.generation == next.generation, let problem = found.problem else {
+            return
+        }
+        try await amend(found) {
+            guard $0.generation == next.generation else { return }
+            ($0.options, $0.secrets) = (known.options, known.secrets)
+            $0.restart(known.phase == .failed ? .failed : .starting)
+            if known.phase == .failed { $0.problem = known.problem }
+        }
+        throw FlightError(
+            .failedPrecondition,
+            "\(known.subject) keeps its former options, because it doesn't work with the new ones: \(problem). To change them without this check, pause it first"
+        )
+    }
+
+    private func awaitStart(of connector: ConnectorDefinition) async throws {
+        guard !connector.isPaused,
+            let found = try await wait(
+                for: connector, within: Self.patience,
+                until: { $0.phase != .starting || $0.problem != nil })
+        else { return }
+        if found.phase == .failed {
+            throw FlightError(
+                .failedPrecondition, "\(found.subject) has failed: \(found.problem ?? "")")
+        }
+        guard found.phase == .starting else { return }
+        sql.notices?.add(
+            "\(found.subject) has not started yet, and keeps trying\(found.problem.map { ": \($0)" } ?? "")"
+        )
+    }
+
+    // MARK: Dropping
+
+    /// Drops the connectors that use some tables, or refuses without `CASCADE`.
+    func release(_ tables: Set<String>, isCascading: Bool) async throws {
+        let access = sql.host.access
+        if !isCascading || access.nameUnlessAdministrator != nil {
+            return try access.checkNoConnector(using: tables)
+        }
+        for connector in catalog.connectors(using: tables, besides: nil) {
+            try await drop(connector, isForced: false)
+        }
+    }
+
+    private func drop(_ connector: ConnectorDefinition, isForced: Bool) async throws {
+        do { try await amend(connector) { $0.restart(.dropping) } } catch let error as FlightError
+            where error.reason == .objectNotFound
+        {
+            return
+        }
+        guard
+            let found = try await wait(
+                for: connector, within: Self.patience, until: { $0.problem != nil })
+        else { return }
+        let cause = found.problem ?? "no node has finished that in time"
+        guard isForced else {
+            throw FlightError(
+                .failedPrecondition,
+                "\(found.subject) is stopped, but has not been removed yet: \(cause). The cluster keeps trying; to give up, run DROP \(found.noun.uppercased()) … FORCE"
+            )
+        }
+        let removal = ForcedRemoval(connector: found, host: sql.host)
+        let remains = removal.remains
+        try await removal.removeProgress()
+        try await objects.apply(found.removal, ignoring: .objectNotFound)
+        if let remains {
+            sql.notices?.add(
+                "\(remains) remains, because \(found.subject) could not remove it: \(cause)")
+        }
+    }
+
+    // MARK: The definition
+
+    /// Stores a change of the latest definition, and returns the result.
+    @discardableResult
+    private func amend(
+        _ known: ConnectorDefinition, _ change: (inout ConnectorDefinition) throws -> Void
+    ) async throws
+        -> ConnectorDefinition
+    {
+        while true {
+            try await sql.host.linearize()
+            guard let current = catalog.objects.connectors[known.id] else {
+                throw FlightError(
+                    .notFound, "\(known.subject) was dropped meanwhile", reason: .objectNotFound)
+            }
+            var next = current
+            try change(&next)
+            guard next != current else { return next }
+            guard current.phase != .dropping || next.phase == .dropping else {
+                throw FlightError(
+                    .failedPrecondition, "\(known.subject) is being dropped, so it can't be altered"
+                )
+            }
+            do {
+                try await objects.apply(next.amendment, ignoring: nil)
+                return next
+            } catch let error as FlightError where error.reason == .tableAltered {
+                try Task.checkCancellation()
+            }
+        }
+    }
+
+    /// Returns the definition once it meets a condition, or the time has passed; nil if it is gone.
+    private func wait(
+        for known: ConnectorDefinition, within limit: Duration?,
+        until isDone: (ConnectorDefinition) -> Bool
+    )
+        async throws -> ConnectorDefinition?
+    {
+        let deadline = limit.map { ContinuousClock.now + $0 }
+        try await sql.host.linearize()
+        while let current = catalog.objects.connectors[known.id] {
+            if isDone(current) || deadline.map({ .now >= $0 }) == true { return current }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+        return nil
+    }
+}
+
+extension ConnectorDefinition {
+    var subject: String { "\(noun) \"\(name)\"" }
+
+    /// Sets or resets some options, and throws unless the result is valid.
+    fileprivate mutating func apply(_ changes: [String: SQLConnectorChange.Value?]) throws {
+        let specification = ConnectorSpecification(system: system, isSource: isSource)
+        do {
+            for (name, value) in changes.sorted(by: { $0.key < $1.key }) {
+                _ = try specification.option(name)
+                (options[name], secrets[name]) = (nil, nil)
+                switch value {
+                case .text(let text): options[name] = text
+                case .secret(let secret): secrets[name] = secret
+                case nil: break
+                }
+            }
+            try specification.check(options, secrets: secrets)
+        } catch let error as ConnectorError {
+            throw FlightError(.invalidArgument, error.description)
+        }
+    }
+
+    /// The statement that would create it again, with the current name of its table.
+    package func statement(in catalog: SharedCatalog) -> String {
+        let items =
+            options.map { "\($0) = \($1.sqlText)" } + secrets.map { "\($0) = SECRET \($1.sqlName)" }
+        let other = "\(system.uppercased()) (\(items.sorted().joined(separator: ", ")))"
+        let own = (table == nil ? nil : catalog.tables(of: self).first).map {
+            let name = catalog.objects.qualifiedName(ofStored: $0)
+            return "\(name.schema.sqlName).\(name.name.sqlName)"
+        }
+        return isSource
+            ? "CREATE SOURCE \(name.sqlName) FROM \(other)\(own.map { " INTO \($0)" } ?? "")"
+            : "CREATE SINK \(name.sqlName) FROM \(own ?? "") INTO \(other)"
+    }
+}

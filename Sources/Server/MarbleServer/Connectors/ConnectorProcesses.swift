@@ -1,0 +1,117 @@
+internal import CoreMetrics
+internal import Foundation
+internal import Logging
+internal import MarbleDB
+internal import MarbleEngine
+internal import MarbleFlight
+internal import NIOConcurrencyHelpers
+
+/// Runs connectors as child processes. Each reaches the node through a private socket, with only the roles that it needs.
+final class ConnectorProcesses: ConnectorLauncher {
+    private let program: String?
+    private let settings: NodeConnectors
+    private let catalog: SharedCatalog
+    private let logger: Logger
+    /// The node's service for clients, and the limits of its port. Nil unless the node is running.
+    private let served:
+        NIOLockedValueBox<(service: any FlightService, configuration: FlightServerConfiguration)?> =
+            NIOLockedValueBox(nil)
+
+    init(_ configuration: NodeConfiguration, catalog: SharedCatalog, logger: Logger) {
+        (program, settings, self.catalog, self.logger) = (
+            configuration.sql.program, configuration.connectors, catalog, logger
+        )
+    }
+
+    func serve(_ service: any FlightService, like configuration: FlightServerConfiguration) {
+        served.withLockedValue { $0 = (service, configuration) }
+    }
+
+    /// Releases the service, which refers to this object.
+    func stop() { served.withLockedValue { $0 = nil } }
+
+    func obstacle(to connector: ConnectorDefinition) async -> String? {
+        let failure = NIOLockedValueBox<String?>(nil)
+        do {
+            let ending = try await launch(connector, socketPath: nil).follow {
+                if case .event(.failed(let message)) = $0 {
+                    failure.withLockedValue { $0 = message }
+                }
+            }
+            return failure.withLockedValue { $0 } ?? ending
+        } catch { return Self.message(of: error) }
+    }
+
+    func run(
+        _ connector: ConnectorDefinition,
+        report: @escaping @Sendable (ConnectorDefinition.Event) -> Void
+    ) async {
+        var logger = logger
+        logger[metadataKey: connector.noun] = "\(connector.name)"
+        var ending: String?
+        do {
+            let directory = try ChildPipes.makeDirectory(for: "connector")
+            defer { try? FileManager.default.removeItem(atPath: directory) }
+            let server = try await listen(at: directory + "/node", for: connector)
+            do {
+                let child = try launch(connector, socketPath: directory + "/node")
+                logger.info("a connector has started")
+                ending = await child.follow { [logger] output in
+                    switch output {
+                    case .event(let event): report(event)
+                    case .log(let line):
+                        logger.notice("a connector reports", metadata: ["message": "\(line)"])
+                    case .heartbeat: break
+                    }
+                }
+            } catch { ending = Self.message(of: error) }
+            await server.stop(gracefully: .zero)
+        } catch { ending = Self.message(of: error) }
+        guard let ending, !Task.isCancelled else { return }
+        logger.warning("a connector has crashed", metadata: ["reason": "\(ending)"])
+        report(.crashed(ending))
+    }
+
+    private func launch(_ connector: ConnectorDefinition, socketPath: String?) throws
+        -> ConnectorChild
+    {
+        guard let program else {
+            throw FlightError(
+                .unimplemented,
+                "the path of the marble executable is not configured (marbleProgram)")
+        }
+        return try ConnectorChild(
+            program: program,
+            ConnectorOrder(
+                connector: connector,
+                table: connector.table == nil ? nil : catalog.tables(of: connector).first,
+                hosts: settings.hosts,
+                secretsDirectory: settings.secretsDirectory,
+                memoryByteCountMax: settings.memoryByteCountMax, socketPath: socketPath))
+    }
+
+    private func listen(at path: String, for connector: ConnectorDefinition) async throws
+        -> FlightServer
+    {
+        guard let (service, limits) = served.withLockedValue({ $0 }) else {
+            throw FlightError(.unavailable, "the node is stopping")
+        }
+        var configuration = FlightServerConfiguration(unixSocketPath: path)
+        (configuration.messageByteCountMax, configuration.windowByteCount) = (
+            limits.messageByteCountMax, limits.windowByteCount
+        )
+        configuration.account = limits.account
+        configuration.authenticator = ConnectorAuthenticator(connector: connector, catalog: catalog)
+        // Each socket would have series of its own.
+        configuration.metricsFactory = NOOPMetricsHandler.instance
+        var quiet = logger
+        quiet.logLevel = .warning
+        let server = FlightServer(configuration: configuration, service: service, logger: quiet)
+        try await server.start()
+        return server
+    }
+
+    private static func message(of error: any Error) -> String {
+        "its process can't be started: \((error as? FlightError)?.message ?? "\(error)")"
+    }
+}

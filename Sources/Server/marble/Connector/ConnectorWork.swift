@@ -1,0 +1,142 @@
+import MarbleConnector
+import MarbleDB
+import MarbleFlight
+import MarbleServer
+import MarbleSink
+import NIOConcurrencyHelpers
+
+/// Runs or removes a declared source or sink, and tells the node what happens to it.
+struct ConnectorWork: Sendable {
+    private let declared: DeclaredConnector
+    /// The error for a server that the other system has named, and that isn't permitted.
+    private let refusal: NIOLockedValueBox<ConnectorError?> = NIOLockedValueBox(nil)
+
+    /// Whether `CREATE` still waits for it.
+    private let isNew: NIOLockedValueBox<Bool>
+
+    private static let pollInterval: Duration = .milliseconds(50)
+
+    private var definition: ConnectorDefinition { declared.order.connector }
+
+    init(_ order: ConnectorOrder) {
+        declared = DeclaredConnector(order: order)
+        isNew = NIOLockedValueBox(order.connector.phase == .creating)
+    }
+
+    func run() async {
+        do {
+            Confinement.current = Confinement(
+                hosts: try PermittedHosts(declared.order.hosts),
+                settings: { try declared.settings() }, reword: { declared.reworded($0) }
+            ) { error in refusal.withLockedValue { $0 = error } }
+            try declared.check()
+            guard let path = declared.order.socketPath else { return }
+            var node = FlightClientConfiguration(host: "localhost", port: 0)
+            (node.unixSocketPath, node.messageByteCountMax) = (path, 1 << 30)
+            let (connector, destination) = try declared.make { log($0) }
+            let runner = ConnectorRunner(
+                connector, name: definition.name, role: definition.isSource ? .source : .sink,
+                node: { [node] in node }, log: { log($0) })
+            guard definition.phase != .dropping else {
+                try await remove(by: runner, on: node)
+                // A command only warns if the destination keeps its record.
+                try await destination?.remove()
+                return send(.removed)
+            }
+            do { try await follow(runner, connector) } catch {
+                if definition.phase == .creating, !definition.isAdopted,
+                    !runner.progress.isEstablished
+                {
+                    await undo(connector, by: runner, on: node)
+                }
+                throw error
+            }
+        } catch {
+            guard !Task.isCancelled else { return }
+            let failure = refusal.withLockedValue { $0 } ?? ConnectorError(classifying: error)
+            send(
+                .failed(declared.reworded(failure.description, isNew: isNew.withLockedValue { $0 }))
+            )
+        }
+    }
+
+    private func follow(_ runner: ConnectorRunner, _ connector: any Connector) async throws {
+        let failures = NIOLockedValueBox<[ConnectorError]>([])
+        let work = Task {
+            try await runner.run { error in failures.withLockedValue { $0 = [error] } }
+        }
+        let watcher = Task { () -> ConnectorError? in
+            var (isEstablished, recopies, hasReported) = (false, definition.recopies, false)
+            while true {
+                if !isEstablished, runner.progress.isEstablished {
+                    isEstablished = true
+                    isNew.withLockedValue { $0 = false }
+                    send(.established)
+                }
+                if recopies, !connector.owesRecopy {
+                    recopies = false
+                    send(.recopied)
+                }
+                let failure = isEstablished ? nil : failures.withLockedValue(\.first)
+                // A new connector gets no second attempt, unless the cluster has caused the first one to fail.
+                let isFinal = definition.phase == .creating && failure?.isOfCluster == false
+                if let error = refusal.withLockedValue({ $0 }) ?? (isFinal ? failure : nil) {
+                    work.cancel()
+                    return error
+                }
+                if let failure, !failure.isOfCluster, !exchange(&hasReported, with: true) {
+                    send(.retrying(declared.reworded(failure.description)))
+                }
+                guard !Task.isCancelled else { return nil }
+                try? await Task.sleep(
+                    for: isEstablished && !recopies ? .seconds(1) : Self.pollInterval)
+            }
+        }
+        let result = await withTaskCancellationHandler {
+            await work.result
+        } onCancel: {
+            work.cancel()
+        }
+        watcher.cancel()
+        if let error = await watcher.value { throw error }
+        try result.get()
+    }
+
+    /// Removes what a failed creation has stored.
+    private func undo(
+        _ connector: any Connector, by runner: ConnectorRunner, on node: FlightClientConfiguration
+    ) async {
+        do {
+            guard let sink = connector as? Sink else {
+                return try await remove(by: runner, on: node)
+            }
+            try await FlightClient.with(node) { try await sink.release(in: ConnectorClient($0)) }
+        } catch {
+            log(
+                "warning: the failed creation can't be undone: \(ConnectorError(classifying: error))"
+            )
+        }
+    }
+
+    private func remove(by runner: ConnectorRunner, on node: FlightClientConfiguration) async throws
+    {
+        let name = definition.name
+        let hasWork = try await FlightClient.with(node) { [isSource = definition.isSource] client in
+            let cluster = ConnectorClient(client)
+            guard isSource, try await cluster.position(name + ".source").value == nil else {
+                return true
+            }
+            // The source has never worked, or an earlier process has removed it in part.
+            for suffix in [ConnectorStatus.suffix, ".source.watermark"] {
+                var position = try await cluster.position(name + suffix)
+                try await cluster.set(&position, to: nil)
+            }
+            return false
+        }
+        if hasWork { try await runner.remove() }
+    }
+
+    private func send(_ event: ConnectorDefinition.Event) { ConnectorCommand.send(.event(event)) }
+
+    private func log(_ line: String) { ConnectorCommand.send(.log(declared.reworded(line))) }
+}

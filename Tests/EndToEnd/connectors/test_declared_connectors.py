@@ -1,0 +1,178 @@
+"""CREATE, ALTER and DROP of the sources and sinks that a cluster runs."""
+
+import json
+import os
+import signal
+
+import pytest
+from declared import kafka, postgres, secrets, shop, single  # noqa: F401
+from rig.client import act
+from rig.commands import at, marble, try_marble
+from rig.ingest import Ingest
+from rig.processes import free_ports, wait_until
+from rig.sql import REFUSED
+
+COUNT = "select count(*) from $n.orders"
+
+
+def test_one_script_defines_a_pipeline(shop, kafka):
+    topic = kafka.create_topic()
+    shop.create_source()
+    shop.sql(
+        "create materialized view $n.revenue as select city, sum(amount)::int as total from $n.orders group by city",
+        "create sink $n from $n.revenue into postgres ($pg, target = 'revenue')",
+        f"create sink $n_feed from $n.revenue into kafka (brokers = '{kafka.brokers}', topic = '{topic}')",
+    )
+    shop.database.sql("insert into orders values (3, 'Oslo', 1)")
+    shop.wait_upstream("select * from revenue order by 1", [("Oslo", 11), ("Rome", 5)])
+    wait_until(lambda: {"city": "Oslo", "total": 11} in [json.loads(each.value()) for each in kafka.consume(topic)], 30, "Kafka has the total")
+    [source] = act(shop.node, "sources")["sources"]
+    assert (source["tables"], source["node"]) == ([f"{shop.name}.orders"], 1)
+    shop.sql("drop sink $n", "drop sink $n_feed", "drop source $n")
+    assert (shop.slots(), shop.database.sql("select * from marble_sinks")) == ([], [])
+    assert shop.sql("select source from marble.sources union all select sink from marble.sinks") == []
+    assert shop.sql(COUNT) == [(3,)]
+
+
+def test_a_kafka_source_returns_once_its_table_exists(shop, kafka):
+    topic = kafka.create_topic()
+    kafka.produce(topic, [json.dumps({"id": each}).encode() for each in range(3)])
+    shop.sql(f"create source $n from kafka (brokers = '{kafka.brokers}', topic = '{topic}', key = 'id') into $n_events")
+    shop.sql("create materialized view $n_count as select count(*) from $n_events")
+    kafka.produce(topic, [b'{"id": 7}', b"not JSON"])
+    shop.wait("from $n_count", [(4,)])
+    shop.wait("select rejected_rows from marble.sources", [(1,)])
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("source $n from postgres ($pg, publication = 'missing', schema = '$n')", "missing"),
+        ("source $n from postgres (url = '{url}', password = secret wrong, publication = 'p')", "password authentication failed"),
+        ("source $n from postgres (url = 'postgresql://app@127.0.0.1:{closed}/x', publication = 'p')", "refused"),
+        ("source $n from postgres (url = '{url}', password = secret absent, publication = 'p')", "can't read the secret absent"),
+        ("source $n from postgres ($pg)", "publication is required"),
+        ("source $n from postgres ($pg, publication = 'p', slot = 's')", 'no option "slot"'),
+        ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'xml') into t", "xml"),
+        ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'avro') into t", "requires schema_registry"),
+        ("source $n from kafka (brokers = '{brokers}', topic = 't')", "INTO table"),
+        ("sink $n from missing into postgres ($pg)", "missing"),
+        ("sink $n from $n_keyed into postgres ($pg, target = 'orders')", "orders"),
+    ],
+)
+def test_a_creation_that_fails_leaves_nothing(shop, kafka, text, cause):
+    shop.sql("create table $n_keyed (other text primary key)")
+    before = act(shop.node, "positions"), shop.sql("select count(*) from marble.tables")
+    shop.refuses("create " + text.format(url=shop.url, closed=free_ports(1)[0], brokers=kafka.brokers), cause)
+    assert (act(shop.node, "positions"), shop.sql("select count(*) from marble.tables")) == before
+    assert (shop.sql("from marble.connectors"), shop.sql("from marble.sinks"), shop.slots()) == ([], [], [])
+
+
+def test_a_definition_takes_over_from_a_command_without_a_copy(shop):
+    with Ingest(shop.cluster, shop.name, "postgres", shop.database.url, "--publication", "p", "--schema", shop.name) as command:
+        command.wait_until(lambda: shop.sql("select state from marble.sources") == [("following",)], "the command follows")
+        command.stop()
+    slots = shop.slots()
+    shop.refuses("create source $n from postgres ($pg, publication = 'p')", "recopy = true")
+    shop.sql("insert into $n.orders values (99, 'a copy would remove this row', 0)")
+    shop.database.sql("insert into orders values (3, 'Oslo', 1)")
+    shop.create_source()
+    shop.wait(COUNT, [(4,)])
+    assert shop.slots() == slots
+
+
+def test_pause_resume_and_recopy(shop):
+    shop.create_source()
+    shop.wait(COUNT, [(2,)])
+    pid = shop.process("source")
+    shop.sql("alter source $n pause")
+    assert not os.path.exists(f"/proc/{pid}")
+    assert shop.sql("select state from marble.sources") == [("paused",)]
+    assert "ALTER SOURCE … RESUME" in try_marble("doctor", *at(shop.node)).stdout
+    shop.database.sql("insert into orders values (3, 'Oslo', 1)")
+    shop.sql("delete from $n.orders where id = 1", "alter source $n resume")
+    shop.wait("select id from $n.orders order by 1", [(2,), (3,)])
+    shop.sql("alter source $n recopy")
+    shop.wait(COUNT, [(3,)])
+    # Another start must not copy again.
+    shop.sql("alter source $n pause", "delete from $n.orders where id = 1", "alter source $n resume")
+    shop.database.sql("insert into orders values (4, 'Oslo', 1)")
+    shop.wait("select id from $n.orders order by 1", [(2,), (3,), (4,)])
+
+
+def test_options_that_do_not_work_are_not_kept(shop):
+    shop.create_source()
+    [(statement,)] = shop.sql("show create source $n")
+    shop.refuses("alter source $n set (password = secret wrong)", "keeps its former options")
+    assert shop.sql("show create source $n") == [(statement,)]
+    shop.sql(f"alter source $n set (url = '{shop.url}?application_name=other')")
+    assert shop.database.value("select count(*) from pg_stat_activity where application_name = 'other'") > 0
+    shop.wait(COUNT, [(2,)])
+    shop.sql("drop source $n")
+    shop.refuses(statement, "recopy = true")
+    shop.sql(statement.replace("(", "(recopy = true, "))
+    shop.refuses(statement, "exists already")
+    shop.sql(statement.replace("SOURCE", "SOURCE IF NOT EXISTS"), "drop sink if exists $n")
+    shop.refuses("show create sink $n", "there is no sink")
+
+
+def test_a_fatal_error_waits_for_resume(shop):
+    shop.sql("create table $n (id int primary key, n int)", "create sink $n from $n into postgres ($pg)", "insert into $n values (1, 1)")
+    shop.wait_upstream(f"select n from {shop.name}", [(1,)])
+    shop.database.sql(f"alter table {shop.name} add constraint small check (n < 5)")
+    shop.sql("insert into $n values (2, 9)")
+    shop.wait("select state, node, error like '%small%' from marble.connectors", [("failed", None, True)])
+    assert shop.sql("select state from marble.sinks") == [("failed",)]
+    shop.database.sql(f"alter table {shop.name} drop constraint small")
+    shop.sql("alter sink $n resume")
+    shop.wait_upstream(f"select max(n) from {shop.name}", [(9,)])
+
+
+def test_a_process_that_crashes_starts_again(shop):
+    shop.create_source()
+    shop.wait(COUNT, [(2,)])
+    os.kill(shop.process("source"), signal.SIGKILL)
+    shop.database.sql("insert into orders values (3, 'Oslo', 1)")
+    shop.wait(COUNT, [(3,)])
+    shop.wait("select state, error from marble.connectors", [("running", None)])
+
+
+def test_a_sink_follows_the_rename_of_its_table(shop):
+    shop.sql("create table $n (id int primary key)", "create sink $n from $n into postgres ($pg)")
+    shop.sql("alter table $n rename to $n_new", "insert into $n_new values (1)")
+    shop.wait_upstream(f"select id from {shop.name}", [(1,)])
+    shop.sql("alter sink $n pause", "insert into $n_new values (2)", "alter sink $n resume")
+    shop.wait_upstream(f"select count(*) from {shop.name}", [(2,)])
+
+
+@pytest.mark.parametrize("subject", ["table $n.orders", "materialized view $n.v", "schema $n"])
+def test_what_a_connector_uses_is_only_dropped_with_cascade(shop, subject):
+    shop.create_source()
+    shop.sql("create materialized view $n.v as select id from $n.orders", "create sink $n from $n.v into postgres ($pg, target = 'v')")
+    shop.refuses(f"drop {subject}", "CASCADE")
+    with pytest.raises(REFUSED, match="uses it"):
+        act(shop.node, "drop_table", {"table": f"{shop.name}.orders"})
+    shop.sql(f"drop {subject} cascade")
+    remaining = ["source"] if "view" in subject else []
+    assert ([role for (role,) in shop.sql("select role from marble.connectors")], len(shop.slots())) == (remaining, len(remaining))
+
+
+def test_a_drop_during_an_outage_continues_or_is_forced(shop):
+    shop.create_source()
+    shop.sql("create table $n_t (id int primary key)", "create sink $n from $n_t into postgres ($pg)")
+    shop.wait(COUNT, [(2,)])
+    [slot] = shop.slots()
+    shop.server.stop()
+    try:
+        shop.refuses("drop sink $n", "FORCE")
+        assert shop.sql("select state from marble.sinks") == [("dropping",)]
+        shop.sql("drop source $n force")
+        assert slot in shop.notices[-1]
+        assert shop.sql("from marble.sources") == []
+    finally:
+        shop.server.start()
+    shop.wait("from marble.connectors", [])
+
+
+def test_client_commands_take_their_endpoint_from_a_variable(single):
+    assert "42" in marble("sql", "select 6 * 7", env={**os.environ, "MARBLE_CONNECT": single.nodes[0].endpoint}).stdout
