@@ -359,7 +359,8 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", auth, "MarbleBackup", "MarbleClient", "MarbleCluster", "MarbleDB",
                 "MarbleFiles", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
-                "MarbleSQLProcess", "MarbleSQLSyntax", "MarbleSink",
+                "MarbleFlightSQL", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleSQLSyntax", "MarbleSink",
                 "MarbleConnector", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
                 argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,

@@ -354,6 +354,14 @@ package struct FlightSQLService: SQLTransactionControl {
                 result.bytes(1, handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? transactions.transaction(of: caller)
+                if let request = ingest.restore {
+                    let (rowCount, notices) = try await RestoreRun(
+                        session, ingest: ingest, request: request
+                    ).perform(messages)
+                    result.signed(1, rowCount)
+                    for notice in notices { result.element(RestoreMessages.noticesField, notice) }
+                    break
+                }
                 let rowCount = try await session.ingest(
                     ingest, messages.map { ArrowStreamPart($0) },
                     driverTransaction: transactions.driverTransaction(of: caller))

@@ -1,5 +1,6 @@
 package import MarbleFlight
 internal import MarbleProtobuf
+internal import MarbleQuery
 internal import MarbleSQLProcess
 package import MarbleSQLService
 package import NIOCore
@@ -74,11 +75,20 @@ extension IngestRequest {
             isTemporary: fields.number(5) ?? 0 != 0)
         transaction = try fields.optionalText(6)
         // A map's entries are messages with a key and a value.
-        if let option = try fields.messages(1000).first {
-            throw FlightError(
-                .invalidArgument,
-                "the ingest option \"\(try option.text(1))\" is unknown; there are no ingest options"
-            )
+        for option in try fields.messages(1000) {
+            guard try option.text(1) == RestoreRequest.optionName else {
+                throw FlightError(
+                    .invalidArgument,
+                    "the ingest option \"\(try option.text(1))\" is unknown; there are no ingest options"
+                )
+            }
+            guard let request = RestoreRequest(jsonText: try option.text(2)) else {
+                throw FlightError(
+                    .invalidArgument,
+                    "the ingest option \"\(RestoreRequest.optionName)\" is malformed; use marble restore of the cluster's version"
+                )
+            }
+            restore = request
         }
         let definition = try ProtobufFields(fields.bytes(1))
         guard let ifMissing = IfMissing(rawValue: definition.number(1) ?? 0),

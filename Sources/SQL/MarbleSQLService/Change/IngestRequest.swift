@@ -10,6 +10,8 @@ package struct IngestRequest: Sendable, Equatable {
     package var ifThere = IfThere.unspecified
     package var isTemporary: Bool
     package var transaction: String?
+    /// This is set if the rows come from a backup.
+    package var restore: RestoreRequest?
 
     package init(table: String, qualifiers: [String], isTemporary: Bool) {
         (self.table, self.qualifiers, self.isTemporary) = (table, qualifiers, isTemporary)

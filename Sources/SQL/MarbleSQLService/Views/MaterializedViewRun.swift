@@ -229,21 +229,32 @@ struct MaterializedViewRun: Sendable {
         try await build(compiled, ifExists)
     }
 
-    private func build(_ compiled: ViewCompiler.Compiled, _ ifExists: SQLObjectChange.IfExists)
+    /// Creates the tables of a compiled view, and returns once the view is published.
+    ///
+    /// - Parameter fill: writes the rows of a restored rollup to its staging table.
+    func build(
+        _ compiled: ViewCompiler.Compiled, _ ifExists: SQLObjectChange.IfExists,
+        fill: () async throws -> Void = {}
+    )
         async throws
     {
         var view: MaterializedView = compiled.view
+        let isRestored: Bool = view.restoredMicroseconds != nil
         let old: MaterializedView? = view.isReplacing ? catalog.views.owner(of: view.name) : nil
         let readers = FollowingViews(sql: sql, relation: view.name)
-        if let old {
+        if let old, !isRestored {
             try ViewProgram(old).checkFrozenBuckets(
                 of: sql.table(old.name), areKeptBy: compiled.program.plan, compiled.schema,
                 timeZone: compiled.program.timeZone)
+        }
+        if old != nil {
             await readers.releaseUnusedColumns { compiled.schema.index(of: $0) == nil }
             try await readers.check(schema: compiled.schema)
         }
         // A replacement on the same source takes its frozen buckets from its predecessor.
-        if old?.freeze == nil || old?.sources.map(\.table) != view.sources.map(\.table) {
+        if isRestored || old?.freeze == nil
+            || old?.sources.map(\.table) != view.sources.map(\.table)
+        {
             try await refreshUpstream(ofNew: view)
         } else if let old, catalog.views.sourceViews(of: old).isEmpty, old.isOutdated != true {
             // Only a refresh counts the late rows that are pending. A view that fails can still be replaced.
@@ -251,6 +262,7 @@ struct MaterializedViewRun: Sendable {
         }
         do {
             try await tables.create(compiled)
+            try await fill()
             try await sql.host.linearize()
             let slots: Set<UInt16> = Set(
                 catalog.views.all.filter { $0.name != view.name }.map(\.slot))

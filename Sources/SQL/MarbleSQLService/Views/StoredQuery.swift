@@ -45,23 +45,30 @@ package struct StoredQuery {
     }
 
     /// The query as its client has written it, unless changes of its sources have given that text another meaning.
-    package static func shown(of view: MaterializedView, in catalog: SharedCatalog) -> String {
-        query(of: view, in: catalog) + (view.freeze?.isFinal == true ? " EMIT ON WINDOW CLOSE" : "")
+    ///
+    /// - Parameter isResolved: whether it must have stored names, and so not depend on its creator's default schema.
+    package static func shown(
+        of view: MaterializedView, in catalog: SharedCatalog, isResolved: Bool = false
+    ) -> String {
+        query(of: view, in: catalog, isResolved: isResolved)
+            + (view.freeze?.isFinal == true ? " EMIT ON WINDOW CLOSE" : "")
     }
 
-    private static func query(of view: MaterializedView, in catalog: SharedCatalog) -> String {
+    private static func query(
+        of view: MaterializedView, in catalog: SharedCatalog, isResolved: Bool
+    ) -> String {
         func hasOtherColumns(_ source: ViewSource) -> Bool {
             guard let original = source.original else { return false }
             return original.names
                 != (try? catalog.outline(of: source.table))?.schema.fields.map(\.name)
         }
-        guard view.revision != nil || view.sources.contains(where: hasOtherColumns),
+        guard isResolved || view.revision != nil || view.sources.contains(where: hasOtherColumns),
             let stored = try? StoredQuery(
                 view, ViewProgram(view), objects: catalog.objects,
                 schema: { try catalog.outline(of: $0).schema })
         else { return view.query }
         let texts = stored.queries.map { stored.shown($0.query, objects: catalog.objects) }
-        let own = texts.last.flatMap(\.self)
+        let own = texts.last.flatMap(\.self) ?? (isResolved ? stored.queries.last?.query : nil)
         guard texts.dropLast().contains(where: { $0 != nil }) else { return own ?? view.query }
         // An ordinary view doesn't follow a rename, so its copy is shown.
         let copies = zip(stored.queries, texts).dropLast().map { copy, text in

@@ -21,6 +21,8 @@ struct ViewCompiler {
         var basis: MaterializedView?
         /// Whether the frozen rows that it inherits are those that its query would have computed.
         var hasSameResults: Bool
+        /// For a restored rollup, this is the key of the backup's rows, which it inherits instead of a predecessor's.
+        var restoredKey: [String]?
 
         /// A new full refresh claims all columns that its query needs in order to bind, because release 0.4.0 hides the others.
         var claimsOnlyUsedColumns: Bool { basis != nil }
@@ -53,7 +55,9 @@ struct ViewCompiler {
 
     private var catalog: SharedCatalog { sql.host.database.catalog }
 
-    func compile(_ statement: SQLMaterializedView, isReplacing: Bool) async throws -> Compiled {
+    func compile(_ statement: SQLMaterializedView, isReplacing: Bool, restoredKey: [String]? = nil)
+        async throws -> Compiled
+    {
         let name: String =
             catalog.views.named(statement.view.name).first?.name ?? statement.view.name
         var view: MaterializedView = MaterializedView(
@@ -88,7 +92,9 @@ struct ViewCompiler {
         let draft = Draft(
             view: view, queries: names.views.map(sql.namedTypes.expanded(in:)), schema: schema,
             options: options,
-            hasSameResults: catalog.views.owner(of: name)?.query == view.query && view.views.isEmpty
+            hasSameResults: catalog.views.owner(of: name)?.query == view.query
+                && view.views.isEmpty,
+            restoredKey: restoredKey
         )
         return try await complete(
             draft, planned: plan(draft), sources: sources, creator: sql.host.access)
@@ -224,7 +230,10 @@ struct ViewCompiler {
         }
         var keys = ViewKeys(catalog)
         let old = draft.basis ?? catalog.views.owner(of: view.name)
-        if view.freeze != nil {
+        if let key = draft.restoredKey {
+            program.frozenKey = key
+            program.plan?.freeze?.inheritedMicroseconds = CommitTime.now.microseconds
+        } else if view.freeze != nil {
             // `EXPLAIN` shows the key, and needs no role for the view's name.
             let inherits = view.isReplacing && sql.host.access.allows(.reader, table: view.name)
             program.frozenKey = inherits ? keys.frozenKey(ofNew: view) : []
@@ -264,7 +273,7 @@ struct ViewCompiler {
             let hasOpenRows = view.freeze?.isFinal == true && old.freeze?.isFinal != true
             view.succession = .init(
                 of: old, isDerived: draft.basis != nil, keepsKey: keepsKey,
-                keepsTable: keepsKey && acceptsRows && !hasOpenRows
+                keepsTable: keepsKey && acceptsRows && !hasOpenRows && draft.restoredKey == nil
                     && catalog.failure(of: old) == nil)
         }
         view.plan = String(
@@ -299,7 +308,7 @@ struct ViewCompiler {
             TableOptions.Name.retention.metadataKey, TableOptions.Name.retentionColumn.metadataKey
         )
         let inherits =
-            draft.basis == nil && view.isReplacing && view.freeze != nil
+            draft.basis == nil && draft.restoredKey == nil && view.isReplacing && view.freeze != nil
             && catalog.views.owner(of: view.name) != nil
         let inherited = inherits ? (try? sql.table(view.name))?.options.texts[.retention] : nil
         guard let text = given[periodKey] ?? inherited else { return schema }

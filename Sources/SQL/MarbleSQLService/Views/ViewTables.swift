@@ -9,7 +9,7 @@ internal import MarbleViews
 struct ViewTables: Sendable {
     let sql: SQLService
 
-    private static let lookupPrefix: String = "marble_lookup_"
+    static let lookupPrefix: String = "marble_lookup_"
 
     private var host: any SQLHost { sql.host }
 

@@ -6,13 +6,15 @@ import MarbleDB
 import MarbleEnvironment
 import MarbleServer
 
-/// Creates the first node of a new cluster from a backup.
+/// Creates the first node of a new cluster from a backup, or restores one table into a running cluster.
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Restores a backup into the data directory of a new cluster's first node.",
+        abstract:
+            "Restores a backup as a new cluster, or one table or rollup into a running cluster.",
         discussion:
-            "Start this node alone, and then join the other nodes with empty data directories.")
+            "With --data-dir, start that node alone, and then join the other nodes with empty data directories. With --table, the command needs space in TMPDIR for the table, or for the whole backup if it replays the log."
+    )
 
     @OptionGroup var place: BackupPlace
 
@@ -32,11 +34,13 @@ struct RestoreCommand: AsyncParsableCommand {
             valueName: "index"))
     var atIndex: UInt64?
 
-    @Option(help: "The data directory, which must be empty or not exist.")
-    var dataDir: String
+    @Option(
+        help:
+            "The data directory of the new cluster's first node, which must be empty or not exist.")
+    var dataDir: String?
 
     @Option(help: "The new cluster's name, which must differ from the old one.")
-    var clusterId: String
+    var clusterId: String?
 
     @Flag(
         help:
@@ -44,7 +48,25 @@ struct RestoreCommand: AsyncParsableCommand {
     )
     var suspendExpiry: Bool = false
 
+    @OptionGroup(title: "One table or rollup") var single: TableRestoreOptions
+
     func validate() throws {
+        if single.table != nil {
+            guard dataDir == nil, clusterId == nil else {
+                throw ValidationError(
+                    "--table restores into a running cluster, so it cannot be combined with --data-dir or --cluster-id"
+                )
+            }
+            guard !suspendExpiry else {
+                throw ValidationError(
+                    "--suspend-expiry applies to a new cluster; with --table, use --without-retention"
+                )
+            }
+        } else if dataDir == nil || clusterId == nil {
+            throw ValidationError(
+                "specify --data-dir and --cluster-id to restore a new cluster, or --table to restore into a running one"
+            )
+        }
         guard at == nil || atIndex == nil else {
             throw ValidationError("--at and --at-index cannot be combined")
         }
@@ -83,14 +105,38 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        if let dataDir, let clusterId {
+            return try await restoreCluster(dataDir: dataDir, clusterId: clusterId)
+        }
+        guard let table = single.table else { preconditionFailure("validate requires a target") }
+        try await BackupFailure.explaining {
+            let directory: BackupDirectory = try place.location.open()
+            let (backup, point) = try select(in: directory)
+            if point == nil, self.backup == nil {
+                warnOfLaterStates(than: try backup.content.get(), in: directory)
+            }
+            try await TableRestore(
+                table: table, options: single, directory: directory, backup: backup, point: point
+            ).run()
+        }
+    }
+
+    /// Returns the backup that the options select, and the state to which the log is replayed.
+    private func select(in directory: BackupDirectory) throws -> (
+        backup: StoredBackup, point: RestorePoint?
+    ) {
+        let named = try backup.map { try directory.backup(named: $0) }
+        let point = try target.map {
+            try RestorePoint($0, from: named, in: LogArchive(directory))
+        }
+        return (try point?.backup ?? named ?? directory.backup(named: nil), point)
+    }
+
+    private func restoreCluster(dataDir: String, clusterId: String) async throws {
         var expiry: ExpiryNotice?
         let (manifest, index) = try await BackupFailure.explaining {
             let directory = try place.location.open()
-            let named = try self.backup.map { try directory.backup(named: $0) }
-            let point = try target.map {
-                try RestorePoint($0, from: named, in: LogArchive(directory))
-            }
-            let backup = try point?.backup ?? named ?? directory.backup(named: nil)
+            let (backup, point) = try select(in: directory)
             let manifest = try backup.content.get()
             try NodeConfiguration.check(clusterID: clusterId)
             guard clusterId != manifest.clusterID else {
@@ -99,7 +145,7 @@ struct RestoreCommand: AsyncParsableCommand {
                     "--cluster-id must differ from the old cluster's name \"\(manifest.clusterID)\", so that surviving nodes of the old cluster are rejected"
                 )
             }
-            if point == nil, named == nil { warnOfLaterStates(than: manifest, in: directory) }
+            if point == nil, self.backup == nil { warnOfLaterStates(than: manifest, in: directory) }
             var progress = TerminalProgress()
             defer { progress.end() }
             var byteCount = 0
@@ -108,7 +154,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 suspendExpiry
                 && ClusterFounding.isUnstarted(clusterID: clusterId, dataDirectory: dataDir)
             try directory.restore(backup, to: dataDir, upTo: point, isRepeated: isRepeated) {
-                expiry = try prepareExpiry()
+                expiry = try prepareExpiry(in: dataDir)
                 try ClusterFounding.found(clusterID: clusterId, dataDirectory: dataDir)
             } progress: { count in
                 byteCount += count
@@ -127,7 +173,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Finds what has expired in the restored directory, and suspends expiry if that is requested.
-    private func prepareExpiry() throws -> ExpiryNotice {
+    private func prepareExpiry(in dataDir: String) throws -> ExpiryNotice {
         let database = try RestoredDatabase(dataDirectory: dataDir, PosixFileSystem())
         defer { database.close() }
         let tables = try database.expiries(at: .now)

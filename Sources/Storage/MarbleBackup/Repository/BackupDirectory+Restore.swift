@@ -13,6 +13,7 @@ extension BackupDirectory {
     /// - Parameters:
     ///   - dataDirectory: must be empty, missing, or left by an interrupted restore, whose files are reused.
     ///   - point: a later state, which is reached by replaying the archived log.
+    ///   - omitted: the table files that are not copied. A replay needs all files.
     ///   - isRepeated: the directory has the result of an earlier restore that no node has used, and which is replaced.
     ///   - complete: adds the node's identity, after the data is durable.
     ///   - progress: receives the byte count of each part that was copied.
@@ -21,7 +22,7 @@ extension BackupDirectory {
     package func restore(
         _ backup: StoredBackup, to dataDirectory: String,
         on fileSystem: any FileSystem = PosixFileSystem(), upTo point: RestorePoint? = nil,
-        isRepeated: Bool = false, complete: () throws -> Void,
+        omitting omitted: Set<String> = [], isRepeated: Bool = false, complete: () throws -> Void,
         progress: (Int) -> Void
     ) throws {
         let manifest = try backup.content.get()
@@ -44,7 +45,10 @@ extension BackupDirectory {
 
         let tables = FilePaths.join(dataDirectory, Self.tablesName)
         try fileSystem.createDirectory(tables)
-        for file in manifest.tables.flatMap(\.files) {
+        let files: [BackupManifest.File] = manifest.tables.flatMap(\.files).filter {
+            !omitted.contains($0.name)
+        }
+        for file in files {
             try copy(file, from: Self.tablesName, to: tables, on: fileSystem, of: backup, progress)
         }
         let snapshots = FilePaths.join(dataDirectory, "snapshots")
@@ -57,7 +61,7 @@ extension BackupDirectory {
             manifest.snapshot, from: backup.name, to: snapshots, on: fileSystem, of: backup,
             progress)
         // Syncing last lets the kernel write the files in the background.
-        for file in manifest.tables.flatMap(\.files) {
+        for file in files {
             try Self.sync(FilePaths.join(tables, file.name), fileSystem)
         }
         try Self.sync(FilePaths.join(snapshots, manifest.snapshot.name), fileSystem)

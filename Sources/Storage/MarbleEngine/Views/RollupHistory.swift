@@ -1,27 +1,31 @@
 internal import MarbleDB
 
-/// The frozen buckets that a rollup's refresh keeps: its own, or those of the view that it replaces.
+/// The frozen buckets that a rollup's refresh keeps: its own, those of a backup, or those of the view that it replaces.
 struct RollupHistory: Sendable {
-    /// The published view that has them.
+    /// The view whose table has them.
     let view: MaterializedView
     /// That view's position before the refresh's snapshot.
     let position: ViewProgress.Position
     /// The buckets were frozen at this time.
     var time: CommitTime
+    /// This is true in the first build of a restored rollup, which has neither stages nor a position to continue.
+    let isFromBackup: Bool
 
-    /// Nil unless both a view and the published one with its name are rollups.
+    /// Nil unless the view is being restored, or both it and the published one with its name are rollups.
     init?(of view: MaterializedView, in catalog: SharedCatalog, at now: CommitTime) {
-        guard view.freeze != nil, let old = catalog.views.owner(of: view.name), old.freeze != nil,
-            let position = catalog.progress(of: old)?.position
+        let owner: MaterializedView? =
+            view.restoredMicroseconds == nil ? catalog.views.owner(of: view.name) : view
+        guard view.freeze != nil, let old = owner, old.freeze != nil,
+            var position = catalog.progress(of: old)?.position
         else { return nil }
-        (self.view, self.position) = (old, position)
-        if let windows = position.windows {
-            time = CommitTime(microseconds: windows.closedMicroseconds).rewound(
-                by: .zero - old.watermarkDelay)
-            return
+        if let restored = view.restoredMicroseconds, position.buildCount == 0 {
+            // The changes since the backup are then a gap in the backlog, in which the source may have lost rows.
+            position.rollup = RollupProgress()
+            (time, isFromBackup) = (CommitTime(microseconds: restored), true)
+        } else {
+            (time, isFromBackup) = (catalog.frozenTime(of: old, at: position, now: now), false)
         }
-        let frozen = CommitTime(microseconds: position.frozenMicroseconds ?? 0)
-        time = position.index > 0 ? max(catalog.watermark(of: old) ?? now, frozen) : now
+        (self.view, self.position) = (old, position)
     }
 
     /// Whether the position records which rows of these buckets the source of a view lacks.

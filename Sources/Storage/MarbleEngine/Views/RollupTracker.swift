@@ -64,6 +64,8 @@ final class RollupTracker: Sendable {
         } else if refresh.changes == nil {
             next.rollup?.census = refresh.census
         }
+        // Nothing has been ignored yet. The restore itself reports the buckets that may be incomplete.
+        if history?.isFromBackup == true { return }
         // Each rebuild finds the same differences again, so only those outside the recorded range count, however old that is.
         if refresh.changes == nil, refresh.ignoredChangeCount == 0,
             let times = refresh.lateTimes?.clamped(to: RollupProgress.times)

@@ -83,7 +83,7 @@ final class ViewRefresher: Sendable {
     var tables: [String] {
         let earlier = rollup?.history.map {
             $0.view.followsWatermarks
-                ? $0.view.ownTables + $0.view.sources.map(\.table) : [$0.view.name]
+                ? $0.view.ownTables + $0.view.sources.map(\.table) : [$0.view.table]
         }
         return view.sources.map(\.table) + view.ownTables + (earlier ?? [])
     }
@@ -396,7 +396,7 @@ final class ViewRefresher: Sendable {
             origin: changes == nil ? nil : origin)
         let refresh: ViewRefresh = ViewRefresh(
             view, changes: changes, appended: snapshot.appended,
-            history: history.map { ($0.view.name, $0.time) },
+            history: history.map { ($0.view.table, $0.time) },
             expiryHorizon: isOvertaken
                 ? nil : catalog.expiryHorizon(of: view, at: node.runtime.wallTime),
             times: (progress.position.clock ?? started, next.clock ?? started),

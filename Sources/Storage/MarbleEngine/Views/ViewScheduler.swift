@@ -308,7 +308,7 @@ struct ViewScheduler: Sendable {
                 return []
             }
             var published = view
-            published.isPublished = true
+            (published.isPublished, published.restoredMicroseconds) = (true, nil)
             return [published.continuation]
         }
         // A journal can't start at the limits of a schema. The next round then rebuilds the view.

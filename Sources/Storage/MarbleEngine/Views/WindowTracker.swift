@@ -65,7 +65,9 @@ struct WindowTracker: Sendable {
         guard let advances else { throw Self.overtaken }
         var current = WatermarkTimeline(
             floor: history?.time ?? .beginning, watermarks: known.times, streams: advances)
-        guard let history, history.view.followsWatermarks else { return step(along: current) }
+        guard let history, history.view.followsWatermarks, !history.isFromBackup else {
+            return step(along: current)
+        }
         let start = try position(of: history, at: snapshot.index)
         let floor = start.windows.map { reached($0.closedMicroseconds) } ?? .beginning
         current = WatermarkTimeline(floor: floor, watermarks: known.times, streams: advances)

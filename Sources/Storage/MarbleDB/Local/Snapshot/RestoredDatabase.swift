@@ -15,11 +15,14 @@ package final class RestoredDatabase {
         package let hasExpiredChanges: Bool
     }
 
-    private let database: Database
+    package let database: Database
     private let snapshots: SnapshotStore
     private let name: SnapshotStore.Name
 
-    package init(dataDirectory: String, _ fileSystem: any FileSystem) throws {
+    /// - Parameter files: the table files that were not copied. Their tables can't be read.
+    package init(
+        dataDirectory: String, omitting files: Set<String> = [], _ fileSystem: any FileSystem
+    ) throws {
         let snapshots = try SnapshotStore(
             fileSystem: fileSystem, directory: FilePaths.join(dataDirectory, "snapshots"))
         guard let name = try snapshots.current() else {
@@ -31,7 +34,8 @@ package final class RestoredDatabase {
             configuration: DatabaseConfiguration(), fileSystem: fileSystem,
             directory: FilePaths.join(dataDirectory, "tables"), hasThreads: false)
         do {
-            try database.restore(from: snapshots.source(name), index: name.index)
+            try database.state.restore(
+                from: snapshots.source(name), index: name.index, omitting: files)
         } catch {
             database.close()
             throw error
@@ -49,11 +53,14 @@ package final class RestoredDatabase {
     /// The tables that have a retention period or expired changes, by name.
     ///
     /// It reads a retention column only where the statistics of its files are inconclusive.
-    package func expiries(at time: CommitTime) throws -> [TableExpiry] {
+    ///
+    /// - Parameter only: the stored name of the only table to examine.
+    package func expiries(at time: CommitTime, of only: String? = nil) throws -> [TableExpiry] {
         let catalog: Catalog = database.catalog.current
         var expiries: [TableExpiry] = []
         for table in catalog.sortedByName
         where !StagingTable.isName(table.name) && !QualifiedName.isTemporary(table.name) {
+            guard table.name == only ?? table.name else { continue }
             var hasExpiredChanges: Bool = false
             if let period = table.options.keepChanges,
                 let oldest = catalog.journals[table.name]?.spans.first

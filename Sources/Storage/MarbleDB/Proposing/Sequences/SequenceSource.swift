@@ -38,3 +38,13 @@ extension SequenceSource {
         return try ArrowArray(type: field.type, length: rowCount, validity: nil, values: bytes)
     }
 }
+
+extension SequenceSource {
+    /// Moves the counter of a column's identity or sequence past some values.
+    package func advanceCounter(of field: ArrowField, pastValues values: [Int64]) async throws {
+        let bytes: ArrowBuffer = values.withUnsafeBytes(ArrowBuffer.init(copying:))
+        try await advanceCounter(
+            of: field,
+            past: ArrowArray(type: .int64, length: values.count, validity: nil, values: bytes))
+    }
+}

@@ -52,6 +52,18 @@ package struct FreezeClock: Sendable {
 }
 
 extension SharedCatalog {
+    /// The time, by the clock or the watermark, at which the buckets that a rollup's build keeps were frozen.
+    package func frozenTime(
+        of view: MaterializedView, at position: ViewProgress.Position, now: CommitTime
+    ) -> CommitTime {
+        if let windows = position.windows {
+            return CommitTime(microseconds: windows.closedMicroseconds).rewound(
+                by: .zero - view.watermarkDelay)
+        }
+        let frozen = CommitTime(microseconds: position.frozenMicroseconds ?? 0)
+        return position.index > 0 ? max(watermark(of: view) ?? now, frozen) : now
+    }
+
     /// The clock for a view's next refresh; nil if commit times apply. Call it after taking the refresh's snapshot.
     ///
     /// - Parameter overtaken: the buckets that were frozen at this time may have lost rows that the view still lacks.

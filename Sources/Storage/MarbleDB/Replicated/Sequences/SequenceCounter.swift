@@ -49,3 +49,10 @@ package struct SequenceCounter: Sendable {
         }
     }
 }
+
+extension SharedCatalog {
+    /// Returns how many values of a sequence the nodes have reserved, or nil if it has no counter.
+    package func reservedCount(of sequence: SequenceDefinition) -> UInt64? {
+        SequenceCounter(id: sequence.id, in: positions)?.count
+    }
+}

@@ -51,11 +51,14 @@ struct ReplicatedState: Sendable {
         return state
     }
 
-    func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws {
+    func restore(
+        from snapshot: any RaftSnapshotSource, index: RaftIndex, omitting files: Set<String> = []
+    ) throws {
         var reader = SnapshotReader(
             configuration: configuration, storeConfiguration: storage.storeConfiguration,
             files: storage.files, nodeID: storage.distribution.current.nodeID)
         reader.skippedShards = storage.distribution.current.abandoned
+        reader.omittedFiles = files
         try reader.read(snapshot, index: index)
         progress.betweenEntries { take(reader, index: index) }
     }

@@ -15,6 +15,8 @@ struct SnapshotReader {
     let nodeID: RaftNodeID
     /// The shards that it ignores in its own snapshot too.
     var skippedShards: ShardSet = []
+    /// These files were not copied from a backup. They count as lost.
+    var omittedFiles: Set<String> = []
     /// The last command in the snapshot.
     private(set) var capturedIndex: RaftIndex = 0
     private(set) var layout: ShardLayout?
@@ -46,7 +48,7 @@ struct SnapshotReader {
 
     /// - Parameter index: the log index that the snapshot is said to cover.
     mutating func read(_ source: any RaftSnapshotSource, index: RaftIndex) throws {
-        lostFiles = files?.directory.damaged.lost ?? []
+        lostFiles = omittedFiles.union(files?.directory.damaged.lost ?? [])
         var header = try expect(.header, in: source, or: "it doesn't begin with a header")
         let version: UInt32 = try readVersion(&header)
         hasRuns = version.isMultiple(of: SnapshotFormat.filesVersion)

@@ -25,6 +25,7 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         case succession = "succession"
         case writableRelations = "writableRelations"
         case isPaused = "isPaused"
+        case restoredMicroseconds = "restoredMicroseconds"
     }
 
     package typealias Source = ViewSource
@@ -129,6 +130,8 @@ package struct MaterializedView: Codable, Sendable, Equatable {
     package var writableRelations: [String]?
     /// True while no node may refresh, build or plan the view, and otherwise nil.
     package var isPaused: Bool?
+    /// Until a restored rollup is published, this is the time at which the buckets in its staging table were frozen.
+    package var restoredMicroseconds: Int64?
 
     package init(id: String, name: String, stagingTable: String) {
         (self.id, self.name, self.stagingTable) = (id, name, stagingTable)
