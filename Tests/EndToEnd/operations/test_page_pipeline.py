@@ -173,6 +173,9 @@ def test_the_rates_of_connectors_follow_their_reports(page):
     report(60010, 15, "12K rows/s")
     page.click("#steps .source")
     assert details(page)["Runs"] == "on node 1"
+    for declared, place in ((True, "on no node at present"), (False, "as a command")):
+        mock(page, [source("in", ["t"], node=None, declared=declared)])
+        wait_for(page, lambda place=place: details(page)["Runs"] == place, place)
 
 
 def test_a_stall_stands_out_among_a_hundred_steps(page):

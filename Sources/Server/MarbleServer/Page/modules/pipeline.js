@@ -131,6 +131,11 @@ function showStalls({ steps, stalls, isOld }) {
     say($("pipeline-summary"), `${isOld ? "Last known: " : ""}${all}. ${verdict}`);
 }
 
+function placeText({ node, declared }) {
+    if (node !== null) return `on node ${node}`;
+    return declared ? "on no node at present" : "as a command";
+}
+
 function showDetails(step, stall) {
     $("step").hidden = !step;
     if (!step) return;
@@ -142,7 +147,7 @@ function showDetails(step, stall) {
         ["Rate", rateText(step) ?? "unknown"],
         (kind !== "table" || step.inputs.length > 0) && ["Lag", known(step.lag, lagText)],
         kind === "sink" && ["Retained", known(report.retained_bytes, bytes)],
-        isConnector && report.node !== undefined && ["Runs", report.node === null ? "as a command" : `on node ${report.node}`],
+        isConnector && report.node !== undefined && ["Runs", placeText(report)],
         step.inputs.length > 0 && [kind === "table" ? "Written by" : "Reads", step.inputs.map((id) => shown.steps.get(id).name).join(", ")],
         stall && stall.stall !== "first" && ["Waits for", causeText(stall)],
         stall?.held > 0 && ["Holds up", count(stall.held, "step")],
