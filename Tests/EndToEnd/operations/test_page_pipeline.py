@@ -8,6 +8,7 @@ from marbledb._sql_text import quoted_name
 from rig.client import act
 from rig.grants import SharedCluster
 from rig.page import HOSTILE
+from rig.processes import wait_until
 from rig.sql import begin, sql
 from selenium.webdriver.common.keys import Keys
 
@@ -268,3 +269,15 @@ def test_a_user_with_grants_sees_only_their_steps_and_work(tmp_path, open_page):
         assert "secret" not in page.element("#pipeline").get_property("outerHTML")
         page.click("#activity summary")
         page.wait(lambda: "No work" in page.text("#activity-note"), "no work")
+
+
+@pytest.mark.parametrize("has_shards", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_each_node_knows_the_memory_and_disk_of_all(make_cluster, has_shards):
+    def are_known():
+        conditions = [each.get("condition", {}) for each in act(node, "balance")["assessment"]["nodes"]]
+        return len(conditions) == 3 and all(each.get("memory_bytes", 0) > 0 and each.get("disk_total_bytes", 0) > 0 for each in conditions)
+
+    node = make_cluster().followers()[0]
+    if has_shards:
+        sql(node, "create table t (k int primary key) partition by (k)")
+    wait_until(are_known, 30, "the node knows the memory and the disk of all nodes")

@@ -15,7 +15,12 @@ struct BalanceActions: Sendable {
     /// `balance`: `{}` → `BalanceReport`.
     func balance(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        return try ByteBuffer(json: await observations.surveyedReport().balance)
+        var balance = try await observations.surveyedReport().balance
+        if var assessment = balance.assessment {
+            await observations.addUsage(to: &assessment)
+            balance.assessment = assessment
+        }
+        return try ByteBuffer(json: balance)
     }
 
     /// `pause_balance` and `resume_balance`: `{}` → `{"paused"}`.

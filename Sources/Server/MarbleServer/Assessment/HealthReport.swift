@@ -21,6 +21,15 @@ package struct HealthReport: Codable, Sendable {
         package var hasLostVote: Bool = false
         package var isRegainingVote: Bool = false
         package var scrubAgeMilliseconds: Int64?
+        var memoryByteCount: UInt64?
+        var diskFreeByteCount: UInt64?
+        var diskByteCount: UInt64?
+
+        /// In bytes; nil before version 0.6.
+        var usage: (memory: UInt64?, diskFree: UInt64?, disk: UInt64?) {
+            get { (memoryByteCount, diskFreeByteCount, diskByteCount) }
+            set { (memoryByteCount, diskFreeByteCount, diskByteCount) = newValue }
+        }
 
         private enum CodingKeys: String, CodingKey {
             case stall
@@ -31,6 +40,9 @@ package struct HealthReport: Codable, Sendable {
             case hasLostVote = "lost_vote"
             case isRegainingVote = "regaining_vote"
             case scrubAgeMilliseconds = "scrub_age_ms"
+            case memoryByteCount = "memory_bytes"
+            case diskFreeByteCount = "disk_free_bytes"
+            case diskByteCount = "disk_total_bytes"
         }
     }
 

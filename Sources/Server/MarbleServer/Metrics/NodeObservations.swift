@@ -29,6 +29,8 @@ struct NodeObservations: Sendable {
     let views: ViewService
     let activity: ClusterActivity
     let peers: PeerSurvey = PeerSurvey()
+    /// Queries the nodes that `peers` spares, because their reports lack their memory.
+    private let reportingPeers: PeerSurvey = PeerSurvey()
 
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.
     private static let observedTableCountMax = 100
@@ -140,6 +142,19 @@ struct NodeObservations: Sendable {
     func surveyedReport() async throws -> ShardReport {
         await survey(patience: .seconds(1))
         return try await shardReport()
+    }
+
+    /// Adds the memory and disk of the nodes that only report to the leader. It doesn't wait, so the first call lacks them.
+    func addUsage(to assessment: inout AssessmentReport) async {
+        guard let state = try? PlacementState(router), state.isViewCurrent else { return }
+        await reportingPeers.refresh(
+            state.reachable.subtracting([state.nodeID]), router.peers, patience: .zero)
+        let answers = reportingPeers.answers
+        for (position, node) in assessment.nodes.enumerated() {
+            if let usage = answers[node.nodeID]??.condition?.usage {
+                assessment.nodes[position].condition?.usage = usage
+            }
+        }
     }
 
     /// Queries the other nodes, unless their reports are current.

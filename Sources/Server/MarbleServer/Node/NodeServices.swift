@@ -138,6 +138,10 @@ final class NodeServices: Sendable {
         engine.views.start(viewEvaluator, analysis: ExpiryAnalysis.exposure, in: engine.jobs)
         engine.views.correctLagsAfterReplay()
         postgres.start()
+        engine.jobs.start(
+            "measuring memory and disk", every: ResourceUsage.interval, after: .zero,
+            with: readiness.usage
+        ) { $0.measure() }
         connectors.start(in: engine.jobs)
         engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
             $0.check(self.router)

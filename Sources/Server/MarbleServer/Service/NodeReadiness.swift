@@ -17,20 +17,31 @@ enum NodeStage {
 final class NodeReadiness: Sendable {
     private static let pollInterval = Duration.milliseconds(20)
 
+    let usage: ResourceUsage
     private let router: LeaderRouter
     private let stage = NIOLockedValueBox(NodeStage.starting)
 
     private var database: Database { router.node.database }
 
-    init(_ router: LeaderRouter) { self.router = router }
+    init(_ router: LeaderRouter) {
+        (self.router, usage) = (
+            router, ResourceUsage(dataDirectory: router.configuration.dataDirectory)
+        )
+    }
 
     var isReady: Bool { ownHealth.isReady }
 
     /// The health of the node itself.
     var ownHealth: HealthReport {
-        stage.withLockedValue { $0 == .stopping }
-            ? HealthReport(notServing: "the node is stopping; use another node")
-            : HealthReport(router)
+        guard stage.withLockedValue({ $0 != .stopping }) else {
+            return HealthReport(notServing: "the node is stopping; use another node")
+        }
+        var health = HealthReport(router)
+        if var symptoms = health.condition {
+            usage.add(to: &symptoms)
+            health.condition = symptoms
+        }
+        return health
     }
 
     /// The same with the component `shards`, which doesn't affect readiness.
