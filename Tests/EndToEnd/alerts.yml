@@ -279,7 +279,10 @@ tests:
       - {series: 'source_state{job="marble", instance="a:1", source="broken", state="failed"}', values: "_x3 1x37"}
       - {series: 'source_lag_seconds{job="marble", instance="a:1", source="broken"}', values: "900x40"}
       - {series: 'source_state{job="marble", instance="a:1", source="killed", state="silent"}', values: "1x40"}
-      - {series: 'source_state{job="marble", instance="a:1", source="paused", state="stopped"}', values: "1x40"}
+      - {series: 'source_state{job="marble", instance="a:1", source="ended", state="stopped"}', values: "1x40"}
+      - {series: 'source_state{job="marble", instance="a:1", source="paused", state="paused"}', values: "1x40"}
+      - {series: 'source_state{job="marble", instance="a:1", source="leaving", state="dropping"}', values: "1x40"}
+      - {series: 'source_state{job="marble", instance="a:1", source="unplaced", state="starting"}', values: "1x40"}
       - {series: 'source_state{job="marble", instance="a:1", source="slow", state="following"}', values: "1x40"}
       - {series: 'source_lag_seconds{job="marble", instance="a:1", source="slow"}', values: "900x40"}
       - {series: 'source_state{job="marble", instance="a:1", source="fine", state="following"}', values: "1x40"}
@@ -301,6 +304,7 @@ tests:
         exp_samples:
           - {labels: '{source="broken", alertname="MarbleSourceFailing"}', value: 1}
           - {labels: '{source="killed", alertname="MarbleSourceFailing"}', value: 1}
+          - {labels: '{source="unplaced", alertname="MarbleSourceFailing"}', value: 1}
           - {labels: '{source="slow", alertname="MarbleSourceLagging"}', value: 1}
           - {labels: '{source="slow", alertname="MarbleSourceWaiting"}', value: 1}
           - {labels: '{source="loop", alertname="MarbleSourceInexact"}', value: 1}
@@ -308,10 +312,12 @@ tests:
           - {labels: '{source="partial", alertname="MarbleSourceLagging"}', value: 1}
           - {labels: '{source="dirty", alertname="MarbleSourceRejectingMost"}', value: 1}
           - {labels: '{source="dirty", alertname="MarbleSourceRejecting"}', value: 1}
-      - expr: 'count by (source, alertname) (ALERTS{source=~"paused|dirty", alertstate="firing"})'
+      - expr: 'count by (source, alertname) (ALERTS{source=~"ended|paused|leaving|dirty", alertstate="firing"})'
         eval_time: 31m
         exp_samples:
           - {labels: '{source="paused", alertname="MarbleSourceStopped"}', value: 1}
+          - {labels: '{source="ended", alertname="MarbleSourceStopped"}', value: 1}
+          - {labels: '{source="leaving", alertname="MarbleSourceStopped"}', value: 1}
   # A stopped sink raises an alert only once its changes are old.
   - interval: 1m
     input_series:
@@ -327,6 +333,8 @@ tests:
       - {series: 'sink_problems{job="marble", instance="a:1", sink="log", kind="netted_expiry"}', values: "1x10"}
       - {series: 'sink_state{job="marble", instance="a:1", sink="forgotten", state="stopped"}', values: "1x10"}
       - {series: 'sink_lag_seconds{job="marble", instance="a:1", sink="forgotten"}', values: "1800+60x10"}
+      - {series: 'sink_state{job="marble", instance="a:1", sink="paused", state="paused"}', values: "1x10"}
+      - {series: 'sink_lag_seconds{job="marble", instance="a:1", sink="paused"}', values: "1800+60x10"}
       - {series: 'sink_state{job="marble", instance="a:1", sink="scheduled", state="stopped"}', values: "1x10"}
       - {series: 'sink_lag_seconds{job="marble", instance="a:1", sink="scheduled"}', values: "0+60x10"}
     promql_expr_test:
@@ -339,3 +347,4 @@ tests:
           - {labels: '{sink="stuck", alertname="MarbleSinkLagging"}', value: 1}
           - {labels: '{sink="log", alertname="MarbleSinkNettedExpiry"}', value: 1}
           - {labels: '{sink="forgotten", alertname="MarbleSinkStopped"}', value: 1}
+          - {labels: '{sink="paused", alertname="MarbleSinkStopped"}', value: 1}

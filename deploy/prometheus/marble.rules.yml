@@ -240,7 +240,7 @@ groups:
       - alert: MarbleSourceFailing
         expr: |
           max by (job, source) (
-            source_state{state=~"failed|silent|retrying"} and on (job, instance) raft_has_leader{group="1"} == 1
+            source_state{state=~"failed|silent|retrying|starting"} and on (job, instance) raft_has_leader{group="1"} == 1
           ) unless on (job, source) source_state{state=~"copying|following|degraded|rejecting"}
         for: 5m
         labels: {severity: critical}
@@ -248,12 +248,15 @@ groups:
           summary: "The source {{ $labels.source }} is not following its upstream"
           description: "Its tables are outdated, and a PostgreSQL upstream retains its log. Run marble doctor to see the error."
       - alert: MarbleSourceStopped
-        expr: max by (job, source) (source_state{state="stopped"} and on (job, instance) raft_has_leader{group="1"} == 1)
+        expr: |
+          max by (job, source) (
+            source_state{state=~"stopped|paused|dropping"} and on (job, instance) raft_has_leader{group="1"} == 1
+          )
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The source {{ $labels.source }} was stopped"
-          description: "PostgreSQL retains its log, and Kafka's messages expire. Start marble ingest, or remove the source."
+          summary: "The source {{ $labels.source }} is stopped, paused or not yet dropped"
+          description: "PostgreSQL retains its log, and Kafka's messages expire. Resume or drop the source; marble doctor shows how."
       - alert: MarbleSourceLagging
         expr: |
           min by (job, source) (
@@ -306,7 +309,7 @@ groups:
       - alert: MarbleSinkFailing
         expr: |
           max by (job, sink) (
-            sink_state{state=~"failed|silent|retrying"} and on (job, instance) raft_has_leader{group="1"} == 1
+            sink_state{state=~"failed|silent|retrying|starting"} and on (job, instance) raft_has_leader{group="1"} == 1
           ) unless on (job, sink) sink_state{state=~"copying|following|degraded"}
         for: 5m
         labels: {severity: critical}
@@ -317,14 +320,14 @@ groups:
       - alert: MarbleSinkStopped
         expr: |
           min by (job, sink) (
-            sink_lag_seconds and on (job, instance, sink) sink_state{state="stopped"}
+            sink_lag_seconds and on (job, instance, sink) sink_state{state=~"stopped|paused|dropping"}
             and on (job, instance) raft_has_leader{group="1"} == 1
           ) > 1800
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The sink {{ $labels.sink }} is stopped and {{ $value | humanizeDuration }} behind"
-          description: "Its changes use disk space in the cluster. Start its command, or remove the sink with --remove."
+          description: "Its changes use disk space in the cluster. Resume or drop the sink; marble doctor shows how."
       # This also covers a sink that alternates between retrying and following, without ever committing.
       - alert: MarbleSinkLagging
         expr: |
@@ -349,4 +352,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The sink {{ $labels.sink }} has used over half of its limit for retained changes"
-          description: "Beyond the limit, it needs --recopy. Let it catch up, or give its table keep_changes and a larger keep_changes_bytes."
+          description: "Beyond the limit, it needs a new copy. Let it catch up, or give its table keep_changes and a larger keep_changes_bytes."
