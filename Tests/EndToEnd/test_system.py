@@ -60,7 +60,10 @@ def test_the_actions_are_listed_with_a_line_each(cluster):
 
 @pytest.mark.parametrize(
     "name",
-    ["compactions", "log", "materialized_views", "members", "metrics", "pins", "sinks", "sources", "sstables", "statements", "tables"],
+    [
+        "compactions", "connectors", "log", "materialized_views", "members", "metrics", "pins", "sinks", "sources", "sstables",
+        "statements", "tables",
+    ],
 )
 def test_system_flights_are_described_and_read_by_path_and_by_ticket(cluster, name):
     descriptor = flight.FlightDescriptor.for_path("system", name)

@@ -180,7 +180,7 @@ import Testing
         #expect(bytes.compactMap(PinPurpose.init(rawValue:)).count == 3)
         #expect(
             bytes.compactMap(CatalogObject.Kind.init(rawValue:)).count {
-                ![.materializedView, .sequence, .foreignKey].contains($0)
+                ![.materializedView, .sequence, .foreignKey, .connector].contains($0)
             }
                 == 4)
         #expect(

@@ -13,7 +13,8 @@ from rig.page import HOSTILE
 from rig.source_reports import FUTURE, FUTURE_MS, report, store
 from rig.sql import sql
 
-NO_SOURCES = dict.fromkeys(("copying", "following", "retrying", "failed", "stopped", "silent", "degraded", "rejecting"), 0)
+STATES = ("copying", "following", "retrying", "failed", "stopped", "silent", "degraded", "rejecting", "starting", "paused", "dropping")
+NO_SOURCES = dict.fromkeys(STATES, 0)
 STOPPED = {"kind": "stopped_table", "table": "t", "message": "a long cause " * 60 + "and its remedy"}
 WAITING = {"kind": "waiting", "table": None, "message": "process 7"}
 REJECTING = {"kind": "rejecting", "table": None, "message": "bad\x1bJSON"}
@@ -54,9 +55,10 @@ def test_every_node_reports_a_source_until_it_is_removed(cluster, follower):
         "source": "shop", "kind": "postgres", "state": "following", "position": "0/16B3748", "lag_seconds": 1.5,
         "backlog": 4096, "rows": 70, "rejected_rows": 2, "error": "e", "stopped_tables": 0,
     }  # fmt: skip
+    listed = {"reported_at_ms": FUTURE_MS, "problems": [], "omitted_problems": 0, "declared": False, "node": None, "tables": []}
     for node in cluster.nodes:
         assert rows(node) == {"shop": row | {"reported_at": FUTURE, "problems": None}}
-        assert act(node, "sources") == {"sources": [row | {"reported_at_ms": FUTURE_MS, "problems": [], "omitted_problems": 0}]}
+        assert act(node, "sources") == {"sources": [row | listed]}
         assert series(node, "sources", "state") == NO_SOURCES | {"following": 1}
         for name in ("lag_seconds", "backlog", "rows_total", "rejected_rows_total"):
             assert series(node, f"source_{name}") == {"shop": row[name.removesuffix("_total")]}

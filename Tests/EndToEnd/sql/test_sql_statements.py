@@ -86,8 +86,8 @@ def test_no_statement_changes_what_clients_share(node, numbers):
     [
         ("select count(*) from trades group by tumble(time, interval '1 minute')", "FROM TUMBLE"),
         ("from misspelled(1)", "doesn't exist"),
-        ("create source s (n int) with (connector = 'kafka') format plain encode json", "marble ingest"),
-        ("create sink s from trades with (connector = 'kafka')", "marble sink"),
+        ("create source s (n int) with (connector = 'kafka') format plain encode json", "FROM KAFKA"),
+        ("create sink s from trades with (connector = 'kafka')", "INTO KAFKA"),
         ("flush", "wait_for_views"),
     ],
 )
