@@ -47,3 +47,19 @@ def install_marble(directory, endpoint):
     marble.write_text(f'#!/bin/sh\nexec {shlex.quote(binary("marble"))} "$@" --endpoint {endpoint}\n')
     marble.chmod(0o755)
     return marble.parent
+
+
+def create_shop(server, name, secrets):
+    """Creates the upstream of the pages about connectors, and its secret. Returns the database, and its URL for the user `marble`."""
+    shop = server.create_database(name)
+    if not shop.sql("select 1 from pg_roles where rolname = 'marble'"):
+        shop.sql("create role marble login replication password 'open-sesame'")
+    shop.sql(
+        "create table orders (id int primary key, city text, amount int)",
+        "insert into orders values (1, 'Oslo', 10)",
+        "create publication shop for table orders",
+        f"grant select on orders to marble; grant create on database {name} to marble",
+    )
+    secrets.mkdir(exist_ok=True)
+    (secrets / "shop").write_text("open-sesame\n")
+    return shop, shop.url.replace("postgres@", "marble@")

@@ -1,6 +1,7 @@
-"""The code blocks of the recipes and of the README's pipeline, with only their addresses replaced."""
+"""The code blocks of the recipes, the README's pipeline and the page about connectors, with only their addresses replaced."""
 
 import json
+import re
 import shlex
 import signal
 import sys
@@ -9,7 +10,7 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from page_shell import SHOWS, blocks, commands, install_marble, steps_of
+from page_shell import SHOWS, blocks, commands, create_shop, install_marble, steps_of
 from pyiceberg.catalog.sql import SqlCatalog
 from rig.kafka import Kafka
 from rig.postgres import Postgres, program
@@ -27,6 +28,11 @@ class Reader:
 
     def __init__(self, directory, endpoint, postgres, kafka):
         self.directory, self.endpoint, self.kafka, self.shells = directory, endpoint, kafka, []
+        self.addresses = {
+            "postgresql://localhost/": postgres.database.url.removesuffix("postgres"),
+            "localhost:5001": endpoint,
+            "localhost:9092": kafka.brokers,
+        }
         self.setup = f"""
             export PATH={shlex.quote(str(install_marble(directory, endpoint)))}:$PATH
             export PYTHONPATH={shlex.quote(str(ROOT / "clients/python/src"))} PYICEBERG_HOME=$PWD
@@ -36,7 +42,7 @@ class Reader:
         """
 
     def page(self, path):
-        return (ROOT / path).read_text().replace("localhost:5001", self.endpoint).replace("localhost:9092", self.kafka.brokers)
+        return re.sub("|".join(self.addresses), lambda match: self.addresses[match[0]], (ROOT / path).read_text())
 
     def run(self, lines):
         script = "\n".join([PRELUDE, SHOWS, self.setup, *lines, "echo end of the page", "wait"])
@@ -61,7 +67,7 @@ def postgres(tmp_path_factory):
 def reader(request, start, tmp_path, postgres):
     """The parameter has further options of the demo."""
     (port,) = free_ports(1)
-    demo = start("demo", "--nodes", "1", "--port", port, *getattr(request, "param", []))
+    demo = start("demo", "--nodes", "1", "--port", port, "--data-dir", tmp_path / "demo", *getattr(request, "param", []))
     try:
         demo.wait_for_line("Ctrl-C", 120)
         # The pages have fixed topic names, so they always use the mock.
@@ -85,12 +91,12 @@ def converges(read, expected):
 @pytest.mark.parametrize("reader", [["--stream"]], indirect=True, ids=["stream"])
 def test_the_readme_delivers_the_last_minutes_of_a_topic_to_postgresql(reader, postgres):
     page = reader.page("README.md")
-    demo, psql, connectors, _installation = blocks(page, "sh")
-    (view,) = blocks(page, "sql")
+    demo, psql, _installation = blocks(page, "sh")
+    view, connectors = blocks(page, "sql")
     assert demo == "make demo ARGS=--stream\n"
     app = postgres.create_database("app")
     reader.kafka.create_topic("readings")
-    reader.run([f"{psql.strip()} <<'SQL'\n{view}SQL", connectors])
+    reader.run([f"{psql.strip()} <<'SQL'\n{view}{connectors}SQL"])
     converges(lambda: app.value("select to_regclass('recent') is not null"), True)
 
     now = datetime.now(UTC)
@@ -99,6 +105,20 @@ def test_the_readme_delivers_the_last_minutes_of_a_topic_to_postgresql(reader, p
     reader.kafka.produce("readings", [json.dumps(each).encode() for each in messages])
     converges(lambda: app.sql("select samples, peak from recent where sensor = 'attic'"), [(2, 21.5)])
     converges(lambda: app.value("select count(*) from recent"), 5)
+
+
+def test_the_statements_about_connectors_run_from_top_to_bottom(reader, postgres, tmp_path):
+    shop, url = create_shop(postgres, "declared", tmp_path / "demo/secrets")
+    shop.sql("create table returns (id int primary key); grant select on returns to marble", "create publication everything for all tables")
+    page = reader.page("docs/usage/connectors.md").replace("postgresql://marble@db.example.com/shop", url)
+    page = re.sub(r"broker2?\.example\.com:9092", reader.kafka.brokers, page)
+    *steps, drop = [f"psql postgresql://{reader.endpoint}/marble <<'SQL'\n{block}SQL" for block in blocks(page, "sql")]
+    reader.run(steps)
+    shop.sql("insert into orders values (2, 'Oslo', 5); insert into returns values (1)")
+    converges(lambda: [json.loads(each.value()) for each in reader.kafka.consume("revenue")][-1:], [{"city": "Oslo", "total": 15}])
+    assert reader.sql("from returns") == [(1,)]
+    reader.run([drop])
+    assert reader.sql("from marble.connectors") == shop.sql("select 1 from pg_replication_slots where database = 'declared'") == []
 
 
 def test_the_dashboard_follows_both_tables(reader, postgres):

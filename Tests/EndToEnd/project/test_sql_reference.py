@@ -1,21 +1,24 @@
 """docs/reference/sql describes each kind of statement, and its examples return the rows that they show."""
 
 import contextlib
+import itertools
 import json
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from pathlib import Path
 
 import psycopg
 import pytest
+from page_shell import create_shop
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected
 from rig.cluster import Cluster, Node
+from rig.kafka import Kafka
 from rig.processes import ROOT
 from rig.sql import REFUSED, sql
 
-pytestmark = pytest.mark.cluster(size=1)
 FOLDER = ROOT / "docs/reference/sql"
 DECLARATIONS = (ROOT / "Sources/SQL/MarbleSQLSyntax/StatementKind.swift").read_text()
 ROLES = dict(re.findall(r'\bT\(\s*"([^"]+)",[^;]*?\.(reader|writer|admin),', DECLARATIONS))
@@ -55,6 +58,7 @@ def read_sections() -> Iterator[Section]:
 
 SECTIONS = {section.link: section for section in read_sections()}
 EXAMPLES = [link for link, section in SECTIONS.items() if section.example]
+SHOP_NUMBERS = itertools.count(1)
 
 
 def test_the_index_has_each_kind_of_statement_with_its_role():
@@ -111,6 +115,18 @@ def flight_session(node: Node) -> Iterator[Run]:
         yield run
 
 
+@pytest.fixture(scope="module")
+def secrets(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("secrets")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, secrets: Path) -> Iterator[Cluster]:
+    flags = ["--connector-hosts", "127.0.0.1", "--secrets-dir", str(secrets)]
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=1, flags=flags) as running:
+        yield running
+
+
 @pytest.fixture
 def node(cluster: Cluster) -> Iterator[Node]:
     """The shared node, with the empty schema `example`."""
@@ -119,6 +135,21 @@ def node(cluster: Cluster) -> Iterator[Node]:
     yield shared
     for (name,) in sql(shared, "select schema_name from duckdb_schemas() where not internal and schema_name <> 'main'"):
         act(shared, "sql", {"sql": f"drop schema {name} cascade"})
+
+
+@pytest.fixture
+def example(request: pytest.FixtureRequest, node: Node, link: str, secrets: Path) -> Iterator[str]:
+    """A section's example, with the addresses of local servers."""
+    text = SECTIONS[link].example
+    if "example.com:9092" not in text:
+        yield text
+        return
+    _, url = create_shop(request.getfixturevalue("server"), f"reference{next(SHOP_NUMBERS)}", secrets)
+    with Kafka(brokers=None) as kafka:
+        kafka.create_topic("clicks")
+        yield text.replace("postgresql://marble@db.example.com/shop", url).replace("broker.example.com:9092", kafka.brokers)
+        for role, name in sql(node, "select role, name from marble.connectors"):
+            act(node, "sql", {"sql": f"drop {role} {name}"})
 
 
 def run_example(example: str, run: Run) -> None:
@@ -132,15 +163,15 @@ def run_example(example: str, run: Run) -> None:
 
 
 @pytest.mark.parametrize("link", EXAMPLES)
-def test_an_example_runs_with_postgresqls_protocol(node, link):
+def test_an_example_runs_with_postgresqls_protocol(node, example):
     with postgres_session(node) as run:
-        run_example(SECTIONS[link].example, run)
+        run_example(example, run)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("link", EXAMPLES)
-def test_an_example_runs_with_flight_unless_its_page_rules_that_out(node, link):
+def test_an_example_runs_with_flight_unless_its_page_rules_that_out(node, link, example):
     section = SECTIONS[link]
     refusal = pytest.raises(REFUSED, match="isn't supported|syntax error")
     with flight_session(node) as run, refusal if section.needs_postgres else contextlib.nullcontext():
-        run_example(section.example, run)
+        run_example(example, run)

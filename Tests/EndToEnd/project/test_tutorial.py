@@ -8,13 +8,12 @@ import signal
 from page_shell import SHOWS, commands, install_marble, steps_of
 from rig.commands import consecutive_ports
 from rig.postgres import program
-from rig.processes import ROOT, Process
+from rig.processes import ROOT, Process, free_ports
 
 PRELUDE = r"""
 set -e
 unset "${!PG@}"
 clean_up() {
-    jobs -p | xargs -r kill -KILL || true
     if [ -d "$PGDATA" ]; then
         cat "$PGDATA/log" || true
         pg_ctl stop --mode immediate || true
@@ -37,20 +36,19 @@ pg_ctl() { as_postgres pg_ctl "$@"; }
 def script(steps):
     lines = [PRELUDE, SHOWS, AS_POSTGRES if os.geteuid() == 0 else ""]
     lines.append(f'pg_config() {{ {shlex.quote(program("pg_config"))} "$@"; }}')
-    # The source must have run until the tutorial stopped it.
-    return "\n".join([*lines, *commands(steps), "wait $!"])
+    return "\n".join([*lines, *commands(steps)])
 
 
 def test_the_tutorial_prints_what_it_shows(start, tmp_path):
     port = consecutive_ports(3)
     page = (ROOT / "docs/usage/first-steps.md").read_text()
     page = re.sub(r"localhost:500([1-3])", lambda match: f"localhost:{port + int(match[1]) - 1}", page)
-    first, *steps = steps_of(page)
-    assert first == ("sh", "make demo\n", "")
+    first, *steps = steps_of(page.replace("15432", str(free_ports(1)[0])))
+    assert first == ("sh", 'make demo ARGS="--data-dir .build/tutorial"\n', "")
     install_marble(tmp_path, f"localhost:{port}")
     (tmp_path / "tutorial.sh").write_text(script(steps))
 
-    demo = start("demo", "--port", str(port))
+    demo = start("demo", "--port", str(port), "--data-dir", str(tmp_path / ".build/tutorial"))
     try:
         demo.wait_for_line("Press Ctrl-C to stop", 60)
         shell = Process(["bash", "tutorial.sh"], tmp_path / "shell.log", directory=tmp_path)
