@@ -2,8 +2,11 @@
 
 from functools import cached_property
 
+from rig.sink import Sink
+
 from .model.design import Output
 from .model.oracle import Oracle
+from .parts.declarations import Declaration
 from .parts.deployment import Deployment
 from .parts.expiry import Expiry
 from .parts.inputs import INPUTS
@@ -22,6 +25,8 @@ class Pipeline:
         self.design = design
         self.record = record
         self.paused_view = None
+        #: By declared source or sink, its latest options.
+        self.declared_options = {}
         self._cleanup = cleanup
         self.oracle = Oracle(design.start)
         self.services = Services(server, cleanup)
@@ -49,7 +54,11 @@ class Pipeline:
         return PostgresSource(self, self.services.upstream)
 
     def launch(self, kind, name, *arguments):
-        """Starts an `Ingest` or `Sink` on the pipeline's clock."""
+        """Starts an `Ingest` or `Sink` on the pipeline's clock, or the equivalent declared connector."""
+        if self.deployment.declares:
+            # The connectors must end before their databases are dropped.
+            self._cleanup.callback(self.deployment.stop)
+            return Declaration(self, "sink" if kind is Sink else "source", name, *arguments)
         return self._cleanup.enter_context(kind(self.deployment, name, *arguments, environment=self.deployment.environment))
 
     def consumers_of(self, relation):

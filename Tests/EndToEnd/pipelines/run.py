@@ -9,6 +9,7 @@ import pytest
 from . import events
 from .checks import check
 from .events import routine
+from .events.outages import restart_in_turn
 from .events.passage import advance_clock
 from .events.pauses import pause_view, resume_view
 from .events.windows import disturb_windows, write_behind_watermark
@@ -33,6 +34,7 @@ def run_seed(seed, size, directory, server, until=None):
             for number in range(ROUND_COUNT):
                 routine.run_one(pipeline, Random(f"{seed} {number} routine"))
                 disturb_windows(pipeline, Random(f"{seed} {number} windows"))
+                restart_in_turn(pipeline, Random(f"{seed} {number} restart"))
                 _run_round(pipeline, Random(f"{seed} {number}"), Random(f"{seed} {number} pauses"))
                 if until and until <= record.situations:
                     break

@@ -17,11 +17,22 @@ PINNED = {
     },
     (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber", "paused view"},
 }
+#: The same by seed for three nodes, which run the sources and sinks themselves.
+DECLARED = {
+    2: {"postgres", "kafka", "PostgreSQL sink", "killed node", "rolling restart", "recopy after expiry"},
+}
 
 
 @pytest.mark.parametrize(("seed", "size"), PINNED)
 def test_a_pinned_seed_passes_and_reaches_its_situations(seed, size, tmp_path, server):
     assert PINNED[seed, size] - run_seed(seed, size, tmp_path, server, until=PINNED[seed, size]) == set()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif("SEED" in os.environ, reason="other seeds were requested")
+@pytest.mark.parametrize("seed", DECLARED)
+def test_a_seed_with_declared_connectors_passes_and_reaches_its_situations(seed, tmp_path, server):
+    assert DECLARED[seed] - run_seed(seed, 3, tmp_path, server) == set()
 
 
 def further_seeds():

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from ..checks import check
 from ..parts.sinks import PostgresSink
+from ..record import require
 from .choices import pick
 from .writes import insert_rows
 
@@ -17,6 +18,8 @@ def kill_node(pipeline, random):
     node = deployment.nodes[place] if place < deployment.size else deployment.cluster.leader()
     delay_seconds = random.uniform(0, 0.03)
     pipeline.record.reach("killed node")
+    if deployment.declares and pipeline.sql.query(f"select name from marble.connectors where node = {node.number}"):
+        pipeline.record.reach("killed node of a connector")
     pipeline.record.log(f"node {node.number} is killed during the next inserts")
     with ThreadPoolExecutor(1) as pool:
         writes = pool.submit(insert_rows, pipeline, random)
@@ -25,6 +28,20 @@ def kill_node(pipeline, random):
         if deployment.size == 1:
             deployment.restart_killed()
         writes.result()
+
+
+def restart_in_turn(pipeline, random):
+    """A rolling restart during writes, which moves every declared connector."""
+    deployment = pipeline.deployment
+    if not deployment.declares or random.random() < 0.5:
+        return
+    pipeline.record.reach("rolling restart")
+    for node in random.sample(deployment.nodes, deployment.size):
+        pipeline.record.log(f"node {node.number} is restarted during the next inserts")
+        with ThreadPoolExecutor(1) as pool:
+            writes = pool.submit(insert_rows, pipeline, random)
+            deployment.restart(node)
+            writes.result()
 
 
 def kill_source(pipeline, random):
@@ -58,6 +75,8 @@ def restore(pipeline, random):
     for connector in pipeline.sources + pipeline.consumers:
         connector.kill()
     pipeline.deployment.restore(location)
+    active = pipeline.sql.query("select name, state from marble.connectors where state <> 'paused'")
+    require(not active, f"the restore has not paused {active}")
     for table in pipeline.design.tables:
         table.rows = saved.get(table, table.rows)
     for view in pipeline.design.window_views:

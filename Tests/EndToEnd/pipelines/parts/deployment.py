@@ -13,6 +13,8 @@ from ..record import PATIENCE_SECONDS
 from .session import attempts
 
 _VOTER_COUNT_MAX = 3
+#: A cluster of this size runs the sources and sinks itself.
+_DECLARING_SIZE = 3
 
 
 class Deployment:
@@ -24,6 +26,10 @@ class Deployment:
         self.clock = SharedClock(directory)
         self.clock.set(now)
         self.environment = {"LD_PRELOAD": str(self.clock.library)}
+        self.declares = size == _DECLARING_SIZE
+        self._variables = [f"LD_PRELOAD={self.clock.library}"]
+        if self.declares:
+            self._variables.append(f"LD_LIBRARY_PATH={self.clock.library_folder()}")
         self._numbers = itertools.count(1)
         self._turns = itertools.count()
         self.cluster = self._new_cluster(min(size, _VOTER_COUNT_MAX))
@@ -35,6 +41,10 @@ class Deployment:
     @property
     def endpoints(self):
         return ",".join(each.endpoint for each in self.nodes)
+
+    def logs(self):
+        """Those of all nodes, also from before a restore."""
+        return sorted(self.directory.glob("cluster*/node*.log"))
 
     def next_node(self):
         """Clients use the running nodes in turn."""
@@ -52,8 +62,10 @@ class Deployment:
 
     def start(self):
         self.cluster.start()
-        if self.size > 1:
+        if self.size > _VOTER_COUNT_MAX:
             placement.distribute(self.cluster, self.size)
+        else:
+            placement.join(self.cluster, self.size - len(self.nodes))
 
     def stop(self):
         self.cluster.stop()
@@ -64,6 +76,11 @@ class Deployment:
                 assert node.process.wait() == -9, f"node {node.number} has crashed:\n{node.process.output()[-4000:]}"
                 node.start()
                 wait_until(node.is_serving, PATIENCE_SECONDS, f"node {node.number} serves clients")
+
+    def restart(self, node):
+        assert node.terminate(PATIENCE_SECONDS) == 0, f"node {node.number} has not stopped in order:\n{node.process.output()[-4000:]}"
+        node.start()
+        wait_until(node.is_serving, PATIENCE_SECONDS, f"node {node.number} serves clients")
 
     def back_up(self):
         location = self.directory / f"backup{next(self._numbers)}"
@@ -82,5 +99,5 @@ class Deployment:
     def _new_cluster(self, size):
         name = f"cluster{next(self._numbers)}"
         # The pipelines write few rows, and the holders of shards should refresh their views nevertheless.
-        flags = ["--shard-refresh-min-bytes", "0"]
-        return Cluster(self.directory / name, size, flags=flags, cluster_id=name, launcher=["env", f"LD_PRELOAD={self.clock.library}"])
+        flags = ["--shard-refresh-min-bytes", "0", *["--connector-hosts", "127.0.0.1"] * self.declares]
+        return Cluster(self.directory / name, size, flags=flags, cluster_id=name, launcher=["env", *self._variables])
