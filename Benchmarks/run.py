@@ -17,7 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients/python/src"))
 
-from bench import changes, cost, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, retention, round_goals, scale, shapes, sinks, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
+from bench import changes, cost, declared, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, retention, round_goals, scale, shapes, sinks, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -152,6 +152,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("views", "Materialized views, with Nexmark beside Flink", views.run, views.add_options, failure=failed("scenarios", ", ")),
     Entry("sinks", "Sinks and HTTP ingestion", lambda given: {"rounds": few_rounds(given), "runs": sinks.run(few_rounds(given))}),
     Entry("sources", "Following PostgreSQL and Kafka with `marble ingest`", sources.run, sources.add_options, failure=failed("scenarios", ", "), details=source_tables.print_costs),
+    Entry("declared", "Declared sources and sinks, beside the commands", declared.run, declared.add_options, failure=failed("scenarios", ", ")),
     Entry("soak", "Growth of a whole pipeline (two hours)", soak.run, soak.add_options, failure=failed("checks", "; ")),
 ]}
 

@@ -244,6 +244,16 @@ def event_line(number: int) -> bytes:
     )
 
 
+def fill_topic(kafka: Kafka, lines: list[bytes]) -> tuple[str, int]:
+    """Returns a new topic with these messages, and its number of partitions."""
+    # A quarter of each partition is left for the framing of its messages.
+    partitions = (sum(map(len, lines)) + len(lines)) // (MOCK_PARTITION_BYTES * 3 // 4) + 1
+    topic = kafka.create_topic(partitions=partitions)
+    for partition in range(partitions):
+        kafka.produce(topic, lines[partition::partitions], partition)
+    return topic, partitions
+
+
 def measure_kafka(options: argparse.Namespace) -> dict[str, Any]:
     seconds = options.limit_seconds
 
@@ -265,11 +275,7 @@ def measure_kafka(options: argparse.Namespace) -> dict[str, Any]:
         lines, path = list(map(event_line, range(options.messages))), Path(folder, "events.jsonl")
         byte_count = path.write_bytes(b"\n".join(lines) + b"\n")
         rows = pyarrow.json.read_json(path)
-        # A quarter of each partition is left for the framing of its messages.
-        partitions = byte_count // (MOCK_PARTITION_BYTES * 3 // 4) + 1
-        topic = kafka.create_topic(partitions=partitions)
-        for partition in range(partitions):
-            kafka.produce(topic, lines[partition::partitions], partition)
+        topic, partitions = fill_topic(kafka, lines)
         broker = "librdkafka's mock, in the harness" if kafka.mock else "MARBLE_KAFKA_BROKERS"
         print(f"{byte_count / 2**20:,.0f} MiB; partitions: {partitions}; broker: {broker}\n")
         rounds = [run_round(number, {OURS: ingest, "marble import": import_file}) for number in range(options.rounds)]

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import changes, cost, nodes, page, results, shapes, space_tables, view_tables
+from . import changes, cost, declared, nodes, page, results, shapes, space_tables, view_tables
 
 RUNNER = Path(__file__).resolve().parent.parent / "run.py"
 HOUR_S = 3600
@@ -55,6 +55,7 @@ STEPS = (
     *(Step("shapes", (name,), f"--clusters {size}", rounds=5) for size, name in shapes.CLUSTERS.items()),
     *(Step("space", (name,), f"--parts {name}") for name in space_tables.TABLES),
     *(scenario(benchmark, name) for benchmark in ("sources", "wan") for name in page.BLOCKS[benchmark].parts),
+    *(scenario("declared", name) for name in declared.SCENARIOS),
     *(scenario("nodes", name) for name in (*nodes.SCENARIOS, nodes.GROWTH)),
     *(scenario("views", name, rounds=15) for name in SINGLE_REFRESHES),
     *(scenario("views", name, limit_s=4 * HOUR_S) for name in view_tables.TABLES if name not in SINGLE_REFRESHES),
