@@ -90,6 +90,7 @@ simulate: ## run clusters under faults in virtual time
 	@.build/release/marble-sim --shards --distributed --partial-failures --seeds 60 --seed $(or $(SEED),1) --steps 15000
 	@.build/release/marble-sim --workload --partial-failures --seeds 60 --seed $(or $(SEED),1) --steps 15000
 	@.build/release/marble-sim --workload --windows --seeds 200 --seed $(or $(SEED),1) --steps 20000
+	@.build/release/marble-sim --workload --connectors --seeds 200 --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --workload --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 5000
 

@@ -169,6 +169,16 @@ package final class ConnectorClient: Sendable {
         return try JSONDecoder().decode(Answer.self, from: Data(json.readableBytesView)).tables
     }
 
+    /// Whether a statement has defined a source or sink. Releases before 0.6.0 have no such statements.
+    func isDeclared(_ name: String, _ role: ConnectorRole) async -> Bool {
+        guard let text = try? await client.result(of: "\(role)s", ByteBuffer()),
+            let json = try? JSONValue(parsing: text, subject: "a listing")
+        else { return false }
+        return json["\(role)s"]?.arrayValue?.contains {
+            $0[role.rawValue]?.stringValue == name && $0["declared"]?.booleanValue == true
+        } == true
+    }
+
     /// Whether the node is known to run a release that reports no `TargetUsage`.
     func lacksUsage() async -> Bool {
         do { return try await tablesWithUsage() == nil } catch { return false }

@@ -66,6 +66,12 @@ package struct ConnectorMap {
         }
     }
 
+    /// Whether a position may be one of those that it reads.
+    package static func reads(position name: String) -> Bool {
+        name.hasSuffix(".source") || name.hasSuffix(ConnectorRole.sink.statusSuffix)
+            || name.contains(".source_tables")
+    }
+
     /// The position with a part of a PostgreSQL source's table records.
     package static func name(ofPage page: Int, of source: String) -> String {
         "\(source).source_tables" + (page == 0 ? "" : "_\(page + 1)")

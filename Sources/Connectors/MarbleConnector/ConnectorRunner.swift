@@ -3,6 +3,8 @@ package import MarbleFlight
 /// Keeps a source or sink running through failures of the other system and of nodes.
 package struct ConnectorRunner: Sendable {
     private let connector: any Connector
+    private let name: String
+    private let role: ConnectorRole
     package let progress: ConnectorProgress
     private let node: @Sendable () async throws -> FlightClientConfiguration
 
@@ -14,7 +16,7 @@ package struct ConnectorRunner: Sendable {
         node: @escaping @Sendable () async throws -> FlightClientConfiguration,
         log: @escaping @Sendable (String) -> Void
     ) {
-        (self.connector, self.node) = (connector, node)
+        (self.connector, self.name, self.role, self.node) = (connector, name, role, node)
         progress = ConnectorProgress(name: name, kind: connector.kind, role: role, log: log)
     }
 
@@ -47,6 +49,11 @@ package struct ConnectorRunner: Sendable {
     package func remove() async throws {
         try await FlightClient.with(node()) { client in
             let target: ConnectorClient = ConnectorClient(client)
+            if Confinement.current == nil, await target.isDeclared(name, role) {
+                throw ConnectorError(
+                    "the cluster runs \(role) \"\(name)\"; remove it with DROP \(role.rawValue.uppercased())"
+                )
+            }
             try await connector.remove(from: target)
             var status: StoredPosition = try await target.position(progress.positionName)
             try await target.set(&status, to: nil)

@@ -13,6 +13,7 @@ package final class PostgresSource: Connector {
     /// The log index of the last report after which this command has evicted another.
     private let lastEviction: Mutex<UInt64?> = Mutex(nil)
     private let hasReset: Atomic<Bool> = Atomic(false)
+    private let hasEvicted: Atomic<Bool> = Atomic(false)
 
     /// - Parameter recopies: whether to discard the stored position once.
     package init(name: String, url: String, publication: String, schema: String?, recopies: Bool)
@@ -62,6 +63,8 @@ package final class PostgresSource: Connector {
             )
         }
         let slot: ReplicationSlot = ReplicationSlot(name: checkpoint.slot, control: control)
+        // The process on a frozen node still has the lock.
+        if Confinement.current != nil, try await !slot.lock() { try await slot.evictHolder() }
         guard try await slot.lock() else { throw running }
         try await slot.drop()
         try await state.store(nil, records: [])
@@ -118,6 +121,11 @@ package final class PostgresSource: Connector {
         }
         let slot: ReplicationSlot = ReplicationSlot(name: fresh.slot, control: control)
         var (standby, start) = (Standby(), ContinuousClock.now)
+        if Confinement.current?.isCreating == false, !hasEvicted.exchange(true, ordering: .relaxed),
+            try await !slot.lock()
+        {
+            try? await slot.evictHolder()
+        }
         while try await !slot.lock() {
             guard !resets else { throw running }
             progress.isActive = false

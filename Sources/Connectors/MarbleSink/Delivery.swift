@@ -20,6 +20,8 @@ final class Delivery: @unchecked Sendable {
     private(set) var start: SinkStart
     /// The checkpoint of the last snapshot, from the moment that its commit is attempted.
     private(set) var offeredCopy: SinkCheckpoint?
+    /// Called once a snapshot has committed.
+    var onCopy: () -> Void = {}
     /// The number of rows in the open transaction, if there is one.
     private var openRowCount: Int?
     /// The commit of which the open transaction has a part.
@@ -216,7 +218,10 @@ final class Delivery: @unchecked Sendable {
         let checkpoint = SinkCheckpoint(id: hold.id, index: index)
         if start.index == nil { offeredCopy = checkpoint }
         try await writer.commit(checkpoint)
-        if start.index == nil { progress.log("copied \(openRowCount ?? 0) rows at index \(index)") }
+        if start.index == nil {
+            onCopy()
+            progress.log("copied \(openRowCount ?? 0) rows at index \(index)")
+        }
         (start, openRowCount, idleIndex, lastCommit) = (.resume(after: index), nil, nil, .now)
         progress.update { ($0.state, $0.position) = (.following, "\(index)") }
     }

@@ -115,6 +115,7 @@ package final class Sink: Connector {
                 recopies: memory.withLock { $0.recopies })
             let delivery = Delivery(
                 request, from: start, to: writer, hold: hold, holds: holds, progress: progress)
+            delivery.onCopy = { self.memory.withLock { $0.recopies = false } }
             defer {
                 let (copy, hasCopied) = (delivery.offeredCopy, delivery.start.index != nil)
                 memory.withLock {

@@ -45,6 +45,10 @@ package enum UnsupportedStatement {
     private static let objectRemedies: [String: String] = byWord([
         (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
         (["TRIGGER"], "subscribe to the table's changes instead"),
+        (
+            ["SOURCE", "SINK", "CONNECTION"],
+            "use CREATE SOURCE or CREATE SINK with the server's address; see docs/usage/connectors.md"
+        ),
         (["DATABASE"], oneCatalog),
         (["SECRET"], "an operator stores each secret as a file in the nodes' secrets_dir"),
         (["USER", "ROLE"], accessList),

@@ -99,6 +99,11 @@ class Shop:
     def slots(self):
         return [name for (name,) in self.database.sql(f"select slot_name from pg_replication_slots where database = '{self.name}'")]
 
+    def copy_count(self):
+        """How often a node has run a copy of `orders`."""
+        lines = "".join(node.process.output() for node in self.cluster.nodes).splitlines()
+        return sum('copying "public"."orders"' in line and f"source={self.name} " in line for line in lines)
+
     def owner(self, role):
         [(number,)] = self.sql(f"select node from marble.connectors where name = '$n' and role = '{role}'")
         return next((node for node in self.cluster.nodes if node.number == number), None)

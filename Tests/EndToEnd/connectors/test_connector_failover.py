@@ -285,17 +285,10 @@ def test_connectors_continue_elsewhere_exactly_once(cluster, shop, kafka, outage
         writes.enter_context(flows.writing())
         flows.wait_flowing(flows.outputs)
         flows.wait_committed()
-        # A PostgreSQL sink that freezes in a transaction keeps its lock for five minutes.
-        if is_idle := outage is frozen_with_children:
-            writes.close()
-            flows.check()
-            flows.wait_committed("sink")
         moving = [name for name, number in owners(shop).items() if number == victim.number]
         pids = children(victim).values()
         began = time.monotonic()
         with outage(victim):
-            if is_idle:
-                writes.enter_context(flows.writing())
             # Until it is replaced, a connector of a removed node may carry further rows.
             if outage is removed:
                 wait(lambda: set(loads(shop)) == {1, 2, 3} - {victim.number}, "the connectors have left the node")
@@ -408,7 +401,7 @@ def test_a_restore_pauses_the_connectors(cluster, shop, make_cluster, secrets, t
     shop.wait_upstream("select id from copy order by 1", [(1,), (2,), (3,), (4,)], PATIENCE_SECONDS)
 
 
-@pytest.mark.parametrize("ending", ["terminate"])
+@pytest.mark.parametrize("ending", ["terminate", "kill"])
 def test_no_process_or_socket_outlives_its_node(make_cluster, secrets, postgres, ending):
     shop = Shop(make_cluster(size=1, flags=flags(secrets)), postgres)
     shop.create_source()
@@ -418,3 +411,29 @@ def test_no_process_or_socket_outlives_its_node(make_cluster, secrets, postgres,
     getattr(shop.node, ending)()
     wait(lambda: not any(map(arguments_of, pids)), "the processes have ended")
     assert [each for each in folders if each.exists()] == []
+
+
+def test_a_sink_is_not_copied_again_after_its_recopy(make_cluster, secrets, postgres):
+    shop = Shop(make_cluster(size=1, flags=flags(secrets)), postgres)
+    create_sinks(shop, 1)
+    shop.sql("alter sink $n_0 recopy")
+    wait(lambda: shop.node.process.output().count("message=copied") == 2, "the new copy is complete")
+    check_sinks(shop, 1)
+    shop.sql("alter sink $n_0 pause", "insert into $n values (2)", "alter sink $n_0 resume")
+    shop.wait_upstream("select count(*) from copy0", [(2,)], PATIENCE_SECONDS)
+    assert shop.node.process.output().count("message=copying") == 2
+
+
+@pytest.mark.slow
+def test_a_sink_that_freezes_in_a_transaction_is_replaced(cluster, shop):
+    create_sinks(shop, 1)
+    check_sinks(shop, 1)
+    [victim] = [node for node in cluster.nodes if node.number in loads(shop)]
+    shop.node = next(each for each in cluster.nodes if each is not victim)
+    with shop.database.connect() as holder:
+        holder.execute("begin; lock table copy0")
+        shop.sql("insert into $n values (2)")
+        shop.wait_upstream("select count(*) from pg_locks where not granted", [(1,)], PATIENCE_SECONDS)
+        with frozen_with_children(victim):
+            holder.execute("rollback")
+            shop.wait_upstream("select count(*) from copy0", [(2,)], 60)

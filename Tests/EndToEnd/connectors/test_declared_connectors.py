@@ -1,11 +1,14 @@
 """CREATE, ALTER and DROP of the sources and sinks that a cluster runs."""
 
+import contextlib
 import json
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
+import psycopg
 import pytest
-from declared import kafka, postgres, secrets, shop, single  # noqa: F401
+from declared import flags
 from rig.client import act
 from rig.commands import at, marble, try_marble
 from rig.ingest import Ingest
@@ -51,11 +54,13 @@ def test_a_kafka_source_returns_once_its_table_exists(shop, kafka):
         ("source $n from postgres (url = '{url}', password = secret wrong, publication = 'p')", "password authentication failed"),
         ("source $n from postgres (url = 'postgresql://app@127.0.0.1:{closed}/x', publication = 'p')", "refused"),
         ("source $n from postgres (url = '{url}', password = secret absent, publication = 'p')", "can't read the secret absent"),
+        ("source $n from postgres (url = '{url}', publication = 'p')", "password = SECRET"),
         ("source $n from postgres ($pg)", "publication is required"),
         ("source $n from postgres ($pg, publication = 'p', slot = 's')", 'no option "slot"'),
         ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'xml') into t", "xml"),
         ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'avro') into t", "requires schema_registry"),
         ("source $n from kafka (brokers = '{brokers}', topic = 't')", "INTO table"),
+        ("source $n from kafka (brokers = '{brokers}', topic = 't', username = 'u') into t", "security_protocol"),
         ("sink $n from missing into postgres ($pg)", "missing"),
         ("sink $n from $n_keyed into postgres ($pg, target = 'orders')", "orders"),
     ],
@@ -74,11 +79,20 @@ def test_a_definition_takes_over_from_a_command_without_a_copy(shop):
         command.stop()
     slots = shop.slots()
     shop.refuses("create source $n from postgres ($pg, publication = 'p')", "recopy = true")
-    shop.sql("insert into $n.orders values (99, 'a copy would remove this row', 0)")
     shop.database.sql("insert into orders values (3, 'Oslo', 1)")
     shop.create_source()
-    shop.wait(COUNT, [(4,)])
-    assert shop.slots() == slots
+    shop.wait(COUNT, [(3,)])
+    assert (shop.slots(), shop.copy_count()) == (slots, 0)
+
+
+def test_a_sink_does_not_take_over_another_table(shop):
+    shop.sql("create table $n (id int primary key)", "create table $n_other (id int primary key)")
+    command = ["sink", "postgres", shop.database.url, "--name", shop.name, "--table", shop.name, *at(shop.node)]
+    marble(*command, "--once")
+    shop.refuses("create sink $n from $n_other into postgres ($pg)", "delivers another table")
+    shop.sql("create sink $n from $n into postgres ($pg)", "insert into $n values (1)")
+    shop.wait_upstream(f"select id from {shop.name}", [(1,)])
+    assert "DROP SINK" in marble(*command, "--remove", code=1).stderr
 
 
 def test_pause_resume_and_recopy(shop):
@@ -90,14 +104,17 @@ def test_pause_resume_and_recopy(shop):
     assert shop.sql("select state from marble.sources") == [("paused",)]
     assert "ALTER SOURCE … RESUME" in try_marble("doctor", *at(shop.node)).stdout
     shop.database.sql("insert into orders values (3, 'Oslo', 1)")
-    shop.sql("delete from $n.orders where id = 1", "alter source $n resume")
-    shop.wait("select id from $n.orders order by 1", [(2,), (3,)])
-    shop.sql("alter source $n recopy")
+    shop.sql("alter source $n resume")
     shop.wait(COUNT, [(3,)])
-    # Another start must not copy again.
-    shop.sql("alter source $n pause", "delete from $n.orders where id = 1", "alter source $n resume")
+    assert shop.copy_count() == 1
+    shop.sql("alter source $n recopy")
     shop.database.sql("insert into orders values (4, 'Oslo', 1)")
-    shop.wait("select id from $n.orders order by 1", [(2,), (3,), (4,)])
+    shop.wait(COUNT, [(4,)])
+    # Another start must not copy again.
+    shop.sql("alter source $n pause", "alter source $n resume")
+    shop.database.sql("insert into orders values (5, 'Oslo', 1)")
+    shop.wait(COUNT, [(5,)])
+    assert shop.copy_count() == 2
 
 
 def test_options_that_do_not_work_are_not_kept(shop):
@@ -114,6 +131,69 @@ def test_options_that_do_not_work_are_not_kept(shop):
     shop.refuses(statement, "exists already")
     shop.sql(statement.replace("SOURCE", "SOURCE IF NOT EXISTS"), "drop sink if exists $n")
     shop.refuses("show create sink $n", "there is no sink")
+
+
+def test_concurrent_changes_keep_no_options_that_do_not_work(shop):
+    def attempt(option):
+        with contextlib.suppress(psycopg.Error):
+            shop.sql(f"alter source $n set ({option})")
+            return True
+        return False
+
+    shop.create_source()
+    with ThreadPoolExecutor() as pool:
+        outcomes = list(pool.map(attempt, ["password = secret wrong", f"url = '{shop.url}?application_name=other'"]))
+    [(statement,)] = shop.sql("show create source $n")
+    assert ["wrong" in statement, "other" in statement] == outcomes == [False, outcomes[1]]
+    shop.wait("select state from marble.connectors", [("running",)])
+    shop.refuses("alter source $n set (start = 'latest')", "can't change")
+
+
+def test_a_sink_into_the_origin_of_its_rows_is_refused(shop):
+    shop.create_source()
+    shop.wait(COUNT, [(2,)])
+    shop.sql("create materialized view $n as from $n.orders")
+    shop.refuses("create sink $n from $n into postgres ($pg, target = 'orders', recopy = true)", "loop")
+
+
+@pytest.mark.parametrize("first", ["source", pytest.param("sink", marks=pytest.mark.slow)])
+def test_a_loop_through_a_topic_is_refused(shop, kafka, first):
+    topic = kafka.create_topic()
+    kafka.create_topic(f"marble-sink.{topic}.{shop.name}")
+    other = f"kafka (brokers = '{kafka.brokers}', topic = '{topic}')"
+    statements = {"source": f"create source $n from {other} into $n", "sink": f"create sink $n from $n_view into {other}"}
+    shop.sql("create table $n (id int)", "create materialized view $n_view as from $n", statements.pop(first))
+    shop.wait(f"select state from marble.{first}s", [("following",)])
+    shop.refuses(*statements.values(), "loop")
+    assert shop.sql("select role from marble.connectors") == [(first,)]
+
+
+def test_the_table_of_a_source_is_protected(shop, kafka, tmp_path):
+    shop.create_source()
+    shop.wait(COUNT, [(2,)])
+    other = f"kafka (brokers = '{kafka.brokers}', topic = '{kafka.create_topic()}')"
+    shop.refuses(f"create source $n_2 from {other} into $n.orders", "belongs to source")
+    shop.refuses("create source $n_2 from postgres ($pg, publication = 'p', schema = '$n', recopy = true)", "belongs to source")
+    shop.refuses("alter table $n.orders rename to other", "can't be renamed")
+    marble("backup", tmp_path / "backups", *at(shop.node))
+    assert "a source writes" in marble("restore", tmp_path / "backups", "--table", f"{shop.name}.orders", "--replace", *at(shop.node), code=1).stderr
+    shop.sql("set search_path = $n", f"create source $n_2 from {other} into events")
+    assert f'"{shop.name}"."events"' in shop.sql("show create source $n_2")[0][0]
+
+
+def test_a_restored_copy_leaves_the_other_system_alone(shop, make_cluster, secrets, tmp_path):
+    shop.create_source()
+    shop.sql("create sink $n from $n.orders into postgres ($pg, target = 'copied')", "alter source $n pause")
+    shop.wait_upstream("select count(*) from marble_sinks", [(1,)])
+    marble("backup", tmp_path / "backups", *at(shop.node))
+    copy = make_cluster(start=False, size=1, flags=flags(secrets), cluster_id="copy")
+    marble("restore", tmp_path / "backups", "--data-dir", copy.nodes[0].data_directory, "--cluster-id", "copy")
+    original, shop.node = shop.node, copy.start().nodes[0]
+    assert shop.sql("select distinct state from marble.connectors") == [("paused",)]
+    shop.sql("drop table $n.orders cascade")
+    assert shop.sql("select source from marble.sources union all select sink from marble.sinks") == []
+    shop.node = original
+    assert (len(shop.slots()), shop.database.value("select count(*) from marble_sinks")) == (1, 1)
 
 
 def test_a_fatal_error_waits_for_resume(shop):

@@ -279,5 +279,5 @@ def test_each_node_knows_the_memory_and_disk_of_all(make_cluster, has_shards):
 
     node = make_cluster().followers()[0]
     if has_shards:
-        sql(node, "create table t (k int primary key) partition by (k)")
+        sql(node, "create table t (k int primary key) partitioned by (k)")
     wait_until(are_known, 30, "the node knows the memory and the disk of all nodes")

@@ -19,6 +19,7 @@ PINNED = {
 }
 #: The same by seed for three nodes, which run the sources and sinks themselves.
 DECLARED = {
+    20: {"restore", "rolling restart", "killed source", "appending Kafka sink"},
     2: {"postgres", "kafka", "PostgreSQL sink", "killed node", "rolling restart", "recopy after expiry"},
 }
 
@@ -37,7 +38,7 @@ def test_a_seed_with_declared_connectors_passes_and_reaches_its_situations(seed,
 
 def further_seeds():
     first = int(os.environ.get("SEED", "5"))
-    sizes = os.environ.get("NODES", "1,5").split(",")
+    sizes = os.environ.get("NODES", "1,3,5").split(",")
     seeds = [(seed, int(size)) for size in sizes for seed in range(first, first + int(os.environ.get("COUNT", "4")))]
     # The quick tier omits the last rounds of some pinned seeds.
     return seeds if "SEED" in os.environ else sorted({*seeds, *PINNED})

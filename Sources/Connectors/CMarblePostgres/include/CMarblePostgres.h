@@ -17,6 +17,7 @@ typedef struct {
   X(int, pingParams, (const char *const *, const char *const *, int))           \
   X(void, finish, (PGconn *))                                                   \
   X(int, status, (const PGconn *))                                              \
+  X(int, connectionNeedsPassword, (const PGconn *))                             \
   X(int, socket, (const PGconn *))                                              \
   X(int, backendPID, (const PGconn *))                                          \
   X(int, serverVersion, (const PGconn *))                                       \

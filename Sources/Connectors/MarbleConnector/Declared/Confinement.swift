@@ -3,6 +3,8 @@ internal import Synchronization
 /// How a connector differs if a node runs it. It applies to the whole process, because the callbacks of libraries need it too.
 package struct Confinement: Sendable {
     package let hosts: PermittedHosts
+    /// Whether `CREATE` has started the process. Otherwise, any other copy is on a node that has lost the connector, and can be evicted.
+    package let isCreating: Bool
     /// The client library's settings by their names. Each attempt reads them again, so that secrets can be rotated.
     package let settings: @Sendable () throws -> [String: String]
     /// Receives the error for a server that the other system has named, and that isn't permitted.
@@ -19,8 +21,12 @@ package struct Confinement: Sendable {
     }
 
     package init(
-        hosts: PermittedHosts, settings: @escaping @Sendable () throws -> [String: String],
+        hosts: PermittedHosts, isCreating: Bool,
+        settings: @escaping @Sendable () throws -> [String: String],
         reword: @escaping @Sendable (String) -> String,
         refuse: @escaping @Sendable (ConnectorError) -> Void
-    ) { (self.hosts, self.settings, self.reword, self.refuse) = (hosts, settings, reword, refuse) }
+    ) {
+        (self.hosts, self.settings, self.reword, self.refuse) = (hosts, settings, reword, refuse)
+        self.isCreating = isCreating
+    }
 }

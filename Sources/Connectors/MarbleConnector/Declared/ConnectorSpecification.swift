@@ -37,6 +37,10 @@ package struct ConnectorSpecification: Sendable {
     package let options: [Option]
     private let isKafka: Bool
 
+    /// They identify what is read or written, or apply only at the start.
+    package static let fixedOptions: [String] = [
+        "topic", "progress_topic", "target", "start", "partitions",
+    ]
     private static let valueByteCountMax: Int = 4096
     private static let postgres: [Option] = [
         Option("url", .address, isRequired: true), Option("password", .secret("password")),
@@ -129,6 +133,16 @@ package struct ConnectorSpecification: Sendable {
             throw ConnectorError("the option \(missing.name) is required")
         }
         _ = try addresses(in: values)
+        // librdkafka would ignore them. A file of properties may have the protocol.
+        if let name = ["username", "password", "sasl_mechanism"].first(where: {
+            values[$0] != nil || secrets[$0] != nil
+        }), isKafka,
+            secrets["properties"] == nil,
+            values["security_protocol"]?.lowercased().hasPrefix("sasl_") != true
+        {
+            throw ConnectorError(
+                "the option \(name) requires security_protocol = 'sasl_ssl' or 'sasl_plaintext'")
+        }
     }
 
     /// The servers that some options name.

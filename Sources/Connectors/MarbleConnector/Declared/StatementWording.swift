@@ -7,10 +7,19 @@ package struct StatementWording: Sendable {
         let subject = "\(isSource ? "SOURCE" : "SINK") \(name)"
         let recopy = isNew ? "the option recopy = true" : "ALTER \(subject) RECOPY"
         replacements = [
-            ("run the command with --recopy", "use \(recopy)"), ("--recopy", recopy),
-            ("--remove", "DROP \(subject)"), ("--name", "name"), ("--table", "the table"),
-            ("start marble ingest again", "run ALTER \(subject) RESUME"),
-            ("start the command again", "run ALTER \(subject) RESUME"),
+            ("retire that source with --remove", "drop that source"),
+            ("remove that sink with --remove", "drop that sink"),
+            ("remove the sink with --remove", "drop the sink"),
+            ("start over with --remove", "drop the source and create it again"),
+            (
+                "change them with --recopy",
+                isNew ? "add \(recopy)" : "pause it, change them, and use \(recopy)"
+            ),
+            ("run the command with --", "use --"), ("run the command once with --", "use --"),
+            ("run the source once with --", "use --"),
+            ("running the command once with --", "setting --"), ("--recopy", recopy),
+            ("--remove", "DROP \(subject)"),
+            ("--name", "name"), ("another command", "another process"), ("--table", "table"),
             ("PGPASSWORD or PGPASSFILE", "the option password"),
         ]
         replacements += ConnectorSpecification(system: system, isSource: isSource).options.map {
@@ -20,6 +29,8 @@ package struct StatementWording: Sendable {
     }
 
     package func applied(to message: String) -> String {
-        replacements.reduce(message) { $0.replacing($1.flag, with: $1.text) }
+        replacements.reduce(message.replacing(/(--[a-z\-]+) <[a-z\-]+>/) { $0.1 }) {
+            $0.replacing($1.flag, with: $1.text)
+        }
     }
 }

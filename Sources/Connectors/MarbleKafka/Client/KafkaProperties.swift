@@ -55,8 +55,25 @@ struct KafkaProperties: Sendable {
     /// - Parameter controlled: further properties that can have only the given value.
     init(path: String?, controlled: [String: String] = [:]) throws {
         let declared = try Confinement.current?.settings()
-        // The options of a definition override its file.
-        defer { client += (declared ?? [:]).sorted(by: <).map { ($0.key, $0.value, "an option") } }
+        try read(path, controlled: controlled, isConfined: declared != nil)
+        guard let declared else { return }
+        // The options of a definition override its file. Kerberos, which is librdkafka's default, would use the node's tickets.
+        client =
+            [("sasl.mechanism", "PLAIN", "a default")] + client
+            + declared.sorted(by: <).map { ($0.key, $0.value, "an option") }
+        for property in client
+        where property.name.hasPrefix("sasl.mechanism")
+            && !["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"].contains(property.value)
+        {
+            throw ConnectorError(
+                "a declared source or sink requires the SASL mechanism PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"
+            )
+        }
+    }
+
+    private mutating func read(_ path: String?, controlled: [String: String], isConfined: Bool)
+        throws
+    {
         guard let path else { return }
         guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
             throw ConnectorError(
@@ -84,7 +101,7 @@ struct KafkaProperties: Sendable {
             }
             if let known = Registry(rawValue: name) {
                 registry[known] = parts[1]
-            } else if declared != nil, !Self.confinedPrefixes.contains(where: name.hasPrefix) {
+            } else if isConfined, !Self.confinedPrefixes.contains(where: name.hasPrefix) {
                 throw ConnectorError(
                     "\(place): a declared source or sink can't have this property; remove the line")
             } else {

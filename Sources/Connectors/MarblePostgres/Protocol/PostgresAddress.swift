@@ -87,6 +87,9 @@ struct PostgresAddress: Sendable {
             let handle: OpaquePointer? = libpq.connectdbParams(lists[0], lists[1], 1)
             if let handle, libpq.status(handle) == 0 { return handle }
             failure = PostgresConnection.failure(of: handle)
+            if let handle, Confinement.current != nil, libpq.connectionNeedsPassword(handle) != 0 {
+                failure.description += "; specify the option password = SECRET name"
+            }
             libpq.finish(handle)
             // `PQPING_REJECT` and `PQPING_NO_RESPONSE`.
             failure.isTransient =

@@ -24,7 +24,9 @@ final class SourceSession {
 
     private var progress: ConnectorProgress { ledger.progress }
     /// A new source reports a table's problem by exiting, before it has a slot that retains the log.
-    private var isNew: Bool { ledger.checkpoint.lsn == nil && !recopies }
+    private var isNew: Bool {
+        ledger.checkpoint.lsn == nil && (!recopies || Confinement.current?.isCreating == true)
+    }
 
     init(link: UpstreamLink, ledger: SourceLedger, recopies: Bool) {
         (self.link, self.ledger, self.recopies) = (link, ledger, recopies)

@@ -13,7 +13,10 @@ struct TargetOwnership {
         record.leftIndex = nil
         guard record.isBorrowed == true, !record.isFollowed else { return record }
         let name = record.name
-        if !replacesRows, let owner = try await ledger.otherOwner(of: name) {
+        // No declared source takes the tables of another.
+        if !replacesRows || Confinement.current != nil,
+            let owner = try await ledger.otherOwner(of: name)
+        {
             throw ConnectorError(
                 "table \(name.sql) belongs to source \"\(owner)\"; choose another --schema, or retire that source with --remove"
             )

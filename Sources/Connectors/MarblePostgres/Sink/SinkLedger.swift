@@ -62,7 +62,19 @@ struct SinkLedger {
 
     /// Returns the record in a transaction of its own.
     func settledRecord() async throws -> SinkRecord? {
-        try await begin()
+        do { try await begin() } catch is SinkSuperseded
+            where Confinement.current?.isCreating == false
+        {
+            // The process on a frozen node would keep its lock for minutes.
+            try await connection.run("ROLLBACK")
+            _ = try? await connection.run(
+                """
+                SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 1
+                  AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+                  AND (classid::int8 << 32) | objid::int8 = \(Self.lockKey(target.sql))
+                """)
+            try await begin()
+        }
         let found = try await exists() ? record() : nil
         try await connection.run("COMMIT")
         return found
@@ -142,6 +154,10 @@ struct SinkLedger {
     }
 
     private static func lock(_ name: String) -> String {
-        "SELECT pg_advisory_xact_lock(hashtextextended(\(("marble sink " + name).escapedLiteral), 0))"
+        "SELECT pg_advisory_xact_lock(\(lockKey(name)))"
+    }
+
+    private static func lockKey(_ name: String) -> String {
+        "hashtextextended(\(("marble sink " + name).escapedLiteral), 0)"
     }
 }

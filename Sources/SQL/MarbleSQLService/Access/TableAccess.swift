@@ -15,7 +15,7 @@ package struct TableAccess: Sendable {
     package static let idempotencyTable: String = "marble_idempotency_keys"
 
     private let identity: FlightIdentity?
-    private let database: Database
+    let database: Database
     /// Whether the caller runs SQL, the only way to read temporary tables.
     var isForSQL: Bool = false
     /// The caller's session, whose temporary tables and views need no role.
@@ -50,6 +50,15 @@ package struct TableAccess: Sendable {
 
     /// Equal for callers that see the same tables, so that they can share what is derived from the catalog.
     var visibility: [[ExactText]]? { identity?.grants?.map { $0.path.map(\.exact) } }
+
+    /// The ID of the declared source or sink that is the caller; nil for any other caller.
+    package var connectorID: String? {
+        identity?.grants?.first { $0.path.count == 3 && $0.path.starts(with: Self.connectorPath) }?
+            .path.last
+    }
+
+    /// Precedes a connector's ID in the path of one of its grants. No credential can have such a long path.
+    package static let connectorPath: [String] = ["marble", "connector"]
 
     // MARK: Tables
 
@@ -146,22 +155,6 @@ package struct TableAccess: Sendable {
     package func shown(error: String, of view: MaterializedView) -> String {
         ([view.name] + view.sources.map(\.table)).allSatisfy { allows(.reader, table: $0) }
             ? error : "the cause is shown only to readers of all its sources"
-    }
-
-    /// Throws if a declared source or sink, other than the caller, uses one of some tables that are about to be dropped.
-    package func checkNoConnector(using tables: Set<String>) throws(FlightError) {
-        guard
-            let connector = database.catalog.connectors(using: tables, besides: restrictedName)
-                .first
-        else { return }
-        let table = database.catalog.tables(of: connector).first(where: tables.contains) ?? ""
-        let cause =
-            nameUnlessAdministrator == nil
-            ? "\(connector.subject) uses it; drop that \(connector.noun) first, or use CASCADE"
-            : "a \(connector.noun) uses it, which only an administrator of the whole cluster can drop"
-        throw FlightError(
-            .failedPrecondition, "\(shown(table: table)) can't be dropped, because \(cause)",
-            reason: .objectInUse)
     }
 
     // MARK: Schemas

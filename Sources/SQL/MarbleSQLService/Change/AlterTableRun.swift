@@ -29,6 +29,7 @@ struct AlterTableRun: Sendable {
             if let existing = try? sql.table(other), existing.id != table.id {
                 throw SQLService.tableExists(existing.name, wanted: other)
             }
+            try ConnectorGuard(host.access).checkRename(of: table.name)
             try await objects.apply(.rename(table: table.name, to: other))
         case .partition(let key): try await partition(table, by: key)
         case .options(let options):

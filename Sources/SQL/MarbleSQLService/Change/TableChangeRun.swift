@@ -39,7 +39,7 @@ struct TableChangeRun: Sendable {
                     try await DependentViews(objects: objects).drop(readingTable: table)
                 } else {
                     try foreignKeys.checkUnreferenced(table)
-                    try sql.host.access.checkNoConnector(using: [table])
+                    try ConnectorGuard(sql.host.access).checkDrop(of: [table])
                 }
                 try await objects.apply(.drop(table: table))
             } catch let error as FlightError where ifExists && Self.isMissingTable(error) {}

@@ -36,19 +36,20 @@ struct ConnectorRun: Sendable {
             return try await drop(known, isForced: isForced)
         }
         switch (change.action, known.phase) {
+        case (.set(let options), let phase) where phase != .creating:
+            try await set(options, of: known)
         case (_, .creating), (_, .dropping):
             throw FlightError(
                 .failedPrecondition,
                 "\(known.subject) is being \(known.phase == .creating ? "created" : "dropped"), so it can't be altered"
             )
-        case (.set(let options), _): try await set(options, of: known)
         case (.pause, _):
             try await amend(known) { $0.isPaused = true }
             _ = try await wait(for: known, within: Self.patience) { $0.node == nil || !$0.isPaused }
         case (.resume, _):
             let next = try await amend(known) {
                 if $0.isPaused || $0.phase == .failed { $0.restart() }
-                $0.isPaused = false
+                ($0.isPaused, $0.isRestored) = (false, false)
             }
             try await awaitStart(of: next)
         case (.recopy, _):
@@ -63,7 +64,8 @@ struct ConnectorRun: Sendable {
                     $0.restart()
                     $0.recopies = true
                 })
-        case (.create, _), (.drop, _): preconditionFailure("these actions have returned")
+        case (.create, _), (.drop, _), (.set, _):
+            preconditionFailure("these actions have been handled")
         }
     }
 
@@ -93,11 +95,22 @@ struct ConnectorRun: Sendable {
             connector.recopies = value == .text("true")
         }
         try connector.apply(options)
-        connector.isAdopted =
-            change.isSource
-            ? catalog.positions[change.name + ".source"] != nil
-            : catalog.hold(named: change.name) != nil
+        connector.isAdopted = hasProgress(connector)
+        if !change.isSource, let held = catalog.hold(named: change.name)?.table,
+            held != connector.table
+        {
+            throw FlightError(
+                .failedPrecondition,
+                "a command's sink \"\(change.name)\" delivers another table, \"\(held)\"; choose another name, or remove that sink with marble sink --remove"
+            )
+        }
         return connector
+    }
+
+    private func hasProgress(_ connector: ConnectorDefinition) -> Bool {
+        connector.isSource
+            ? catalog.positions[connector.name + ".source"] != nil
+            : catalog.hold(named: connector.name) != nil
     }
 
     private func create(_ connector: ConnectorDefinition) async throws {
@@ -117,8 +130,16 @@ struct ConnectorRun: Sendable {
             throw FlightError(.aborted, "\(connector.subject) was dropped during its creation")
         }
         if let problem = found.problem, [.creating, .failed].contains(found.phase) {
-            // The process has removed what it had created.
-            try await objects.apply(connector.removal, ignoring: .objectNotFound)
+            // The process normally removes what it has created, but it may have crashed.
+            if connector.isSource, !connector.isAdopted, hasProgress(connector) {
+                try await abandon(connector)
+                _ = try await wait(for: connector, within: Self.patience) { $0.problem != nil }
+            } else {
+                if !connector.isAdopted {
+                    try await ForcedRemoval(connector: connector, host: sql.host).removeProgress()
+                }
+                try await objects.apply(connector.removal, ignoring: .objectNotFound)
+            }
             throw FlightError(
                 .failedPrecondition, "\(connector.subject) can't be created: \(problem)")
         }
@@ -140,26 +161,35 @@ struct ConnectorRun: Sendable {
     private func set(_ options: [String: SQLConnectorChange.Value?], of known: ConnectorDefinition)
         async throws
     {
+        if let name = ConnectorSpecification.fixedOptions.first(where: { options[$0] != nil }) {
+            throw FlightError(
+                .invalidArgument,
+                "the option \(name) can't change; drop the \(known.noun), and create it again")
+        }
         let next = try await amend(known) {
+            if $0.isPaused { $0.fallback = nil } else if $0.phase != .dropping { $0.beginTrial() }
             try $0.apply(options)
-            $0.restart()
+            $0.restart($0.phase == .dropping ? .dropping : .starting)
         }
-        guard !next.isPaused else { return }
-        let found = try await wait(for: next, within: Self.patience) {
-            $0.phase != .starting || $0.problem != nil
-        }
-        guard let found, found.generation == next.generation, let problem = found.problem else {
+        // Another statement may join the trial. Both then have the same outcome.
+        guard next.fallback != nil,
+            let found = try await wait(
+                for: next, within: Self.patience, until: { $0.fallback == nil })
+        else { return }
+        guard found.fallback == nil else {
+            sql.notices?.add(
+                "\(found.subject) has not started yet; its former options return if the new ones don't work"
+            )
             return
         }
-        try await amend(found) {
-            guard $0.generation == next.generation else { return }
-            ($0.options, $0.secrets) = (known.options, known.secrets)
-            $0.restart(known.phase == .failed ? .failed : .starting)
-            if known.phase == .failed { $0.problem = known.problem }
-        }
+        guard
+            options.keys.contains(where: {
+                found.options[$0] != next.options[$0] || found.secrets[$0] != next.secrets[$0]
+            })
+        else { return }
         throw FlightError(
             .failedPrecondition,
-            "\(known.subject) keeps its former options, because it doesn't work with the new ones: \(problem). To change them without this check, pause it first"
+            "\(known.subject) keeps its former options, because it doesn't work with the new ones: \(found.rejection ?? "another statement has changed them"). To change them without this check, pause it first"
         )
     }
 
@@ -185,7 +215,7 @@ struct ConnectorRun: Sendable {
     func release(_ tables: Set<String>, isCascading: Bool) async throws {
         let access = sql.host.access
         if !isCascading || access.nameUnlessAdministrator != nil {
-            return try access.checkNoConnector(using: tables)
+            return try ConnectorGuard(access).checkDrop(of: tables)
         }
         for connector in catalog.connectors(using: tables, besides: nil) {
             try await drop(connector, isForced: false)
@@ -193,6 +223,14 @@ struct ConnectorRun: Sendable {
     }
 
     private func drop(_ connector: ConnectorDefinition, isForced: Bool) async throws {
+        guard !connector.isRestored else {
+            try await ForcedRemoval(connector: connector, host: sql.host).removeProgress()
+            try await objects.apply(connector.removal, ignoring: .objectNotFound)
+            sql.notices?.add(
+                "\(connector.subject) comes from a backup, so what it has in the other system is left to the original cluster"
+            )
+            return
+        }
         do { try await amend(connector) { $0.restart(.dropping) } } catch let error as FlightError
             where error.reason == .objectNotFound
         {

@@ -89,6 +89,12 @@ package struct RestoreRun {
         }
         guard let old = try? sql.table(name) else { return name }
         guard isReplacing else { throw SQLService.tableExists(old.name, wanted: name) }
+        guard !catalog.tablesOfSources.contains(old.name) else {
+            throw FlightError(
+                .failedPrecondition,
+                "a source writes table \"\(old.name)\", and its position would not match the restored rows; restore under another name, or remove that source first",
+                reason: .objectInUse)
+        }
         let isView: Bool = catalog.views.owner(of: old.name) != nil
         guard isView == (request.rollup != nil) else {
             throw FlightError(

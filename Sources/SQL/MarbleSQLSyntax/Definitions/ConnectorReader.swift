@@ -74,8 +74,12 @@ struct ConnectorReader {
         guard system == "kafka" else {
             return .create(system: system, table: nil, options: options)
         }
-        return input.skip("INTO")
-            ? .create(system: system, table: try input.takeTable(), options: options) : nil
+        guard input.skip("INTO") else { return nil }
+        let parts = try input.takeTableName()
+        let known = try input.path.existing(parts)
+        let table =
+            input.path.catalog?.hasRelation(known) == true ? known : try input.path.created(parts)
+        return .create(system: system, table: table, options: options)
     }
 
     private func sink() throws(SQLError) -> SQLConnectorChange.Action? {

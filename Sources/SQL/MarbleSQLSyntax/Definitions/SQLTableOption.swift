@@ -27,7 +27,7 @@ package struct SQLTableOption: Sendable, Equatable {
             if ["connector", "kafka_topic"].contains(given?.lowercased()) {
                 throw .unsupported(
                     "a table with a connector",
-                    "create a plain table, and run marble ingest as its source, or marble sink; see docs/usage/kafka.md"
+                    "create a plain table, and use CREATE SOURCE or CREATE SINK; see docs/usage/connectors.md"
                 )
             }
             throw .unsupported(

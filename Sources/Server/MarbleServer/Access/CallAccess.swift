@@ -66,11 +66,14 @@ struct CallAccess: Sendable {
 
     func check(_ kind: ServerAction, _ body: ByteBuffer) async throws {
         let (role, what): (FlightRole, String) = (kind.requiredRole, "the action \(kind.rawValue)")
-        if kind == .dropTable, !router.node.database.catalog.connectors.isEmpty,
-            let name = (try? JSONValue(parsing: body, subject: what))?["table"]?.stringValue,
+        if kind == .dropTable || kind == .alterTable,
+            !router.node.database.catalog.connectors.isEmpty,
+            let request = try? JSONValue(parsing: body, subject: what),
+            let name = request["table"]?.stringValue,
             tables.allows(.admin, table: name)
         {
-            try tables.checkNoConnector(using: [name])
+            if kind == .dropTable { try ConnectorGuard(tables).checkDrop(of: [name]) }
+            if request["rename_to"] != nil { try ConnectorGuard(tables).checkRename(of: name) }
         }
         guard !tables.isUnrestricted else { return try tables.requireClusterWide(role, for: what) }
         func members() throws -> JSONObjectReader {

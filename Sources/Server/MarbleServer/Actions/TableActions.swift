@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleCluster
+internal import MarbleConnector
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -22,7 +23,15 @@ struct TableActions: Sendable {
         let includesUsage = try reader.bool("usage") ?? false
         try reader.finish()
         try await engine.node.barrier.linearize()
-        let tables = await engine.reads.counts(of: access.readableTables)
+        // A connector finds loops through the usage of the tables that other sources write.
+        let others =
+            access.connectorID == nil || !includesUsage ? [] : database.catalog.tablesOfSources
+        let tables = await engine.reads.counts(
+            of: others.isEmpty
+                ? access.readableTables
+                : database.tables.filter {
+                    others.contains($0.name) || access.allows(.reader, table: $0.name)
+                })
         let usages = includesUsage ? database.catalog.usages(at: .now) : [:]
         return JSONWriter.object { writer in
             writer.objects("tables", tables) { writer, counted in
@@ -208,7 +217,8 @@ struct TableActions: Sendable {
                     && $0.name != ExpirySuspension.positionName
                     && !EffectMarker.isPositionName($0.name)
                     && !ConnectorNodeReport.isPositionName($0.name)
-                    && access.allows(.reader, table: $0.name)
+                    && (access.allows(.reader, table: $0.name)
+                        || access.connectorID != nil && ConnectorMap.reads(position: $0.name))
             }
         return JSONWriter.object { writer in
             writer.objects("positions", found) { writer, position in

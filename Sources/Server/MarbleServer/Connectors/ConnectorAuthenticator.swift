@@ -24,6 +24,7 @@ struct ConnectorAuthenticator: FlightAuthenticator {
             grants.append(
                 FlightGrant(path: [connector.options["schema"]].compactMap(\.self), role: .admin))
         }
+        grants.append(FlightGrant(path: TableAccess.connectorPath + [connector.id], role: .reader))
         var identity = FlightIdentity(
             name: connector.user, role: connector.isSource ? .admin : .writer)
         identity.grants = grants

@@ -313,9 +313,9 @@ extension MetricCatalog {
             "view_ignored_changes", by: "view",
             meaning: "Changes that a materialized view ignored because their bucket was frozen."),
         gauge(
-            "sources", by: "state", meaning: "Number of sources that `marble ingest` follows.",
+            "sources", by: "state", meaning: "Number of sources.",
             details:
-                "The states are `copying`, `following`, `degraded`, `rejecting`, `retrying`, `failed`, `stopped` and `silent`"
+                "The states are `copying`, `following`, `degraded`, `rejecting`, `retrying`, `failed`, `stopped`, `silent`, `starting`, `paused` and `dropping`"
         ),
         gauge(
             "source_state", by: "source", "state", meaning: "1 for the current state of a source.",
@@ -340,15 +340,15 @@ extension MetricCatalog {
             details: "As last reported; absent if unknown"),
         counter(
             "source_rows", by: "source",
-            meaning: "Rows and changes that a source has read since its command started."),
+            meaning: "Rows and changes that a source has read since its process started."),
         counter(
             "source_rejected_rows", by: "source",
             meaning:
-                "Messages that a source has written to its error table since its command started."),
+                "Messages that a source has written to its error table since its process started."),
         gauge(
             "sinks", by: "state", meaning: "Number of sinks.",
             details:
-                "The states are `copying`, `following`, `degraded`, `retrying`, `failed`, `stopped` and `silent`"
+                "The states are `copying`, `following`, `degraded`, `retrying`, `failed`, `stopped`, `silent`, `starting`, `paused` and `dropping`"
         ),
         gauge(
             "sink_state", by: "sink", "state", meaning: "1 for the current state of a sink.",
@@ -373,7 +373,7 @@ extension MetricCatalog {
             meaning: "Retained size beyond which a sink loses changes."),
         counter(
             "sink_rows", by: "sink",
-            meaning: "Rows and changes that a sink has sent since its command started."),
+            meaning: "Rows and changes that a sink has sent since its process started."),
         gauge(
             "backup_last_success_timestamp_seconds",
             meaning: "Unix time at which the last successful backup finished.",

@@ -37,11 +37,19 @@ struct ConnectorCommand: AsyncParsableCommand {
             while readLine() != nil {}
             work.cancel()
             Thread.sleep(forTimeInterval: Self.stopSeconds)
-            _exit(0)
+            Self.end(order)
         }
         Self.watchMemory(byteCountMax: order.memoryByteCountMax)
         await work.value
-        // The threads of a library could block an orderly exit.
+        Self.end(order)
+    }
+
+    /// The node may have had no time to remove the socket. The threads of a library could block an orderly exit.
+    private static func end(_ order: ConnectorOrder) -> Never {
+        if let path = order.socketPath {
+            unlink(path)
+            rmdir(URL(fileURLWithPath: path).deletingLastPathComponent().path)
+        }
         _exit(0)
     }
 

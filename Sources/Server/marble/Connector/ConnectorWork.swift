@@ -27,6 +27,7 @@ struct ConnectorWork: Sendable {
         do {
             Confinement.current = Confinement(
                 hosts: try PermittedHosts(declared.order.hosts),
+                isCreating: definition.phase == .creating,
                 settings: { try declared.settings() }, reword: { declared.reworded($0) }
             ) { error in refusal.withLockedValue { $0 = error } }
             try declared.check()

@@ -114,7 +114,7 @@ struct DeclaredConnector: Sendable {
             status.st_size <= Self.secretByteCountMax, access(path, R_OK) == 0
         else {
             throw ConnectorError(
-                "the node can't read the secret \(secret); an operator must store it in a file with that name in secrets_dir"
+                "the node can't read the secret \(secret); an operator must store it in the file \(path)"
             )
         }
         return path

@@ -42,7 +42,8 @@ struct DemoCluster: Service {
                 logPath: url.appendingPathComponent("node-\(index + 1).log").path)
         }
         do {
-            try FileManager.default.createDirectory(at: url, withIntermediateDirectories: true)
+            try FileManager.default.createDirectory(
+                at: url.appendingPathComponent("secrets"), withIntermediateDirectories: true)
         } catch {
             throw ServerError(
                 .dataDirectory,

@@ -153,7 +153,7 @@ struct ConnectorExamination {
         guard case .integer(let count) = source["rejected_rows"], count > 0 else { return nil }
         return .warning(
             subject,
-            "\(name(of: source)) has rejected \(count) message\(count == 1 ? "" : "s") since its command started",
+            "\(name(of: source)) has rejected \(count) message\(count == 1 ? "" : "s") since its process started",
             "read the messages and the reasons in the source's error table")
     }
 

@@ -96,7 +96,8 @@ final class ConnectorRuns: Sendable {
             }
             let all = events.all.withLock { $0 }
             for event in all { connector.note(event) }
-            guard connector.needsProcess, !all.contains(.removed) else { return }
+            guard connector.needsProcess, connector.workID == given.workID, !all.contains(.removed)
+            else { return }
             count = runtime.now - start < Self.steadyTime ? count + 1 : 1
             try? await runtime.sleep(for: .seconds(min(count, Self.pauseSecondsMax)))
         }

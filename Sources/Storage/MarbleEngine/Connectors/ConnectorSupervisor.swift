@@ -174,7 +174,7 @@ package final class ConnectorSupervisor: Sendable {
     ) async throws {
         var connector = known
         let events = known.node == node.id ? runs.events(of: known) : []
-        for event in events { connector.note(event) }
+        for event in events where connector.workID == known.workID { connector.note(event) }
         if isClaimed, canRun(known, state) {
             connector.node = node.id
             // An obstacle of the former nodes no longer applies.
@@ -192,7 +192,7 @@ package final class ConnectorSupervisor: Sendable {
             if node.runtime.now - since >= Self.strandingDelay,
                 placement.reports.keys.min() == node.id, !runs.contains(known.id)
             {
-                (connector.node, connector.problem) = (nil, obstacle)
+                connector.note(obstacle: obstacle)
             }
         } else {
             state.strandedSince[known.workID] = nil

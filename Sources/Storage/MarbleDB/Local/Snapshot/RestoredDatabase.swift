@@ -98,7 +98,7 @@ package final class RestoredDatabase {
             for var connector in all {
                 // Even a removal would reach the other system.
                 connector.restart(connector.phase == .failed ? .failed : .starting)
-                (connector.isPaused, connector.node) = (true, nil)
+                (connector.isPaused, connector.isRestored, connector.node) = (true, true, nil)
                 catalog.objects.add(connector.object)
             }
         }

@@ -19,6 +19,9 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         case isAdopted = "isAdopted"
         case node = "node"
         case problem = "problem"
+        case isRestored = "isRestored"
+        case fallback = "fallback"
+        case rejection = "rejection"
     }
 
     package enum Phase: String, Codable, Sendable {
@@ -41,6 +44,20 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         case crashed(String)
         /// Nothing of the connector remains in the cluster or in the other system.
         case removed
+    }
+
+    /// What returns if new options don't work.
+    package struct Fallback: Codable, Sendable, Equatable {
+        private enum CodingKeys: String, CodingKey {
+            case options = "options"
+            case secrets = "secrets"
+            case failure = "failure"
+        }
+
+        var options: [String: String]
+        var secrets: [String: String]
+        /// Nil unless the connector had failed.
+        var failure: String?
     }
 
     /// The name of its catalog object.
@@ -68,6 +85,12 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
     package var node: RaftNodeID?
     /// Why it has failed, or has not yet started or been dropped.
     package var problem: String?
+    /// Whether it comes from a backup, and has not been resumed. What it has in the other system still belongs to the original cluster.
+    package var isRestored: Bool = false
+    /// Nil unless new options are being tried.
+    package var fallback: Fallback?
+    /// Why the last options that were tried have not been kept.
+    package var rejection: String?
 
     package static let countMax: Int = 200
 
@@ -104,8 +127,37 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         (self.phase, problem, generation) = (phase, nil, generation + 1)
     }
 
+    /// Makes the present options return, unless the connector starts with the next ones.
+    package mutating func beginTrial() {
+        fallback =
+            fallback
+            ?? Fallback(
+                options: options, secrets: secrets, failure: phase == .failed ? problem : nil)
+    }
+
+    /// Records that no node can run it.
+    package mutating func note(obstacle: String) {
+        guard !endTrial(because: obstacle) else { return }
+        (node, problem) = (nil, obstacle)
+    }
+
+    /// Returns whether there was a trial.
+    private mutating func endTrial(because cause: String) -> Bool {
+        guard phase == .starting, let former = fallback.take() else { return false }
+        (options, secrets, rejection) = (former.options, former.secrets, cause)
+        restart(former.failure == nil ? .starting : .failed)
+        problem = former.failure
+        return true
+    }
+
     /// Records an event of its current process. The event `removed` requires its `removal` instead.
     package mutating func note(_ event: Event) {
+        switch event {
+        case .established: fallback = nil
+        case .retrying(let message), .crashed(let message), .failed(let message):
+            if endTrial(because: message) { return }
+        case .recopied, .removed: break
+        }
         switch event {
         case .established where phase == .creating || phase == .starting:
             (phase, problem) = (.running, nil)

@@ -46,6 +46,9 @@ extension SharedCatalog {
         withLock { $0.objects.connectors }.values.sorted { ($0.name, $0.id) < ($1.name, $1.id) }
     }
 
+    /// The stored names of the tables that any source writes, whether it is declared or a command.
+    package var tablesOfSources: Set<String> { SourceCheckpoints(positions: positions).targets }
+
     /// The stored names of the tables that a source writes, according to its positions.
     package func tables(ofSource name: String) -> [String] {
         SourceCheckpoints(positions: positions).targets(ofSource: name)
@@ -61,10 +64,10 @@ extension SharedCatalog {
         return [table, connector.options["error_table"] ?? table + "_errors"]
     }
 
-    /// The connectors that use any of some tables, apart from the one that is a caller.
-    package func connectors(using tables: Set<String>, besides caller: String?)
+    /// The connectors that use any of some tables, apart from the one with an ID.
+    package func connectors(using tables: Set<String>, besides id: String?)
         -> [ConnectorDefinition]
     {
-        connectors.filter { $0.user != caller && !tables.isDisjoint(with: self.tables(of: $0)) }
+        connectors.filter { $0.id != id && !tables.isDisjoint(with: self.tables(of: $0)) }
     }
 }

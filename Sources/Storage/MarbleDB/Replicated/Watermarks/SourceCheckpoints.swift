@@ -24,9 +24,14 @@ struct SourceCheckpoints {
         }
     }
 
+    /// The tables that any source writes.
+    var targets: Set<String> {
+        Set(positions.named { Self.boundName(ofCheckpoint: $0) != nil }.flatMap(targets(of:)))
+    }
+
     /// The tables that a source writes.
     func targets(ofSource name: String) -> [String] {
-        positions[name + Self.suffix].map(targets) ?? []
+        positions[name + Self.suffix].map(targets(of:)) ?? []
     }
 
     private func targets(of checkpoint: NamedPositions.Position) -> [String] {

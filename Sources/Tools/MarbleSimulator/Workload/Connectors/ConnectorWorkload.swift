@@ -67,6 +67,7 @@ final class ConnectorWorkload: ClusterWorkload, @unchecked Sendable {
         case 0: connector.restart(.dropping)
         case 1: connector.isPaused = true
         default:
+            if draws.oneIn(2) { connector.beginTrial() }
             connector.restart()
             (connector.isPaused, connector.recopies) = (false, draws.oneIn(3))
         }
@@ -84,7 +85,8 @@ final class ConnectorWorkload: ClusterWorkload, @unchecked Sendable {
             let running = processes.running(connector)
             let isSettled =
                 connector.needsProcess
-                ? connector.phase == .running && !connector.recopies && running.count == 1
+                ? connector.phase == .running && !connector.recopies && connector.fallback == nil
+                    && running.count == 1
                     && running[0].workID == connector.workID && running[0].node == connector.node
                 : running.isEmpty && connector.node == nil
             guard isSettled else { return "\(connector) has the processes \(running)" }
