@@ -56,6 +56,12 @@ package final class Sink: Connector {
             progress.finish()
         } catch is SinkSuperseded {
             progress.isActive = false
+            if Confinement.current?.isCreating == true, !progress.isEstablished,
+                try await !holds.exists()
+            {
+                throw ConnectorError(
+                    "another sink is writing to the destination; choose another one")
+            }
             progress.isEstablished = true
             try await standBy(in: cluster)
         }

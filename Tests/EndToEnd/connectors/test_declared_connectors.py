@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
-from declared import flags
+from declared import PASSWORD, flags
 from rig.client import act
 from rig.commands import at, marble, try_marble
 from rig.ingest import Ingest
@@ -194,6 +194,36 @@ def test_a_restored_copy_leaves_the_other_system_alone(shop, make_cluster, secre
     assert shop.sql("select source from marble.sources union all select sink from marble.sinks") == []
     shop.node = original
     assert (len(shop.slots()), shop.database.value("select count(*) from marble_sinks")) == (1, 1)
+
+
+def test_a_source_that_cannot_have_one_table_creates_no_other(shop):
+    shop.database.sql("create table cities (id int primary key)", "alter publication p add table cities")
+    shop.sql("create schema $n", "create table $n.orders as select 1 as id")
+    shop.refuses("create source $n from postgres ($pg, publication = 'p', schema = '$n')", "has rows")
+    assert shop.sql("select \"table\" from marble.tables where \"table\" like '$n.%'") == [(f"{shop.name}.orders",)]
+
+
+def test_a_sink_continues_after_a_refused_copy_and_can_get_another_destination(shop):
+    shop.sql("create table $n (id int primary key)", "insert into $n values (1)", "create sink $n from $n into postgres ($pg, target = 'a')")
+    shop.wait_upstream("select id from a", [(1,)])
+    shop.database.sql("create table child (id int references a on delete cascade)", "insert into child values (1)")
+    shop.refuses("alter sink $n recopy", "has failed")
+    shop.database.sql("drop table child")
+    shop.sql("alter sink $n resume", "insert into $n values (2)")
+    shop.wait_upstream("select count(*) from a", [(2,)])
+    assert shop.node.process.output().count(f'message=copying "{shop.name}"') == 1
+    shop.refuses("alter sink $n set (target = 'b')", "pause the sink")
+    shop.sql("alter sink $n pause", "alter sink $n set (target = 'b')", "alter sink $n recopy", "alter sink $n resume")
+    shop.wait_upstream("select count(*) from b", [(2,)])
+
+
+def test_equal_options_that_still_do_not_work_are_an_error(shop, secrets):
+    secret = secrets / shop.name
+    secret.write_text(PASSWORD)
+    shop.sql(f"create source $n from postgres (url = '{shop.url}', password = secret $n, publication = 'p', schema = '$n')")
+    secret.write_text("another password")
+    shop.refuses("alter source $n set (password = secret $n)", "password authentication failed")
+    secret.write_text(PASSWORD)
 
 
 def test_a_fatal_error_waits_for_resume(shop):

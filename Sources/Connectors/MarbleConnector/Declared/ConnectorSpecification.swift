@@ -37,7 +37,7 @@ package struct ConnectorSpecification: Sendable {
     package let options: [Option]
     private let isKafka: Bool
 
-    /// They identify what is read or written, or apply only at the start.
+    /// They identify what is read or written, or apply only at the start. Only a paused sink can change them.
     package static let fixedOptions: [String] = [
         "topic", "progress_topic", "target", "start", "partitions",
     ]

@@ -277,10 +277,18 @@ final class SourceSession {
         -> [UInt32: TargetTable]
     {
         var (targets, failures): ([UInt32: TargetTable], [TableFailure]) = ([:], [])
-        for entry in entries where entry.continuity != .broken || queue.isReady(entry.table.oid) {
-            do { targets[entry.table.oid] = try await editor.prepare(entry) } catch let failure
-                as TableFailure
-            { failures.append(failure) }
+        let ready = entries.filter { $0.continuity != .broken || queue.isReady($0.table.oid) }
+        // A new source that can't have an existing table creates no others.
+        let groups =
+            isNew
+            ? [ready.filter { editor.exists($0.name) }, ready.filter { !editor.exists($0.name) }]
+            : [ready]
+        for group in groups where failures.isEmpty {
+            for entry in group {
+                do { targets[entry.table.oid] = try await editor.prepare(entry) } catch let failure
+                    as TableFailure
+                { failures.append(failure) }
+            }
         }
         try await stop(failures)
         return targets

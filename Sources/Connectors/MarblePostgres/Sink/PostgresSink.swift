@@ -30,7 +30,7 @@ package final class PostgresSink: SinkDestination {
         return try await PostgresSinkWriter.classifying {
             let connection = try await PostgresConnection(
                 sharing: address, isKnownToWork: hasConnected.load(ordering: .relaxed))
-            hasConnected.store(true, ordering: .relaxed)
+            let isFirst = !hasConnected.exchange(true, ordering: .relaxed)
             guard connection.version >= 140_000 else {
                 throw ConnectorError("the sink requires PostgreSQL 14 or later")
             }
@@ -42,7 +42,8 @@ package final class PostgresSink: SinkDestination {
                     "PostgreSQL's search_path has no usable schema; specify --target SCHEMA.TABLE")
             }
             return try await PostgresSinkWriter(
-                SinkLedger(sink: name, target: target, connection: connection), address: address)
+                SinkLedger(sink: name, target: target, connection: connection), address: address,
+                evicts: isFirst && Confinement.current?.isCreating == false)
         }
     }
 

@@ -26,8 +26,8 @@ final class PostgresSinkWriter: SinkWriter {
 
     private var connection: PostgresConnection { ledger.connection }
 
-    init(_ ledger: SinkLedger, address: PostgresAddress) async throws {
-        let record = try await ledger.settledRecord()
+    init(_ ledger: SinkLedger, address: PostgresAddress, evicts: Bool) async throws {
+        let record = try await ledger.settledRecord(evicts: evicts)
         if let other = record?.sink, other != ledger.sink {
             throw ConnectorError(
                 "\(ledger.target.sql) belongs to the sink \"\(other)\"; choose another --target, or remove that sink with --remove"

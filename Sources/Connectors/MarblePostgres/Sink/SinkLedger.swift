@@ -44,11 +44,16 @@ struct SinkLedger {
         """
 
     private var table: String { RelationName(schema: target.schema, table: Self.tableName).sql }
+    /// The lock by which the processes of one declared sink recognize each other.
+    private var markKey: String { Self.lockKey("\(target.sql) of \(sink)") }
     private var isOwn: String { "target = \(target.table.escapedLiteral)" }
 
     /// Begins a transaction after that of any other writer of the target.
     func begin() async throws {
-        do { try await connection.run("\(Self.begin); \(Self.lock(target.sql))") } catch let error
+        let mark =
+            Confinement.current == nil ? "" : "; SELECT pg_advisory_xact_lock_shared(\(markKey))"
+        do { try await connection.run("\(Self.begin); \(Self.lock(target.sql))\(mark)") } catch let
+            error
             as PostgresError where error.isLockTimeout
         {
             throw SinkSuperseded()
@@ -61,17 +66,16 @@ struct SinkLedger {
     }
 
     /// Returns the record in a transaction of its own.
-    func settledRecord() async throws -> SinkRecord? {
-        do { try await begin() } catch is SinkSuperseded
-            where Confinement.current?.isCreating == false
-        {
-            // The process on a frozen node would keep its lock for minutes.
+    ///
+    /// - Parameter evicts: whether to end the session of this sink's process on another node, which would keep its lock for minutes if that node is frozen.
+    func settledRecord(evicts: Bool = false) async throws -> SinkRecord? {
+        do { try await begin() } catch is SinkSuperseded where evicts {
             try await connection.run("ROLLBACK")
             _ = try? await connection.run(
                 """
                 SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 1
                   AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-                  AND (classid::int8 << 32) | objid::int8 = \(Self.lockKey(target.sql))
+                  AND (classid::int8 << 32) | objid::int8 = \(markKey)
                 """)
             try await begin()
         }

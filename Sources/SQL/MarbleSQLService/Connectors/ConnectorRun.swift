@@ -44,7 +44,7 @@ struct ConnectorRun: Sendable {
                 "\(known.subject) is being \(known.phase == .creating ? "created" : "dropped"), so it can't be altered"
             )
         case (.pause, _):
-            try await amend(known) { $0.isPaused = true }
+            try await amend(known) { ($0.isPaused, $0.fallback) = (true, nil) }
             _ = try await wait(for: known, within: Self.patience) { $0.node == nil || !$0.isPaused }
         case (.resume, _):
             let next = try await amend(known) {
@@ -62,7 +62,7 @@ struct ConnectorRun: Sendable {
             try await awaitStart(
                 of: amend(known) {
                     $0.restart()
-                    $0.recopies = true
+                    ($0.recopies, $0.fallback) = (true, nil)
                 })
         case (.create, _), (.drop, _), (.set, _):
             preconditionFailure("these actions have been handled")
@@ -161,10 +161,14 @@ struct ConnectorRun: Sendable {
     private func set(_ options: [String: SQLConnectorChange.Value?], of known: ConnectorDefinition)
         async throws
     {
-        if let name = ConnectorSpecification.fixedOptions.first(where: { options[$0] != nil }) {
-            throw FlightError(
-                .invalidArgument,
-                "the option \(name) can't change; drop the \(known.noun), and create it again")
+        if let name = ConnectorSpecification.fixedOptions.first(where: { options[$0] != nil }),
+            known.isSource || !known.isPaused
+        {
+            let remedy =
+                known.isSource
+                ? "drop the source, and create it again"
+                : "pause the sink first, and then run RECOPY"
+            throw FlightError(.invalidArgument, "the option \(name) can't change now; \(remedy)")
         }
         let next = try await amend(known) {
             if $0.isPaused { $0.fallback = nil } else if $0.phase != .dropping { $0.beginTrial() }
@@ -182,10 +186,12 @@ struct ConnectorRun: Sendable {
             )
             return
         }
+        let isRejected = found.rejection != nil && found.generation == next.generation + 1
         guard
-            options.keys.contains(where: {
-                found.options[$0] != next.options[$0] || found.secrets[$0] != next.secrets[$0]
-            })
+            isRejected
+                || options.keys.contains(where: {
+                    found.options[$0] != next.options[$0] || found.secrets[$0] != next.secrets[$0]
+                })
         else { return }
         throw FlightError(
             .failedPrecondition,
@@ -224,10 +230,13 @@ struct ConnectorRun: Sendable {
 
     private func drop(_ connector: ConnectorDefinition, isForced: Bool) async throws {
         guard !connector.isRestored else {
-            try await ForcedRemoval(connector: connector, host: sql.host).removeProgress()
+            let removal = ForcedRemoval(connector: connector, host: sql.host)
+            let remains = removal.remains
+            try await removal.removeProgress()
             try await objects.apply(connector.removal, ignoring: .objectNotFound)
+            guard let remains else { return }
             sql.notices?.add(
-                "\(connector.subject) comes from a backup, so what it has in the other system is left to the original cluster"
+                "\(connector.subject) comes from a backup, so \(remains) is left to the original cluster; remove it only if that cluster is gone"
             )
             return
         }

@@ -39,6 +39,10 @@ struct ConnectorCommand: AsyncParsableCommand {
             Thread.sleep(forTimeInterval: Self.stopSeconds)
             Self.end(order)
         }
+        // The limit applies to each arena, and librdkafka has a thread for every broker.
+        FlightAllocator.limitFreedMemory(
+            byteCountMax: order.connector.system == "kafka"
+                ? 32 << 20 : order.memoryByteCountMax / 8)
         Self.watchMemory(byteCountMax: order.memoryByteCountMax)
         await work.value
         Self.end(order)
@@ -55,7 +59,7 @@ struct ConnectorCommand: AsyncParsableCommand {
 
     /// Also sends the heartbeats, from a thread that no work can delay.
     private static func watchMemory(byteCountMax: Int) {
-        FlightAllocator.limitFreedMemory(byteCountMax: 32 << 20)
+
         #if os(Linux)
             // Should the kernel have to kill a process, it spares the node.
             try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(

@@ -99,6 +99,7 @@ package final class RestoredDatabase {
                 // Even a removal would reach the other system.
                 connector.restart(connector.phase == .failed ? .failed : .starting)
                 (connector.isPaused, connector.isRestored, connector.node) = (true, true, nil)
+                connector.fallback = nil
                 catalog.objects.add(connector.object)
             }
         }

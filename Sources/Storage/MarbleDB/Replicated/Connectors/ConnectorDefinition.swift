@@ -129,6 +129,7 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
 
     /// Makes the present options return, unless the connector starts with the next ones.
     package mutating func beginTrial() {
+        rejection = nil
         fallback =
             fallback
             ?? Fallback(
@@ -168,6 +169,8 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         case .crashed(let message) where phase == .running: (phase, problem) = (.starting, message)
         case .crashed(let message) where phase == .starting: problem = message
         case .crashed(let message), .failed(let message):
+            // A destination that has refused a new copy can continue with the former one.
+            if phase == .starting, !isSource { recopies = false }
             (phase, problem) = (phase == .dropping ? .dropping : .failed, message)
         }
     }

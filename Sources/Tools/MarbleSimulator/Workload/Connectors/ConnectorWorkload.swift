@@ -42,7 +42,7 @@ final class ConnectorWorkload: ClusterWorkload, @unchecked Sendable {
             let answer = await cluster.randomNode()?.perform(timeout: WorkloadContext.timeout) {
                 [self] in
                 try await $0.node.barrier.linearize()
-                return flaw(in: $0.node.database.catalog)
+                return flaw(in: $0.node.database.catalog, nodeCount: cluster.nodes.count)
             }
             if case .success(nil) = answer { return }
             if cluster.now - start > Self.recoveryTimeMax {
@@ -75,7 +75,7 @@ final class ConnectorWorkload: ClusterWorkload, @unchecked Sendable {
     }
 
     /// Nil once the cluster has settled.
-    private func flaw(in catalog: SharedCatalog) -> String? {
+    private func flaw(in catalog: SharedCatalog, nodeCount: Int) -> String? {
         let connectors = catalog.connectors
         guard processes.runningIDs.isSubset(of: connectors.map(\.id)) else {
             return "a dropped connector still runs"
@@ -83,8 +83,12 @@ final class ConnectorWorkload: ClusterWorkload, @unchecked Sendable {
         var loads = ConnectorNodeReport.all(in: catalog.positions).mapValues { _ in 0 }
         for connector in connectors {
             let running = processes.running(connector)
+            // One of two data nodes may stay broken.
+            let isStranded =
+                nodeCount <= 2 && loads.keys.map { "\($0)" } == [connector.options["avoid"]]
+                && connector.problem != nil
             let isSettled =
-                connector.needsProcess
+                connector.needsProcess && !isStranded
                 ? connector.phase == .running && !connector.recopies && connector.fallback == nil
                     && running.count == 1
                     && running[0].workID == connector.workID && running[0].node == connector.node
