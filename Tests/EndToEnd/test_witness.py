@@ -111,7 +111,7 @@ def test_a_witness_says_that_it_is_one_and_passes_on_reads_backups_and_the_archi
             places = [each.uri.decode() for each in info.endpoints[0].locations]
             assert not any(witness.endpoint in place for place in places), places
             assert len([place for place in places if "127.0.0.1" in place]) == 2
-            assert len(list(client.list_flights())) == 16
+            assert len(list(client.list_flights())) == 17
     backup = [binary("marble"), "backup", tmp_path / "backups", "--endpoint", witness.endpoint]
     assert "1 table, 10 rows" in subprocess.check_output(backup, text=True, timeout=60)
     with pytest.raises(flight.FlightUnavailableError, match=r"a witness, .* node 1 \("):

@@ -189,6 +189,12 @@ def test_a_restored_backup_can_be_opened(tmp_path, monkeypatch):
         assert db.read("t").to_pylist() == [{"n": 1}]
 
 
+def test_a_source_may_reach_loopback_and_names_a_missing_library(monkeypatch, tmp_path):
+    monkeypatch.setenv("MARBLE_LIBRDKAFKA_PATH", str(tmp_path / "missing.so"))
+    with marbledb.local() as db, pytest.raises(marbledb.Error, match="librdkafka can't be loaded"):
+        db.sql("create source s from kafka (brokers = 'localhost:9092', topic = 't') into t")
+
+
 @pytest.mark.parametrize("path", ["", ":memory:"])
 def test_sqlites_names_for_a_temporary_database_are_refused(tmp_path, monkeypatch, path):
     monkeypatch.chdir(tmp_path)

@@ -180,5 +180,7 @@ def _find_program() -> tuple[str, dict[str, str]]:
     else:
         raise InterfaceError("marbledb.local() requires the server; install the wheel marbledb-server, or put marble in PATH")
     return program, {
-        name: value for name, value in environment.items() if name == "MARBLE_SQL_LIBRARY_PATH" or not name.startswith("MARBLE_")
+        name: value
+        for name, value in environment.items()
+        if name.startswith(("MARBLE_SQL_LIBRARY_PATH", "MARBLE_LIB")) or not name.startswith("MARBLE_")
     }
