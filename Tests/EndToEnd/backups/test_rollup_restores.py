@@ -60,7 +60,8 @@ def test_a_dropped_rollup_keeps_its_year(node, backups):
     assert len(expected) >= 365 and rows(node, "a.copy") == expected
 
     sql(node, "drop materialized view a.daily")
-    assert restore(node, backups, "a.daily").stderr == ""
+    (notice,) = restore(node, backups, "a.daily").stderr.splitlines()
+    assert "deleted or written late after the backup" in notice
     assert sql(node, "from a.daily") == expected
     assert sql(node, "select indexname from pg_indexes where tablename = 'daily' and indexname = 'by_n'") == [("by_n",)]
     assert sql(node, "from marble.materialized_views where late_from is not null") == []
@@ -179,6 +180,38 @@ def test_closed_windows_outlive_their_rows(node, backups, name, options, window,
     restore(node, backups, f"{name}_view", "--replace")
     insert(120, 130)
     assert rows(node, f"{name}_view") == rows(node, f"{name}_copy") != expected
+
+
+def test_late_rows_of_the_backup_are_reported(node, backups):
+    create_year(node, "d")
+    run(node, "insert into d.raw values (now() - interval 5 day, 1)", "refresh materialized view d.daily")
+    marble("backup", backups, *at(node))
+    assert "had ignored late rows" in restore(node, backups, "d.daily", "--as", "d.copy").stderr
+
+
+@pytest.mark.parametrize("key_type", ["int", "bigint"])
+def test_a_late_row_does_not_reopen_a_restored_session(node, backups, key_type):
+    table, view = f"visits_{key_type}", f"stays_{key_type}"
+
+    def insert(*pairs):
+        values = ", ".join(f"(timestamptz '2020-01-01' + to_minutes({minute}), {key})" for key, minute in pairs)
+        run(node, f"insert into {table} values {values}", f"refresh materialized view {view}")
+
+    run(
+        node,
+        f"create table {table} (taken timestamptz, k int, watermark for taken as taken - interval '5' second)",
+        f"create materialized view {view} as select k, window_start, window_end, count(*) as n"
+        f" from session({table} partition by k, taken, interval 10 minute) group by all emit on window close",
+    )
+    # The first session closes at minute 10, and the second has been open since before that.
+    insert((1, 0), (2, 0), (2, 8), (2, 15))
+    insert((1, 9))
+    marble("backup", backups, *at(node))
+    sql(node, f"alter table {table} alter k type {key_type}")
+    restore(node, backups, view, "--as", f"{view}_copy")
+    insert((3, 100))
+    assert sql(node, f"select k, n from {view} order by k") == [(1, 1), (2, 3)]
+    assert rows(node, f"{view}_copy") == rows(node, view)
 
 
 @pytest.mark.slow

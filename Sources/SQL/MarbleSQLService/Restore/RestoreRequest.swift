@@ -13,10 +13,15 @@ package struct RestoreRequest: Codable, Sendable, Equatable {
         /// The rollup lacked no change of the buckets that were frozen at this time.
         var frozenMicroseconds: Int64
         var followsWatermarks: Bool
+        /// This is the number of rows in the stream of sessions. It is nil unless the rollup has session windows.
+        var sessionCount: Int?
     }
 
     /// This option of `CommandStatementIngest` has the request as JSON.
     package static let optionName: String = "marble.restore"
+
+    /// A message with this metadata precedes the stream of a rollup's sessions.
+    package static let sessionsMarker: String = "sessions"
 
     var rowCount: Int
     var primaryKey: [String] = []

@@ -3,7 +3,6 @@ internal import MarbleDB
 package import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
-internal import NIOCore
 
 /// Receives a table or rollup from a backup. It needs the roles of the equivalent `CREATE` statement.
 package struct RestoreRun {
@@ -41,35 +40,18 @@ package struct RestoreRun {
             try $0.require(isReplacing ? .admin : .writer, table: name, for: "this restore")
         }
         let target: String = try targetName()
-        var iterator = messages.makeAsyncIterator()
-        let schema: ArrowSchema = try renamingTakenIndexes(
-            in: schema(in: await iterator.next(isolation: #isolation)), of: target)
-        var isRead: Bool = false
+        var stream = RestoreStream(messages.makeAsyncIterator(), sql: sql, name: name)
+        let schema: ArrowSchema = try renamingTakenIndexes(in: await stream.schema(), of: target)
         func load(into stagingTable: String) async throws {
-            guard !exchange(&isRead, with: true) else {
-                throw FlightError(
-                    .aborted,
-                    "\"\(name)\" wasn't restored, because the staged rows were discarded; repeat the restore"
-                )
-            }
-            let rowCount: Int64 = try await sql.host.load(into: stagingTable, operation: .insert) {
-                send in
-                try await send(FlightData(schema: ArrowSchema(schema.fields)))
-                while let data = try await iterator.next(isolation: #isolation) {
-                    try await send(data)
-                }
-            }
-            guard rowCount == request.rowCount else {
-                throw FlightError(
-                    .dataLoss,
-                    "\"\(name)\" wasn't restored, because \(rowCount) of \(request.rowCount) rows have arrived; repeat the restore"
-                )
-            }
+            try await stream.load(schema.fields, into: stagingTable, rowCount: request.rowCount)
         }
         if let rollup = request.rollup {
             try await RollupRestoreRun(
                 sql: sql, name: target, isReplacing: isReplacing, rollup: rollup
-            ).perform(schema, load)
+            ).perform(schema, load) { stage, columns in
+                try await stream.loadSessions(
+                    into: stage, as: columns, rowCount: rollup.sessionCount ?? 0)
+            }
         } else {
             try await TableRestoreRun(
                 sql: sql, name: target, isReplacing: isReplacing, request: request
@@ -136,18 +118,4 @@ package struct RestoreRun {
         ).declared(in: schema)
     }
 
-    private func schema(in message: FlightData?) throws -> ArrowSchema {
-        var decoder = FlightBatchDecoder(validation: .structure)
-        if var message {
-            let access = ArrowSchemaAccess(sql.host.access)
-            try access.checkSequences(in: message.dataHeader, of: nil)
-            if let filtered = access.filtered(message.dataHeader) { message.dataHeader = filtered }
-            _ = try decoder.decode(message)
-        }
-        guard let schema = decoder.schema else {
-            throw FlightError(
-                .invalidArgument, "the stream of a restore must begin with its schema")
-        }
-        return schema
-    }
 }

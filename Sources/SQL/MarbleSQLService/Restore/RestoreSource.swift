@@ -14,6 +14,9 @@ package struct RestoreSource {
     /// These describe what the restore omits.
     package private(set) var notices: [String] = []
 
+    /// For a rollup with session windows, this reads the keys and bounds of its stored sessions.
+    package private(set) var sessions: ScanRequest?
+
     private let database: Database
     private let table: DatabaseState.TableOutline
 
@@ -33,6 +36,12 @@ package struct RestoreSource {
         schema = try Self.schema(of: table, keepsRetention: keepsRetention)
         if let view = catalog.views.owner(of: name) {
             request.rollup = try rollup(view, at: time)
+            try readSessions(of: view)
+            if let late = catalog.progress(of: view)?.position.rollup?.lateRows(at: time) {
+                notices.append(
+                    "the rollup had ignored late rows in the backup; to include them, run REFRESH MATERIALIZED VIEW … \(late.rangeText)"
+                )
+            }
             if view.isPaused == true {
                 notices.append("the rollup was paused in the backup, and is no longer paused")
             }
@@ -79,6 +88,15 @@ package struct RestoreSource {
             metadata[TableOptions.Name.retentionColumn.metadataKey] = nil
         }
         return ArrowSchema(schema.fields, metadata: metadata)
+    }
+
+    private mutating func readSessions(of view: MaterializedView) throws {
+        guard let layout = try ViewProgram(view).plan.flatMap(StoredSessions.layout) else { return }
+        var scan = ScanRequest(table: view.stageTables[layout.stageNumber])
+        scan.columns = layout.columns
+        let count: Int = try catalog.outline(of: scan.table).rowCount
+        request.rollup?.sessionCount = count
+        sessions = scan
     }
 
     private mutating func readCounters() throws {

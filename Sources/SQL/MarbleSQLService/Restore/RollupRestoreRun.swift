@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQLProcess
 internal import MarbleSQLSyntax
+internal import MarbleViews
 
 /// Creates a rollup whose first build keeps the frozen buckets of a backup (`docs/internals/view-rollups.md`).
 ///
@@ -15,7 +16,11 @@ struct RollupRestoreRun {
 
     private var catalog: SharedCatalog { sql.host.database.catalog }
 
-    func perform(_ schema: ArrowSchema, _ load: RestoreRun.Loader) async throws {
+    /// - Parameter loadSessions: writes the backup's sessions to some columns of a stage.
+    func perform(
+        _ schema: ArrowSchema, _ load: RestoreRun.Loader,
+        loadSessions: (_ stage: String, _ columns: [String]) async throws -> Void
+    ) async throws {
         try sql.host.require(.watermarks, for: "restoring a rollup")
         var compiled: ViewCompiler.Compiled = try await compile()
         try checkColumns(schema.fields, fit: compiled.schema.fields)
@@ -24,6 +29,13 @@ struct RollupRestoreRun {
         metadata[indexesKey] = schema.metadata[indexesKey]
         compiled.schema = ArrowSchema(compiled.schema.fields, metadata: metadata)
 
+        let sessions = compiled.program.plan.flatMap(StoredSessions.layout)
+        guard (sessions == nil) == (rollup.sessionCount == nil) else {
+            throw FlightError(
+                .failedPrecondition,
+                "the sessions of rollup \"\(name)\" would close differently than in the backup; give its source the former watermark"
+            )
+        }
         let view: MaterializedView = compiled.view
         var frozen = CommitTime(
             microseconds: min(
@@ -38,6 +50,8 @@ struct RollupRestoreRun {
             compiled, isReplacing ? .replace : .fail
         ) {
             try await load(view.stagingTable)
+            guard let sessions else { return }
+            try await loadSessions(view.stageTables[sessions.stageNumber], sessions.columns)
         }
         notify(about: view, frozenAt: frozen, cutoff: cutoff)
     }
@@ -102,6 +116,10 @@ struct RollupRestoreRun {
         }
         let age: Duration = .seconds(min(view.freeze?.retentionSecondsMin ?? 0, 1e11))
         let open: CommitTime = max(frozen.rewound(by: age), .beginning)
+        // Only the original view has seen the changes since the backup.
+        sql.notices?.add(
+            "rollup \"\(name)\" has the backup's rows for the buckets that were frozen at \(frozen.text), and was computed from the current rows for the others; if rows of its source were deleted or written late after the backup, it can differ from the original, and does not report them"
+        )
         guard let cutoff, cutoff > open else { return }
         // A cutoff would reveal the retention of a table behind the source.
         let isShown: Bool = catalog.views.dependencies(of: view).allSatisfy {

@@ -15,6 +15,15 @@ package struct StoredSessions {
         )
     }
 
+    /// Returns the number of a plan's stage of sessions, and those of its columns that a build reads; nil if it has no such stage.
+    package static func layout(in plan: ViewPlan) -> (stageNumber: Int, columns: [String])? {
+        guard let sessions = plan.closingSessions,
+            let number = plan.stages.firstIndex(of: sessions.stage.node)
+        else { return nil }
+        let bounds = [sessions.session.start, sessions.session.end]
+        return (number, sessions.stage.primaryKey + sessions.stage.keys + bounds)
+    }
+
     /// Those input rows of another stage that are in the stored sessions, or would not be late now. For other sessions, all rows.
     func punctualRows(among input: String, for own: SessionSQL, by sql: OperatorSQL) -> String {
         let (plan, time, gap) = (own.stage.plan, own.session.time, own.session.gap)

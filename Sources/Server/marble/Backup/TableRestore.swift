@@ -9,6 +9,7 @@ import MarbleFlightSQL
 import MarbleQuery
 import MarbleSQLService
 import MarbleServer
+import NIOCore
 
 /// Opens a backup in a temporary directory, and sends one of its tables or rollups to a running cluster.
 struct TableRestore {
@@ -30,22 +31,47 @@ struct TableRestore {
         let isReplayed: Bool = point.map { $0.index > manifest.index } ?? false
         let known: String? =
             isReplayed ? nil : try storedName(among: manifest.namedTables.map(\.name))
-        let needed = Set(
-            manifest.tables.filter { known == nil || $0.name == known }.flatMap(\.files).map(\.name)
-        )
-        let omitted: Set<String> = Set(manifest.tables.flatMap(\.files).map(\.name)).subtracting(
-            needed)
         try await options.access.call(options.cluster) { client in
             let newName: Target? = try await checkedName(known ?? table, by: client)
-            let scratch = try ScratchDirectory(prefix: "marble-restore")
-            defer { scratch.remove() }
-            try copy(to: scratch.path, omitting: omitted)
-            let restored = try RestoredDatabase(
-                dataDirectory: scratch.path, omitting: omitted, PosixFileSystem())
-            defer { restored.close() }
-            let name: String = try known ?? storedName(among: restored.database.tables.map(\.name))
-            try await restore(name, as: newName, from: restored, of: manifest, by: client)
+            // Only the opened catalog shows whether a rollup also needs a stage.
+            var needed: Set<String>? = known.map { [$0] }
+            var isRestored: Bool = false
+            while !isRestored {
+                try await opening(needed, of: manifest) { restored in
+                    let name: String =
+                        try known ?? storedName(among: restored.database.tables.map(\.name))
+                    let source = try RestoreSource(
+                        name, in: restored.database,
+                        at: CommitTime(
+                            microseconds: Int64(manifest.time.timeIntervalSince1970 * 1e6)),
+                        keepsRetention: !options.withoutRetention)
+                    if let stage = source.sessions?.table, needed?.insert(stage).inserted == true {
+                        return
+                    }
+                    try await restore(
+                        name, source, as: newName, from: restored, of: manifest, by: client)
+                    isRestored = true
+                }
+            }
         }
+    }
+
+    /// Opens the backup with the files of some tables, or of all if `tables` is nil.
+    private func opening(
+        _ tables: Set<String>?, of manifest: BackupManifest,
+        _ body: (RestoredDatabase) async throws -> Void
+    ) async throws {
+        let needed: [String] = manifest.tables.filter { tables?.contains($0.name) ?? true }
+            .flatMap(\.files).map(\.name)
+        let omitted: Set<String> = Set(manifest.tables.flatMap(\.files).map(\.name)).subtracting(
+            needed)
+        let scratch = try ScratchDirectory(prefix: "marble-restore")
+        defer { scratch.remove() }
+        try copy(to: scratch.path, omitting: omitted)
+        let restored = try RestoredDatabase(
+            dataDirectory: scratch.path, omitting: omitted, PosixFileSystem())
+        defer { restored.close() }
+        try await body(restored)
     }
 
     private func storedName(among names: [String]) throws -> String {
@@ -91,14 +117,11 @@ struct TableRestore {
     }
 
     private func restore(
-        _ name: String, as newName: Target?, from restored: RestoredDatabase,
+        _ name: String, _ source: RestoreSource, as newName: Target?,
+        from restored: RestoredDatabase,
         of manifest: BackupManifest, by client: FlightClient
     ) async throws {
         let database: Database = restored.database
-        let source = try RestoreSource(
-            name, in: database,
-            at: CommitTime(microseconds: Int64(manifest.time.timeIntervalSince1970 * 1e6)),
-            keepsRetention: !options.withoutRetention)
         let expiry: RestoredDatabase.TableExpiry? = try restored.expiries(at: .now, of: name).first
         let own: QualifiedName = database.catalog.objects.qualifiedName(ofStored: name)
         let target: Target = newName ?? (own.schema, own.name)
@@ -106,7 +129,8 @@ struct TableRestore {
             of: source.request, table: target.name,
             schema: target.schema, isReplacing: options.replace)
         let (rowCount, notices) = try await send(
-            database.scan(ScanRequest(table: name)), schema: source.schema, to: descriptor,
+            database.scan(ScanRequest(table: name)), schema: source.schema,
+            sessions: source.sessions.map { try database.scan($0) }, to: descriptor,
             by: client)
 
         for notice in source.notices + notices { StandardOutput.error("notice: \(notice)") }
@@ -128,7 +152,8 @@ struct TableRestore {
 
     /// Returns the number of rows, and the node's notices. The node discards the rows if the call is cancelled.
     private func send(
-        _ scan: TableScan, schema: ArrowSchema, to descriptor: FlightDescriptor,
+        _ scan: TableScan, schema: ArrowSchema, sessions: TableScan?,
+        to descriptor: FlightDescriptor,
         by client: FlightClient
     )
         async throws -> (rowCount: Int, notices: [String])
@@ -148,6 +173,16 @@ struct TableRestore {
                 }
                 rowCount += batch.rowCount
                 progress.show("writing: \(rowCount) rows")
+            }
+            if let sessions {
+                try await call.writer.write(
+                    FlightData(appMetadata: ByteBuffer(string: RestoreRequest.sessionsMarker)))
+                writer = try await call.writer.begin(sessions.schema)
+                while let batch = try sessions.next() {
+                    for part in batch.parts(byteCountMax: Self.batchByteCountMax) {
+                        try await writer.write(part)
+                    }
+                }
             }
             call.finishWriting()
         } catch {

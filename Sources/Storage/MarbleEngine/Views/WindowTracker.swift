@@ -65,8 +65,11 @@ struct WindowTracker: Sendable {
         guard let advances else { throw Self.overtaken }
         var current = WatermarkTimeline(
             floor: history?.time ?? .beginning, watermarks: known.times, streams: advances)
-        guard let history, history.view.followsWatermarks, !history.isFromBackup else {
-            return step(along: current)
+        guard let history, history.view.followsWatermarks else { return step(along: current) }
+        if history.isFromBackup {
+            // The restore has written the backup's sessions to the view's own stage.
+            let closed = history.time.rewound(by: view.watermarkDelay).microseconds
+            return step(along: current, WindowWork.Continuation(after: (view, closed)))
         }
         let start = try position(of: history, at: snapshot.index)
         let floor = start.windows.map { reached($0.closedMicroseconds) } ?? .beginning
