@@ -2,6 +2,7 @@
 
 import pytest
 from rig.commands import at, marble
+from rig.commits import archiving, last_index
 from rig.processes import wait_until
 from rig.sql import sql
 
@@ -222,3 +223,28 @@ def test_a_partitioned_rollup_is_restored_through_any_node(distributed_cluster, 
     restore(last, backups, "c.daily", "--as", "c.copy")
     sql(first, "insert into c.raw values (now(), 1000)")
     assert rows(first, "c.copy") == rows(first, "c.daily")
+
+
+@pytest.mark.slow
+def test_sessions_are_restored_to_a_point_in_time(node, backups):
+    def insert(*pairs):
+        values = ", ".join(f"(timestamptz '2020-01-01' + to_minutes({minute}), {key})" for key, minute in pairs)
+        run(node, f"insert into clicks values {values}", "refresh materialized view trips")
+
+    run(
+        node,
+        "create table clicks (taken timestamptz, k varchar, watermark for taken as taken - interval '5' second)"
+        " partitioned by (*)",
+        "create materialized view trips partitioned by (*) as select k, window_start, window_end, count(*) as n"
+        " from session(clicks partition by k, taken, interval 10 minute) group by all emit on window close",
+    )
+    with archiving(node, backups):
+        insert(("'a'", 0), ("null", 0), ("'b'", 0), ("'b'", 8), ("'b'", 15))
+        insert(("'a'", 9), ("null", 9))
+        index = last_index(node)
+        insert(("'b'", 20), ("'a'", 21))
+    restore(node, backups, "trips", "--at-index", index, "--as", "trips_copy")
+    restore(node, backups, "trips", "--at-index", index, "--replace")
+    insert(("'c'", 100))
+    assert sql(node, "select k, n from trips") == [("a", 1), ("a", 1), ("b", 4), (None, 1)]
+    assert rows(node, "trips_copy") == rows(node, "trips")

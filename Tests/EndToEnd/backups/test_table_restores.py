@@ -1,5 +1,6 @@
 """`marble restore --table` brings one table of a backup into a running cluster."""
 
+import base64
 import datetime
 import itertools
 import json
@@ -10,12 +11,14 @@ from pathlib import Path
 
 import pyarrow as pa
 import pytest
+from object_store import ObjectStore
 from rig import sparse_files
-from rig.client import act, read_system
+from rig.client import act, read_system, write
 from rig.commands import at, command_line, marble, try_marble
 from rig.commits import archiving, encoded, last_index
 from rig.grants import SharedCluster
 from rig.processes import wait_until
+from rig.security import SecureCluster
 from rig.sql import REFUSED, sql
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -121,6 +124,16 @@ def test_one_command_undoes_a_delete(node, backups):
     assert "CREATE MATERIALIZED VIEW" in restore(node, backups, "total", "--as", "other", code=1).stderr
     assert "materialized view" in restore(node, backups, "quotes", "--as", "total", "--replace", code=1).stderr
     assert "no table or rollup" in restore(node, backups, "missing", code=1).stderr
+
+
+def test_a_similar_name_does_not_select_another_table(node, backups):
+    sql(node, "create table usage as from range(1)")
+    write(node, "memory.usage", pa.table({"n": [1, 2, 3]}))
+    marble("backup", backups, *at(node))
+    run(node, "insert into usage values (1)", 'drop table "memory.usage"')
+    assert "temporary" in restore(node, backups, "usage", "--as", "temp.usage", "--replace", code=1).stderr
+    restore(node, backups, '"memory.usage"')
+    assert sql(node, 'select count(*), (select count(*) from usage) from "memory.usage"') == [(3, 2)]
 
 
 def test_expired_rows_are_reported_or_kept(node, backups):
@@ -243,3 +256,48 @@ def test_partitioned_tables_are_restored_through_any_node(distributed_cluster, b
         restore(last, backups, table, "--as", f"{table}2")
         assert sql(first, f"from {table}2") == sql(first, f"from {table}")
         assert definition(first, f"{table}2")["partition_by"] == definition(first, table)["partition_by"] is not None
+
+
+@pytest.mark.slow
+def test_a_lost_node_or_a_second_restore_leaves_a_whole_table(make_cluster, backups):
+    cluster = make_cluster(size=3)
+    sql(cluster.leader(), "create table large as select i, md5(i::varchar) as text from range(2000000) t(i)")
+    marble("backup", backups, *at(cluster.leader()))
+    sql(cluster.leader(), "delete from large where i < 10")
+
+    def start(node, *options):
+        command = command_line("restore", backups, "--table", "large", *at(node), *options)
+        return subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
+
+    for loses_leader, outcome in [(True, "was not created or changed"), (False, '"large" was not restored')]:
+        receiver = cluster.followers()[0]
+        lost = cluster.leader() if loses_leader else receiver
+        with start(receiver, "--replace") as process:
+            wait_until(lambda node=receiver: sql(node, "from marble.activity where kind = 'write'"), 60, "it uploads")
+            lost.kill()
+            assert outcome in process.communicate(timeout=60)[1] and process.returncode == 1
+        wait_until(lost.start().is_serving, 30, "the node serves clients")
+        assert sql(cluster.leader(), "select count(*) from large") == [(1999990,)]
+
+    one, other = cluster.followers()
+    with start(one, "--as", "copy") as first, start(other, "--as", "copy") as second:
+        assert sorted([first.wait(100), second.wait(100)]) == [0, 1]
+    assert sql(one, "select count(*), count(distinct i) from copy") == [(2000000, 2000000)]
+
+
+@pytest.mark.slow
+def test_an_encrypted_backup_in_a_bucket_is_restored_over_tls(tmp_path):
+    key = tmp_path / "key"
+    key.write_bytes(base64.b64encode(os.urandom(32)))
+    with SecureCluster(tmp_path / "cluster", size=1) as cluster, ObjectStore() as store:
+        (node,) = cluster.nodes
+        secrets = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key", "MARBLE_TOKEN": cluster.tokens["admin"]}
+        options = ["s3://bucket/backups", "--endpoint-url", store.url, "--key-file", key]
+        options += [*at(node), "--tls-root", cluster.authority.root]
+        sql(node, "create table notes as from range(1000)")
+        act(node, "compact", {"table": "notes"})
+        marble("backup", *options, env=os.environ | secrets)
+        sql(node, "drop table notes")
+        marble("restore", *options, "--table", "notes", env=os.environ | secrets)
+        assert sql(node, "select count(*) from notes") == [(1000,)]
+        store.shutdown()

@@ -32,7 +32,9 @@ struct TableRestore {
         let known: String? =
             isReplayed ? nil : try storedName(among: manifest.namedTables.map(\.name))
         try await options.access.call(options.cluster) { client in
-            let newName: Target? = try await checkedName(known ?? table, by: client)
+            // Without quotes, a stored name such as `memory.usage` would also find the table `usage`.
+            let original: String = known.map { "\"\($0.replacing("\"", with: "\"\""))\"" } ?? table
+            let newName: Target? = try await checkedName(original, by: client)
             // Only the opened catalog shows whether a rollup also needs a stage.
             var needed: Set<String>? = known.map { [$0] }
             var isRestored: Bool = false
@@ -90,6 +92,15 @@ struct TableRestore {
 
     /// Refuses an existing name before any file is copied, and resolves `--as`.
     private func checkedName(_ original: String, by client: FlightClient) async throws -> Target? {
+        // The lookup ignores this schema, so `--as temp.quotes --replace` would replace `quotes`.
+        if let newName = options.newName?.lowercased(),
+            ["temp.", "\"temp\"."].contains(where: newName.hasPrefix)
+        {
+            throw ServerError(
+                .process,
+                "a restore cannot create a temporary table; specify a schema other than temp with --as"
+            )
+        }
         let existing: String? = try await TableLookup(client).existingName(
             for: options.newName ?? original)
         if let existing, !options.replace {
@@ -191,12 +202,30 @@ struct TableRestore {
             do { _ = try await answers } catch let refusal as FlightError
                 where refusal.code != .cancelled
             {
-                throw refusal
+                throw explained(refusal, isUploaded: false)
             } catch {}
-            throw error
+            throw explained(error, isUploaded: false)
         }
-        let results: [FlightPutResult] = try await answers
-        return (rowCount, try results.flatMap { try RestoreMessages.notices(in: $0) })
+        do {
+            return (rowCount, try await answers.flatMap { try RestoreMessages.notices(in: $0) })
+        } catch {
+            throw explained(error, isUploaded: true)
+        }
+    }
+
+    /// Adds the outcome to the error of a lost connection.
+    private func explained(_ error: any Error, isUploaded: Bool) -> any Error {
+        guard var lost = error as? FlightError,
+            lost.reason == ErrorReason(statusCode: FlightStatusCode.unavailable.rawValue)
+        else { return error }
+        let name: String = options.newName ?? table
+        let outcome: String =
+            isUploaded
+            ? "\"\(name)\" may or may not have been restored; check its rows before you repeat the command"
+            : "\"\(name)\" was not restored; repeat the command"
+        lost.message = "\(outcome): \(lost.message)"
+        if isUploaded { lost.reason = .outcomeUnknown }
+        return lost
     }
 
     private func warn(of expiry: RestoredDatabase.TableExpiry, column: String) {
