@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleConnector
 package import MarbleFiles
 
 /// What the user has specified about a Kafka source.
@@ -56,5 +57,5 @@ package struct KafkaOptions: Sendable {
         converter = JSONRowConverter(options: values, ignoresUnknownFields: ignoresUnknownFields)
     }
 
-    var positionName: String { name + ".source" }
+    var positionName: String { ProgressNames.checkpoint(ofSource: name) }
 }

@@ -132,7 +132,7 @@ package final class PostgresSource: Connector {
             progress.isEstablished = true
             progress.notice("another command follows source \"\(name)\"; waiting to take over")
             let signs = try await cluster.positions([
-                name + ".source", name + ConnectorStatus.suffix,
+                ProgressNames.checkpoint(ofSource: name), name + ConnectorStatus.suffix,
             ])
             let index = signs.map(\.index).max() ?? 0
             // Two commands that can't store their reports would otherwise evict each other forever.

@@ -62,7 +62,8 @@ package final class Sink: Connector {
                 throw ConnectorError(
                     "another sink is writing to the destination; choose another one")
             }
-            progress.isEstablished = true
+            // The destination has accepted nothing yet, so a trial of new options must continue.
+            if Confinement.current?.isCreating != false { progress.isEstablished = true }
             try await standBy(in: cluster)
         }
     }
@@ -78,6 +79,11 @@ package final class Sink: Connector {
             )
         }
         do { try await destination.remove() } catch {
+            // The cluster repeats a declared sink's removal until it succeeds.
+            guard Confinement.current == nil else {
+                try await removeReport(in: cluster)
+                throw error
+            }
             log(
                 "warning: the destination keeps its record of the sink until you repeat this command: \(error)"
             )

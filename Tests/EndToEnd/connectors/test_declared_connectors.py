@@ -267,6 +267,45 @@ def test_what_a_connector_uses_is_only_dropped_with_cascade(shop, subject):
     assert ([role for (role,) in shop.sql("select role from marble.connectors")], len(shop.slots())) == (remaining, len(remaining))
 
 
+def test_cascade_drops_a_sink_that_is_created_meanwhile(shop):
+    shop.sql("create table $n (id int primary key)", "insert into $n values (1)", "create sink $n from $n into postgres ($pg, target = 'a')")
+    shop.wait_upstream("select count(*) from marble_sinks", [(1,)])
+    with ThreadPoolExecutor() as pool, shop.database.connect() as blocker:
+        blocker.execute("begin; select from marble_sinks for update")
+        drop = pool.submit(shop.sql, "drop table $n cascade")
+        shop.wait("select state from marble.connectors", [("dropping",)])
+        shop.sql("create sink $n_late from $n into postgres ($pg, target = 'b')")
+        blocker.execute("rollback")
+        drop.result()
+    assert shop.sql("select name, state, error from marble.connectors") == []
+
+
+@pytest.mark.slow
+def test_a_sink_that_only_stands_by_does_not_keep_new_options(shop):
+    shop.sql("create table $n (id int primary key)", "insert into $n values (1)", "create sink $n from $n into postgres ($pg, target = 'a')")
+    shop.wait_upstream("select id from a", [(1,)])
+    shop.sql("insert into $n values (2)")
+    shop.wait_upstream("select count(*) from a", [(2,)])
+    other = shop.server.create_database(f"{shop.name}_other")
+    url = other.url.replace("postgres@", "app@")
+    with ThreadPoolExecutor() as pool, other.connect() as rival:
+        # Another sink has this lock during a long transaction.
+        rival.execute("""select pg_advisory_lock(hashtextextended('marble sink "public"."a"', 0))""")
+        change = pool.submit(shop.refuses, f"alter sink $n set (url = '{url}')", "keeps its former options")
+        wait_until(lambda: f'delivers sink "{shop.name}"; waiting' in shop.node.process.output(), 30, "the sink stands by")
+        rival.close()
+        change.result()
+    shop.sql("insert into $n values (3)")
+    shop.wait_upstream("select count(*) from a", [(3,)])
+
+
+def test_the_advice_for_rejections_names_the_command(shop, kafka):
+    topic = kafka.create_topic()
+    kafka.produce(topic, [b"not JSON"] * 100)
+    shop.sql("create table $n (id int)", f"create source $n from kafka (brokers = '{kafka.brokers}', topic = '{topic}') into $n")
+    wait_until(lambda: "run marble ingest kafka --replay" in json.dumps(act(shop.node, "sources")), 30, "the source reports its rejections")
+
+
 def test_a_drop_during_an_outage_continues_or_is_forced(shop):
     shop.create_source()
     shop.sql("create table $n_t (id int primary key)", "create sink $n from $n_t into postgres ($pg)")

@@ -29,7 +29,7 @@ struct RejectionStop: Error {
             + "; the source has stopped before them, so repair the cause and start it again, or omit --stop-on-rejections"
         if checkpoint.rejections?.hasRejections == true {
             message +=
-                "; earlier ones are in table \"\(tables.options.errorTable)\", and need --replay"
+                "; earlier ones are in table \"\(tables.options.errorTable)\", and need marble ingest kafka --replay"
         }
         progress.update {
             $0.position = checkpoint.summary

@@ -66,7 +66,7 @@ struct RejectionWindow: Codable, Sendable, Equatable {
     static func problem(_ options: KafkaOptions, reason: String?) -> ConnectorStatus.Problem {
         ConnectorStatus.Problem(
             .rejecting, table: options.table,
-            "\(summary(reason: reason)); see table \"\(options.errorTable)\", repair the cause, and run the command with --replay"
+            "\(summary(reason: reason)); see table \"\(options.errorTable)\", repair the cause, and run marble ingest kafka --replay with the source's name and options"
         )
     }
 }

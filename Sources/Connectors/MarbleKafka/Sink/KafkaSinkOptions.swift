@@ -1,3 +1,5 @@
+internal import MarbleConnector
+
 /// What the user has specified about a Kafka sink.
 package struct KafkaSinkOptions: Sendable {
     package enum Envelope: String, CaseIterable, Sendable, Codable { case append, upsert, debezium }
@@ -23,7 +25,7 @@ package struct KafkaSinkOptions: Sendable {
 
     package init(name: String, brokers: String, topic: String) {
         (self.name, self.brokers, self.topic) = (name, brokers, topic)
-        progressTopic = "marble-sink.\(topic).\(name)"
+        progressTopic = ProgressNames.topic(ofSink: name, writing: topic)
     }
 
     package static func isTopicName(_ name: String) -> Bool {

@@ -41,7 +41,7 @@ final class SourceState {
         var all: [StoredPosition] = []
         repeat {
             all = try await cluster.positions(
-                [source + ".source"]
+                [ProgressNames.checkpoint(ofSource: source)]
                     + (0..<all.count + 8).map { ConnectorMap.name(ofPage: $0, of: source) }
             )
         } while all.last?.value != nil

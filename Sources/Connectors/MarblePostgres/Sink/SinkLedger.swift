@@ -30,7 +30,7 @@ struct SinkLedger {
     let target: RelationName
     let connection: PostgresConnection
 
-    static let tableName: String = "marble_sinks"
+    static let tableName: String = ProgressNames.sinkTable
 
     /// Everything is local to the transaction, so that a pooler can share the session. A commit must be durable before the hold
     /// advances, and a frozen command must not keep its locks.

@@ -1,5 +1,5 @@
 internal import MarbleConnector
-package import MarbleDB
+internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQLProcess
@@ -109,7 +109,7 @@ struct ConnectorRun: Sendable {
 
     private func hasProgress(_ connector: ConnectorDefinition) -> Bool {
         connector.isSource
-            ? catalog.positions[connector.name + ".source"] != nil
+            ? catalog.positions[ProgressNames.checkpoint(ofSource: connector.name)] != nil
             : catalog.hold(named: connector.name) != nil
     }
 
@@ -223,8 +223,10 @@ struct ConnectorRun: Sendable {
         if !isCascading || access.nameUnlessAdministrator != nil {
             return try ConnectorGuard(access).checkDrop(of: tables)
         }
-        for connector in catalog.connectors(using: tables, besides: nil) {
+        // Each drop waits for another system, and a statement can create a connector meanwhile.
+        while let connector = catalog.connectors(using: tables, besides: nil).first {
             try await drop(connector, isForced: false)
+            try await sql.host.linearize()
         }
     }
 
@@ -335,19 +337,5 @@ extension ConnectorDefinition {
         } catch let error as ConnectorError {
             throw FlightError(.invalidArgument, error.description)
         }
-    }
-
-    /// The statement that would create it again, with the current name of its table.
-    package func statement(in catalog: SharedCatalog) -> String {
-        let items =
-            options.map { "\($0) = \($1.sqlText)" } + secrets.map { "\($0) = SECRET \($1.sqlName)" }
-        let other = "\(system.uppercased()) (\(items.sorted().joined(separator: ", ")))"
-        let own = (table == nil ? nil : catalog.tables(of: self).first).map {
-            let name = catalog.objects.qualifiedName(ofStored: $0)
-            return "\(name.schema.sqlName).\(name.name.sqlName)"
-        }
-        return isSource
-            ? "CREATE SOURCE \(name.sqlName) FROM \(other)\(own.map { " INTO \($0)" } ?? "")"
-            : "CREATE SINK \(name.sqlName) FROM \(own ?? "") INTO \(other)"
     }
 }

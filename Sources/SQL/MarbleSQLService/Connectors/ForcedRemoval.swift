@@ -1,3 +1,4 @@
+internal import MarbleConnector
 package import MarbleDB
 internal import MarbleJSON
 internal import NIOCore
@@ -13,16 +14,16 @@ struct ForcedRemoval: Sendable {
     var remains: String? {
         switch (connector.isSource, connector.system) {
         case (true, "postgres"):
-            positions[connector.name + ".source"].flatMap {
+            positions[ProgressNames.checkpoint(ofSource: connector.name)].flatMap {
                 try? JSONValue(parsing: ByteBuffer(string: $0.value), subject: "a checkpoint")[
                     "slot"]?.stringValue
             }.map {
                 "the replication slot \($0), which retains PostgreSQL's log until you run SELECT pg_drop_replication_slot('\($0)') there,"
             }
         case (true, _): nil
-        case (false, "postgres"): "the sink's row in PostgreSQL's table marble_sinks"
+        case (false, "postgres"): "the sink's row in PostgreSQL's table \(ProgressNames.sinkTable)"
         case (false, _):
-            "the record in the topic \(connector.options["progress_topic"] ?? "marble-sink.\(connector.options["topic"] ?? "").\(connector.name)")"
+            "the record in the topic \(connector.options["progress_topic"] ?? ProgressNames.topic(ofSink: connector.name, writing: connector.options["topic"] ?? ""))"
         }
     }
 
@@ -43,10 +44,10 @@ extension ConnectorDefinition {
 
     /// The names of the positions that its process may set (`docs/formats/sources.md`).
     package var positionNames: [String] {
-        let pages = (2...Self.tablePageCountMax).map { ".source_tables_\($0)" }
-        return
-            (isSource
-            ? [".source", ".source_status", ".source.watermark", ".source_tables"] + pages
-            : [".sink_status"]).map { name + $0 }
+        guard isSource else { return [name + ConnectorRole.sink.statusSuffix] }
+        return [
+            ProgressNames.checkpoint(ofSource: name), name + ConnectorRole.source.statusSuffix,
+            ProducerBound.positionName(of: name),
+        ] + (0..<Self.tablePageCountMax).map { ConnectorMap.name(ofPage: $0, of: name) }
     }
 }

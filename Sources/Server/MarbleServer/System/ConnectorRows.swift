@@ -23,7 +23,7 @@ enum ConnectorRows {
                 connector.isPaused && connector.phase != .dropping
                     ? "paused" : connector.phase.rawValue),
             connector.node.map(ArrowValue.uint), connector.problem.map(ArrowValue.text),
-            .text(connector.statement(in: catalog)),
+            .text(ConnectorStatement.text(of: connector, in: catalog)),
         ]
     }
 }

@@ -59,12 +59,7 @@ struct ConnectorCommand: AsyncParsableCommand {
 
     /// Also sends the heartbeats, from a thread that no work can delay.
     private static func watchMemory(byteCountMax: Int) {
-
-        #if os(Linux)
-            // Should the kernel have to kill a process, it spares the node.
-            try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(
-                contentsOf: Data("1000".utf8))
-        #endif
+        OutOfMemoryKiller.preferThisProcess()
         Thread.detachNewThread {
             for count in 1... {
                 Thread.sleep(forTimeInterval: 0.1)

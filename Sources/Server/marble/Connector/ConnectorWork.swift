@@ -11,19 +11,17 @@ struct ConnectorWork: Sendable {
     /// The error for a server that the other system has named, and that isn't permitted.
     private let refusal: NIOLockedValueBox<ConnectorError?> = NIOLockedValueBox(nil)
 
-    /// Whether `CREATE` still waits for it.
-    private let isNew: NIOLockedValueBox<Bool>
-
     private static let pollInterval: Duration = .milliseconds(50)
 
     private var definition: ConnectorDefinition { declared.order.connector }
 
     init(_ order: ConnectorOrder) {
         declared = DeclaredConnector(order: order)
-        isNew = NIOLockedValueBox(order.connector.phase == .creating)
     }
 
     func run() async {
+        // The flag is true while `CREATE` waits for the connector.
+        var isNew = definition.phase == .creating
         do {
             Confinement.current = Confinement(
                 hosts: try PermittedHosts(declared.order.hosts),
@@ -34,20 +32,17 @@ struct ConnectorWork: Sendable {
             guard let path = declared.order.socketPath else { return }
             var node = FlightClientConfiguration(host: "localhost", port: 0)
             (node.unixSocketPath, node.messageByteCountMax) = (path, 1 << 30)
-            let (connector, destination) = try declared.make { log($0) }
+            let connector = try declared.make { log($0) }
             let runner = ConnectorRunner(
                 connector, name: definition.name, role: definition.isSource ? .source : .sink,
                 node: { [node] in node }, log: { log($0) })
             guard definition.phase != .dropping else {
                 try await remove(by: runner, on: node)
-                // A command only warns if the destination keeps its record.
-                try await destination?.remove()
                 return send(.removed)
             }
             do { try await follow(runner, connector) } catch {
-                if definition.phase == .creating, !definition.isAdopted,
-                    !runner.progress.isEstablished
-                {
+                isNew = isNew && !runner.progress.isEstablished
+                if isNew, !definition.isAdopted {
                     await undo(connector, by: runner, on: node)
                 }
                 throw error
@@ -55,30 +50,27 @@ struct ConnectorWork: Sendable {
         } catch {
             guard !Task.isCancelled else { return }
             let failure = refusal.withLockedValue { $0 } ?? ConnectorError(classifying: error)
-            send(
-                .failed(declared.reworded(failure.description, isNew: isNew.withLockedValue { $0 }))
-            )
+            send(.failed(declared.reworded(failure.description, isNew: isNew)))
         }
     }
 
     private func follow(_ runner: ConnectorRunner, _ connector: any Connector) async throws {
-        let failures = NIOLockedValueBox<[ConnectorError]>([])
+        let lastFailure = NIOLockedValueBox<ConnectorError?>(nil)
         let work = Task {
-            try await runner.run { error in failures.withLockedValue { $0 = [error] } }
+            try await runner.run { error in lastFailure.withLockedValue { $0 = error } }
         }
         let watcher = Task { () -> ConnectorError? in
             var (isEstablished, recopies, hasReported) = (false, definition.recopies, false)
             while true {
                 if !isEstablished, runner.progress.isEstablished {
                     isEstablished = true
-                    isNew.withLockedValue { $0 = false }
                     send(.established)
                 }
                 if recopies, !connector.owesRecopy {
                     recopies = false
                     send(.recopied)
                 }
-                let failure = isEstablished ? nil : failures.withLockedValue(\.first)
+                let failure = isEstablished ? nil : lastFailure.withLockedValue { $0 }
                 // A new connector gets no second attempt, unless the cluster has caused the first one to fail.
                 let isFinal = definition.phase == .creating && failure?.isOfCluster == false
                 if let error = refusal.withLockedValue({ $0 }) ?? (isFinal ? failure : nil) {
@@ -124,12 +116,14 @@ struct ConnectorWork: Sendable {
         let name = definition.name
         let hasWork = try await FlightClient.with(node) { [isSource = definition.isSource] client in
             let cluster = ConnectorClient(client)
-            guard isSource, try await cluster.position(name + ".source").value == nil else {
+            guard isSource,
+                try await cluster.position(ProgressNames.checkpoint(ofSource: name)).value == nil
+            else {
                 return true
             }
             // The source has never worked, or an earlier process has removed it in part.
-            for suffix in [ConnectorStatus.suffix, ".source.watermark"] {
-                var position = try await cluster.position(name + suffix)
+            for leftover in [name + ConnectorStatus.suffix, ProducerBound.positionName(of: name)] {
+                var position = try await cluster.position(leftover)
                 try await cluster.set(&position, to: nil)
             }
             return false

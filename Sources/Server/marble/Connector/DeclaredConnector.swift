@@ -33,24 +33,21 @@ struct DeclaredConnector: Sendable {
         }
     }
 
-    /// Also returns a sink's destination.
-    func make(log: @escaping @Sendable (String) -> Void) throws -> (
-        connector: any Connector, destination: (any SinkDestination)?
-    ) {
+    func make(log: @escaping @Sendable (String) -> Void) throws -> any Connector {
         switch (definition.isSource, definition.system) {
-        case (true, "postgres"): return (try parsed(PostgresCommand.self).postgres(), nil)
-        case (true, _): return (KafkaSource(try parsed(KafkaCommand.self).options()), nil)
+        case (true, "postgres"): return try parsed(PostgresCommand.self).postgres()
+        case (true, _): return KafkaSource(try parsed(KafkaCommand.self).options())
         case (false, "postgres"):
             let command = try parsed(PostgresSinkCommand.self)
             // The target keeps its name if the table is renamed.
             let destination = try PostgresSink(
                 name: definition.name, url: command.url, table: definition.table,
                 target: command.target)
-            return (Sink(command.sink.request, to: destination, log: log), destination)
+            return Sink(command.sink.request, to: destination, log: log)
         case (false, _):
             let command = try parsed(KafkaSinkCommand.self)
             let destination = KafkaDestination(command.options)
-            return (Sink(command.sink.request, to: destination, log: log), destination)
+            return Sink(command.sink.request, to: destination, log: log)
         }
     }
 

@@ -131,7 +131,7 @@ struct ConnectorExamination {
         case .rejecting:
             return .problem(
                 subject, "\(name) rejects nearly all messages: \(message)",
-                "fix the cause, and load the rejected messages with --replay")
+                "fix the cause, and load the rejected messages with marble ingest kafka --replay")
         case .conflict:
             return .problem(
                 subject, "\(name) conflicts with another source or sink: \(message)",

@@ -33,9 +33,7 @@ struct SQLProcessCommand: AsyncParsableCommand {
                 2 * memory.byteCount + 2 << 30 + statementsMax * SQLProcessService.threadByteCount)
             var limit = rlimit(rlim_cur: byteCount, rlim_max: byteCount)
             setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
-            // Should the kernel have to kill a process, it chooses the largest SQL process.
-            try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(
-                contentsOf: Data("1000".utf8))
+            OutOfMemoryKiller.preferThisProcess()
             memoryGuard.start()
             returnFreedMemory()
         #endif

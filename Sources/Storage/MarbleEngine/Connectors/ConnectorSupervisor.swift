@@ -77,7 +77,8 @@ package final class ConnectorSupervisor: Sendable {
 
     private func step(_ state: inout State) async throws {
         guard !node.raft.isWitness, !hasLeft.load(ordering: .relaxed) else { return }
-        guard !catalog.connectors.isEmpty else {
+        var connectors = catalog.connectors
+        guard !connectors.isEmpty else {
             runs.keep([])
             guard state.report != nil else { return }
             try await node.barrier.linearize()
@@ -85,15 +86,19 @@ package final class ConnectorSupervisor: Sendable {
             return state = State()
         }
         // A node that replays its log must not start the connectors that it once had.
-        if state.report == nil { try await node.barrier.linearize() }
-        await probe(&state)
-        runs.keep(catalog.connectors.filter { isWanted($0, state) })
-        try await report(&state)
+        if state.report == nil {
+            try await node.barrier.linearize()
+            connectors = catalog.connectors
+        }
+        // The definitions can change during each wait, but most steps have none.
+        if await probe(connectors, &state) { connectors = catalog.connectors }
+        runs.keep(connectors.filter { isWanted($0, state) })
+        if try await report(&state) { connectors = catalog.connectors }
         let all = ConnectorNodeReport.all(in: catalog.positions)
         guard let own = all[node.id] else { return }
         state.history.note(report: own.index, at: node.runtime.now)
         let placement = ConnectorPlacement(
-            connectors: catalog.connectors,
+            connectors: connectors,
             reports: all.filter { !state.history.isSilent(after: $0.value.index) }.mapValues(
                 \.report))
         if state.leaving == nil, let surplus = placement.surplus, surplus.node == node.id {
@@ -124,9 +129,9 @@ package final class ConnectorSupervisor: Sendable {
         state.probes[connector.workID].map { $0.obstacle == nil } ?? false
     }
 
-    /// Examines a few connectors, the unknown ones first, so that the node's reports stay regular.
-    private func probe(_ state: inout State) async {
-        let (connectors, start) = (catalog.connectors.filter(\.needsProcess), node.runtime.now)
+    /// Examines a few connectors, the unknown ones first, so that the node's reports stay regular. Returns whether any was due.
+    private func probe(_ all: [ConnectorDefinition], _ state: inout State) async -> Bool {
+        let (connectors, start) = (all.filter(\.needsProcess), node.runtime.now)
         let workIDs = Set(connectors.map(\.workID))
         state.probes = state.probes.filter { workIDs.contains($0.key) }
         state.strandedSince = state.strandedSince.filter { workIDs.contains($0.key) }
@@ -141,9 +146,11 @@ package final class ConnectorSupervisor: Sendable {
         where node.runtime.now - start < ReportHistory.interval / 3 {
             state.probes[connector.workID] = (await launcher.obstacle(to: connector), start)
         }
+        return !due.isEmpty
     }
 
-    private func report(_ state: inout State) async throws {
+    /// Returns whether a report was due.
+    private func report(_ state: inout State) async throws -> Bool {
         let found = state.probes.compactMapValues(\.obstacle)
         let obstacles = found.mapValues {
             String($0.unicodeScalars.prefix(Self.obstaclesLengthMax / found.count))
@@ -152,12 +159,13 @@ package final class ConnectorSupervisor: Sendable {
         if let last = state.report, last.value.obstacles == obstacles,
             now - last.time < ReportHistory.interval
         {
-            return
+            return false
         }
         let next = ConnectorNodeReport(
             count: (state.report?.value.count ?? 0) + 1, obstacles: obstacles)
         try await store(next, of: node.id)
         state.report = (next, now)
+        return true
     }
 
     private func store(_ report: ConnectorNodeReport?, of member: RaftNodeID) async throws {
