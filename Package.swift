@@ -205,6 +205,16 @@ let package = Package(
         .target(
             name: "MarblePostgresValues", dependencies: ["MarbleArrow", "MarbleQuery", nioCore],
             swiftSettings: settings),
+        .target(
+            name: "MarblePostgresFunctions", dependencies: ["MarbleArrow", "MarblePostgresValues"],
+            swiftSettings: settings),
+        .target(
+            name: "MarblePostgresDialect", dependencies: ["MarbleQuery"],
+            resources: [
+                "aggregates", "arrays", "formats", "general", "json", "numbers", "text", "time",
+            ]
+            .map { .embedInCode("Library/\($0).sql") },
+            swiftSettings: settings),
         .target(name: "CMarblePostgres"),
         .target(
             name: "MarblePostgres",
@@ -229,7 +239,8 @@ let package = Package(
             name: "MarbleSQLProcess",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
-                "MarbleFlight", "MarbleJSON", "MarbleQuery", "MarbleSQLSyntax",
+                "MarbleFlight", "MarbleJSON", "MarblePostgresFunctions", "MarblePostgresValues",
+                "MarbleQuery", "MarbleSQLSyntax",
                 "MarbleStore", "MarbleViews", locks,
                 nioCore, nioPosix,
             ],
@@ -258,7 +269,8 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleConnector", "MarbleDB", "MarbleEnvironment",
                 "MarbleFlight",
-                "MarbleJSON", "MarblePostgresValues", "MarbleQuery", "MarbleReplication",
+                "MarbleJSON", "MarblePostgresDialect", "MarblePostgresFunctions",
+                "MarblePostgresValues", "MarbleQuery", "MarbleReplication",
                 "MarbleSQLProcess", "MarbleSQLSyntax", "MarbleStore", "MarbleViews", locks, nioCore,
             ],
             swiftSettings: settings),
@@ -549,7 +561,8 @@ let folders: [String: [String]] = [
     "Consensus": ["MarbleCluster", "MarbleLog", "MarbleRaft", "MarbleReplication"],
     "Storage": ["MarbleBackup", "MarbleDB", "MarbleEngine", "MarbleStore"],
     "SQL": [
-        "CMarbleDuckDB", "MarbleFlightSQL", "MarblePostgresValues", "MarblePostgresWire",
+        "CMarbleDuckDB", "MarbleFlightSQL", "MarblePostgresDialect", "MarblePostgresFunctions",
+        "MarblePostgresValues", "MarblePostgresWire",
         "MarbleSQLProcess", "MarbleSQLService", "MarbleSQLSyntax", "MarbleViews",
     ],
     "Connectors": [

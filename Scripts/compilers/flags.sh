@@ -10,7 +10,8 @@ MarbleFlightSQL MarbleServer MarbleSQLService \
 marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
 # The demo also spends little time in these, but the tests' many requests and simulations would cost more than optimizing does.
 # shellcheck disable=SC2034
-demo_unoptimized="MarbleCluster MarbleDB MarblePostgresValues MarblePostgresWire MarbleSQLProcess MarbleSQLSyntax MarbleViews"
+demo_unoptimized="MarbleCluster MarbleDB MarblePostgresDialect MarblePostgresFunctions \
+MarblePostgresValues MarblePostgresWire MarbleSQLProcess MarbleSQLSyntax MarbleViews"
 
 # quick_build SCRATCH [ARGUMENT OF swift build]…: builds in that absolute folder, with the compilers of this folder.
 quick_build() (

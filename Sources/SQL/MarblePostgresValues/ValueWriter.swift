@@ -15,6 +15,9 @@ package struct ValueWriter: ~Copyable {
 
     package var string: String { String(decoding: bytes(), as: UTF8.self) }
 
+    /// Empties the buffer, and keeps its memory.
+    package mutating func removeAll() { count = 0 }
+
     package func withBytes(_ body: (UnsafeRawBufferPointer) throws -> Void) rethrows {
         try body(bytes())
     }

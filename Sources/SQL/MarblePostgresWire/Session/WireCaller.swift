@@ -36,6 +36,9 @@ final class WireCaller: SQLCaller {
     private var token: String? { state.withLockedValue { $0.token } }
 
     var hasExactResults: Bool { true }
+    var hasPostgresMeaning: Bool {
+        state.withLockedValue { $0.prelude?.settings.hasPostgresMeaning == true }
+    }
     var session: NameSession? { token.flatMap { sessions.use($0, by: user) } }
     var hasLostSession: Bool { token != nil && session == nil }
 

@@ -12,6 +12,7 @@ struct SessionSettings: Sendable {
         /// By names in lowercase.
         private(set) var texts: [String: String] = [:]
         private(set) var timeZone: String?
+        private(set) var hasPostgresMeaning: Bool = false
         private(set) var statementTimeout: Duration?
         private(set) var idleTimeout: Duration?
         private(set) var mode: SQLTransactionMode = SQLTransactionMode()
@@ -30,6 +31,7 @@ struct SessionSettings: Sendable {
             }
             switch key {
             case "timezone": timeZone = text == "UTC" || text == "Etc/UTC" ? nil : text
+            case Setting.dialect.name: hasPostgresMeaning = text == "postgresql"
             case "statement_timeout": statementTimeout = duration
             case "idle_in_transaction_session_timeout": idleTimeout = duration
             case "default_transaction_read_only": mode.isReadOnly = text == "on"
@@ -89,6 +91,7 @@ struct SessionSettings: Sendable {
 
     var user: String { current.texts["session_authorization"] ?? login.user }
     var schemas: [String] { current.schemas }
+    var hasPostgresMeaning: Bool { current.hasPostgresMeaning }
     var style: TextStyle { TextStyle(timeZone: current.timeZone) }
     var statementTimeout: Duration? { current.statementTimeout }
     var idleInTransactionTimeout: Duration? { current.idleTimeout }

@@ -19,6 +19,9 @@ struct Setting: Sendable {
     /// The version of PostgreSQL whose catalog this server presents.
     static let serverVersion: String = "15.0"
 
+    static let dialect: Setting = Setting(
+        "marble.dialect", "duckdb", .oneOf(["duckdb", "postgresql"]))
+
     /// The settings that a client receives at startup and after each change.
     static let reported: [Setting] = [
         Setting("application_name", "", .text),
@@ -64,7 +67,7 @@ struct Setting: Sendable {
         Setting("transaction_isolation", "", .readOnly),
         Setting("transaction_read_only", "", .readOnly),
         Setting("transaction_timeout", "0"),
-        Setting(ViewWaitSetting.name, "off", .boolean),
+        Setting(ViewWaitSetting.name, "off", .boolean), dialect,
         // Every value of these is satisfied: it only permits something, or concerns a feature that doesn't exist.
         Setting("check_function_bodies", "on", .boolean),
         Setting("default_transaction_deferrable", "off", .boolean),

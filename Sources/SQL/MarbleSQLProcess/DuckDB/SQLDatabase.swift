@@ -109,6 +109,7 @@ package final class SQLDatabase: @unchecked Sendable {
         try SQLFileGuard.install(on: connection)
         try SequenceFunction.register(on: connection, for: self)
         try StateFunctions.register(on: connection)
+        try DialectFunctions.register(on: connection)
         try connection.run("SET enable_external_access = false")
         // A library without this setting still runs statements in UTC, and refuses other zones.
         try? connection.run("SET allowed_configs = ['TimeZone', 'streaming_buffer_size']")

@@ -17,8 +17,10 @@ struct LiteralTyping {
     private static let siteByteCount: Int = 1 << 10
 
     /// The sites of a client's statement, and the edits of its literals by the sites' indices.
-    func edits(of written: String) async throws -> (ValueSites, [Int: ValueSites.Edit]) {
-        let sites = try sites(in: written)
+    func edits(of text: String, of written: String) async throws -> (
+        ValueSites, [Int: ValueSites.Edit]
+    ) {
+        let sites = try sites(in: text)
         return (sites, try await edits(of: sites, in: written))
     }
 

@@ -17,7 +17,16 @@ package struct StatementTranslator {
 
     /// The ticket of a statement that has no parameters, and isn't described.
     package func ticket(for written: String) async throws -> SQLTicket {
-        let (sites, edits) = try await LiteralTyping(translator: self).edits(of: written)
+        let translation = try await DialectRun(translator: self).translate(
+            written, parameterTypes: [])
+        var ticket: SQLTicket = try await ticket(respelling: translation.text, of: written)
+        ticket.jsonColumns = translation.jsonColumns
+        return ticket
+    }
+
+    /// The same for a text that has DuckDB's meaning, and may still have PostgreSQL's spellings.
+    func ticket(respelling text: String, of written: String) async throws -> SQLTicket {
+        let (sites, edits) = try await LiteralTyping(translator: self).edits(of: text, of: written)
         var ticket = SQLTicket(sql: sites.statement { edits[$0] }, transaction: transaction)
         ticket.origin = SQLTicket.Origin(text: written, notices: sites.notices)
         return ticket

@@ -17,14 +17,21 @@ package struct TypedStatement: Sendable {
     /// Those that occur, with their positions among the client's values.
     private let parameters: [(position: Int, parameter: TypedParameter)]
 
+    /// See `SQLTicket.jsonColumns`.
+    package let jsonColumns: [Int]
+
     private let origin: SQLTicket.Origin
 
     package init(_ written: String, declaredTypes: [UInt32], by translator: StatementTranslator)
         async throws
     {
         let session = translator.session
+        let translation = try await DialectRun(translator: translator).translate(
+            written, parameterTypes: declaredTypes)
+        jsonColumns = translation.jsonColumns
         func sites() async throws -> ValueSites {
-            let (sites, edits) = try await LiteralTyping(translator: translator).edits(of: written)
+            let (sites, edits) = try await LiteralTyping(translator: translator).edits(
+                of: translation.text, of: written)
             return sites.editing(edits)
         }
         let uses = try ParameterUses(await sites(), declaredTypes: declaredTypes)

@@ -144,11 +144,15 @@ struct NameResolver: Sendable {
         if case (_, let definition?)? = try? catalog.view(stored) {
             return definition.columns.map(\.name)
         }
-        guard let table = catalog.outline(stored),
-            QualifiedName.isTemporary(table.name)
-                || catalog.access.allows(.reader, table: table.name)
-        else { return nil }
-        return table.schema.fields.map(\.name)
+        return readableTable(stored)?.schema.fields.map(\.name)
+    }
+
+    /// Nil unless the caller may read a table with a stored name.
+    func readableTable(_ stored: String) -> DatabaseState.TableOutline? {
+        catalog.outline(stored).flatMap {
+            QualifiedName.isTemporary($0.name) || catalog.access.allows(.reader, table: $0.name)
+                ? $0 : nil
+        }
     }
 
     var hasTypes: Bool { catalog.objects.contains(.type) }

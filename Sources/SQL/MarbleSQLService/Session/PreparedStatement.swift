@@ -18,6 +18,9 @@ package struct SQLTicket: Sendable {
     /// Nil unless the client has written it in another dialect.
     var origin: Origin?
 
+    /// In the dialect `postgresql`, these columns of the result have the type `json`, and other JSON is `jsonb`.
+    package var jsonColumns: [Int] = []
+
     /// What errors, listings and logs show.
     var clientText: String { origin?.text ?? sql }
 
@@ -53,6 +56,7 @@ package struct PreparedStatement: Sendable {
 package struct DescriptionBasis: Sendable, Equatable {
     let catalogVersion: Int
     let session: NameSession?
+    let hasPostgresMeaning: Bool
     /// A transaction whose snapshot has other definitions than the catalog.
     let olderTransaction: String?
 }

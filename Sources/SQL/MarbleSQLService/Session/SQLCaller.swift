@@ -11,6 +11,8 @@ package protocol SQLCaller: AnyObject, Sendable {
     var identity: SQLIdentity? { get }
     var address: SocketAddress? { get }
     var dialect: SQLDialect { get }
+    /// Whether its statements must give PostgreSQL's results, because it has chosen the dialect `postgresql`.
+    var hasPostgresMeaning: Bool { get }
     var prelude: (any SQLPrelude)? { get }
     /// Nil if its statements reserve no memory.
     var memory: StatementMemory? { get }
@@ -34,6 +36,7 @@ package protocol SQLCaller: AnyObject, Sendable {
 
 extension SQLCaller {
     package var dialect: SQLDialect { .duckdb }
+    package var hasPostgresMeaning: Bool { false }
     package var prelude: (any SQLPrelude)? { nil }
     package var memory: StatementMemory? { nil }
     package var user: String? { identity?.name }

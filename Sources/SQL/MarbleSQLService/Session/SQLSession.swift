@@ -63,6 +63,7 @@ package struct SQLSession: Sendable {
     package func descriptionBasis(in transaction: SQLTransaction?) -> DescriptionBasis {
         DescriptionBasis(
             catalogVersion: host.database.catalog.version, session: sql.session,
+            hasPostgresMeaning: caller.hasPostgresMeaning,
             olderTransaction: transaction?.hasOlderCatalog == true ? transaction?.name : nil)
     }
 

@@ -29,6 +29,15 @@ package enum SQLDialect: Sendable {
         }
     }
 
+    /// Whether the client speaks PostgreSQL's protocol.
+    package var isPostgres: Bool { vocabulary != nil }
+
+    /// Whether a name may be that of a relation in PostgreSQL's catalog.
+    package func hasCatalogRelation(_ parts: [String]) -> Bool {
+        parts.dropLast().last.map { $0 == "pg_catalog" || $0 == "information_schema" }
+            ?? (vocabulary?.relations.contains(parts.last ?? "") == true)
+    }
+
     /// The name that the client uses for the catalog.
     var database: String {
         switch self {

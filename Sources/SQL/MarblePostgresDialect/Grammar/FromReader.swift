@@ -1,0 +1,184 @@
+/// Reads the relations of `FROM`, and adds them to a scope.
+struct FromReader {
+    /// Has the columns for which `*` stands.
+    struct Input {
+        /// It is nil if they are unknown.
+        var columns: [Operand]? = []
+        /// Whether a join has merged columns, which PostgreSQL lists first and DuckDB does not.
+        var isReordered: Bool = false
+
+        func followed(by other: Input) -> Input {
+            Input(
+                columns: columns.flatMap { own in other.columns.map { own + $0 } },
+                isReordered: isReordered || other.isReordered)
+        }
+    }
+
+    let cursor: Cursor
+    let scope: Scope
+
+    private static let joinWords: Set<String> = Keywords.words(
+        "natural cross inner left right full outer asof semi anti positional")
+    private static let windowFunctions: Set<String> = ["tumble", "hop", "session"]
+
+    private var queries: QueryReader { QueryReader(cursor: cursor, outer: scope) }
+
+    func readList() throws -> Input {
+        try cursor.list(read).reduce(Input()) { $0.followed(by: $1) }
+    }
+
+    /// Reads a relation, and those that are joined to it.
+    func read() throws -> Input {
+        var left: Input = try cursor.nested(primary)
+        while isAtJoin {
+            let isNatural: Bool = cursor.key == "natural"
+            while !cursor.take("join") { cursor.position += 1 }
+            let right: Input = try cursor.nested(primary)
+            var merged: [String] = []
+            if isNatural {
+                let names: [String] = (right.columns ?? []).compactMap(\.label)
+                merged = (left.columns ?? []).compactMap(\.label).filter(names.contains)
+            } else if cursor.take("using") {
+                merged = try cursor.nameList()
+            } else if cursor.take("on") {
+                try ExpressionReader(cursor: cursor, scope: scope).readFilter()
+            }
+            left = Self.merging(merged, in: left.followed(by: right))
+        }
+        return left
+    }
+
+    private var isAtJoin: Bool {
+        var distance: Int = 0
+        while distance < 4, Self.joinWords.contains(cursor.peek(distance)) { distance += 1 }
+        return cursor.peek(distance) == "join"
+    }
+
+    private static func merging(_ names: [String], in input: Input) -> Input {
+        guard !names.isEmpty, let all = input.columns else { return input }
+        let merged: [Operand] = names.compactMap { name in
+            var operand: Operand? = all.first { $0.label == name }
+            operand?.rewritten = name.quotedName
+            return operand
+        }
+        return Input(
+            columns: merged + all.filter { !names.contains($0.label ?? "") }, isReordered: true)
+    }
+
+    private func primary() throws -> Input {
+        let start: Int = cursor.position
+        cursor.take("lateral")
+        if cursor.key == "(" {
+            guard cursor.beginsQuery(at: cursor.position + 1) else {
+                return try cursor.parenthesized(read)
+            }
+            let columns: [OutputColumn]? = try queries.subquery(namesColumns: true)
+            let alias: Alias = try readAlias()
+            return add(try queries.outline(columns, named: alias.columns), as: alias.name)
+        }
+        if cursor.key == "only" {
+            cursor.draft.replace(cursor.position, with: "")
+            cursor.position += 1
+        }
+        let isQualified: Bool = cursor.peek() == "."
+        guard cursor.peek(isQualified ? 3 : 1) != "(" else { return try function(from: start) }
+        let (name, outline) = try table()
+        let alias: Alias = try readAlias()
+        if cursor.take("tablesample") {
+            _ = try cursor.name()
+            cursor.skip()
+            if cursor.take("repeatable") { cursor.skip() }
+        }
+        return add(outline?.renaming(alias.columns), as: alias.name ?? name)
+    }
+
+    /// Reads the name of a table, view or common table.
+    func table() throws -> (name: String, outline: RelationOutline?) {
+        let start: Int = cursor.position
+        let parts: [String] = try cursor.dottedName()
+        let name: String = parts[parts.count - 1]
+        if parts.count == 1, let common = scope.commonTable(named: name) { return (name, common) }
+        if let table = cursor.catalog.table(named: parts) { return (name, table) }
+        if cursor.catalog.isCatalogRelation(parts) {
+            if cursor.isWhole { throw Cursor.ReadsCatalog() }
+            guard cursor.describesCalls else { return (name, nil) }
+        }
+        let query: String = "SELECT * FROM \(cursor.draft.text(start..<cursor.position))"
+        return (name, cursor.catalog.describe(query, isRequired: cursor.isWhole))
+    }
+
+    typealias Alias = (name: String?, columns: [String])
+
+    private func readAlias() throws -> Alias {
+        guard !isAtJoin, let name = try cursor.alias(before: ["pivot", "unpivot", "at"]) else {
+            return (nil, [])
+        }
+        return (name, cursor.key == "(" ? try cursor.nameList() : [])
+    }
+
+    @discardableResult
+    func add(_ outline: RelationOutline?, as name: String?) -> Input {
+        let relation = Scope.Relation(name: name, outline: outline)
+        scope.relations.append(relation)
+        return Input(columns: outline == nil ? nil : relation.operands)
+    }
+
+    private func function(from start: Int) throws -> Input {
+        if cursor.key == "table" {
+            cursor.position += 1
+            let outline: RelationOutline? = try cursor.parenthesized(window)
+            return add(outline, as: try readAlias().name)
+        }
+        if Self.windowFunctions.contains(cursor.key) {
+            let name: String = cursor.key
+            return add(try window(), as: try readAlias().name ?? name)
+        }
+        let call: Call = try CallReader(cursor: cursor, scope: scope).readCall()
+        let hasOrdinality: Bool = cursor.take("with", "ordinality")
+        let alias: Alias = try readAlias()
+        let rows = FunctionRows(
+            cursor: cursor, call: call, alias: alias, hasOrdinality: hasOrdinality)
+        return add(try rows.translate(start..<cursor.position), as: alias.name ?? call.name)
+    }
+
+    /// Reads `TUMBLE`, `HOP` or `SESSION`, whose other arguments are names and constants.
+    private func window() throws -> RelationOutline? {
+        cursor.position += 1
+        return try cursor.parenthesized {
+            cursor.take("table")
+            var outline: RelationOutline? =
+                cursor.key == "("
+                ? try queries.outline(queries.subquery(namesColumns: true), named: [])
+                : try table().outline
+            cursor.skip(to: [","])
+            while cursor.tokens.key(cursor.position) == ",",
+                outline?.columns.last?.name != "window_end"
+            {
+                cursor.position += 1
+                let name: String? = cursor.tokens.name(
+                    cursor.position + (cursor.key == "descriptor" ? 2 : 0))
+                if let time = outline?.columns.first(where: {
+                    $0.name.lowercased() == name?.lowercased()
+                }),
+                    time.type.is(.date, .timestamp, .timestamptz)
+                {
+                    cursor.respellName(at: cursor.position + (cursor.key == "descriptor" ? 2 : 0))
+                    outline?.columns += [("window_start", time.type), ("window_end", time.type)]
+                }
+                cursor.skip(to: [","])
+            }
+            cursor.skip(to: [])
+            outline?.primaryKey = []
+            return outline?.columns.last?.name == "window_end" ? outline : nil
+        }
+    }
+}
+
+extension RelationOutline {
+    /// Gives the first columns other names.
+    func renaming(_ names: [String]) -> RelationOutline {
+        guard !names.isEmpty else { return self }
+        return RelationOutline(
+            columns: columns.enumerated().map { ($0 < names.count ? names[$0] : $1.name, $1.type) })
+    }
+}

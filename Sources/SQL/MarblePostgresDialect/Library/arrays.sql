@@ -1,0 +1,2 @@
+-- arrays
+FUNCTION unnest (a element[]) RETURNS SETOF element AS a;

@@ -1,0 +1,31 @@
+-- Functions of any type, and the macros that the other files share. docs/internals/postgresql-dialect.md describes the syntax.
+
+-- This keeps the 15 digits of a float that PostgreSQL considers significant.
+MACRO significant(x) AS CAST(printf('%.15g', x) AS DECIMAL(38, 16));
+
+FUNCTION _boolean_output (a bool) RETURNS text AS CASE a WHEN true THEN 't' WHEN false THEN 'f' END;
+CAST (a int4) RETURNS bool AS a <> 0;
+CAST (a text) RETURNS bool AS CAST(CASE lower(trim(a)) WHEN 'on' THEN 'true' WHEN 'off' THEN 'false' ELSE trim(a) END AS BOOLEAN);
+
+-- These are ANY and ALL with an array.
+FUNCTION _equals_any (a any, items any) RETURNS bool AS
+    CASE WHEN len(items) = 0 THEN false WHEN list_contains(items, a) THEN true
+    WHEN a IS NOT NULL AND list_count(items) = len(items) THEN false END;
+FUNCTION _any (results bool[]) RETURNS bool AS
+    CASE WHEN list_contains(results, true) THEN true WHEN list_count(results) = len(results) THEN false END;
+FUNCTION _all (results bool[]) RETURNS bool AS
+    CASE WHEN list_contains(results, false) THEN false WHEN list_count(results) = len(results) THEN true END;
+
+FUNCTION num_nulls (VARIADIC a is_null) RETURNS int4 EVERYWHERE AS CAST(len(list_filter([a], lambda marble_n: marble_n)) AS INTEGER);
+FUNCTION num_nonnulls (VARIADIC a is_null) RETURNS int4 EVERYWHERE AS
+    CAST(len(list_filter([a], lambda marble_n: NOT marble_n)) AS INTEGER);
+
+FUNCTION gen_random_uuid () RETURNS uuid VOLATILE SAME;
+FUNCTION random () RETURNS float8 VOLATILE SAME;
+FUNCTION nextval (name any) RETURNS int8 VOLATILE SAME;
+FUNCTION currval (name any) RETURNS int8 VOLATILE SAME;
+FUNCTION version, current_database, current_schema () RETURNS text SAME;
+FUNCTION current_setting (name any) RETURNS text SAME;
+FUNCTION current_setting (name any, missing_ok any) RETURNS text SAME;
+FUNCTION pg_backend_pid () RETURNS int4 SAME;
+FUNCTION pg_cancel_backend, pg_terminate_backend (pid any) RETURNS bool SAME;

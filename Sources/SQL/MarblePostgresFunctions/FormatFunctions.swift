@@ -1,0 +1,4 @@
+/// Placeholder.
+enum FormatFunctions {
+    static let all: [DialectFunction] = []
+}

@@ -1,0 +1,4 @@
+/// Placeholder.
+enum JSONFunctions {
+    static let all: [DialectFunction] = []
+}

@@ -1,0 +1,4 @@
+/// Placeholder.
+enum TextFunctions {
+    static let all: [DialectFunction] = []
+}

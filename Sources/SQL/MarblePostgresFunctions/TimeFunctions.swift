@@ -1,0 +1,4 @@
+/// Placeholder.
+enum TimeFunctions {
+    static let all: [DialectFunction] = []
+}
