@@ -42,7 +42,9 @@ package struct ColumnEncoder: Sendable {
         let plain = try column.converted(to: own.field.type, name: field.name)
         if format == .binary, type.oid == PostgresType.vector.oid {
             try writeVectors(plain, by: own, to: &output)
-        } else if isSame || PostgresType(actual).oid == type.oid || hasSameItems(own) {
+        } else if isSame || PostgresType(actual).oid == type.oid || hasSameItems(own)
+            || own.kind == .json && values.kind == .json
+        {
             try write(plain, by: own, as: format, to: &output)
         } else if values.kind.isNumeric, own.kind.isNumber || own.kind == .text {
             try writeNumerics(plain, by: own, to: &output)
@@ -132,7 +134,7 @@ package struct ColumnEncoder: Sendable {
         _ body: (UnsafeRawBufferPointer?) throws -> Void
     ) throws {
         var texts = ValueWriter()
-        texts.zone = ZoneRules(style.timeZone) ?? .utc
+        texts.adopt(style, zone: ZoneRules(style.timeZone) ?? .utc)
         try write(column, by: encoder, as: .text, to: &texts)
         try texts.withBytes { bytes in
             var reader = ValueReader(bytes)

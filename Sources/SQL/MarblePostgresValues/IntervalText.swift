@@ -119,16 +119,18 @@ package struct IntervalText {
 }
 
 extension ValueWriter {
-    /// Writes an interval. Its text has the style `postgres`.
+    /// Writes an interval. Its text has the style `postgres` or `iso_8601`.
     package mutating func write(
         months: Int32 = 0, days: Int32 = 0, time: Int64, _ unit: ArrowTimeUnit,
         as format: ValueFormat
     ) throws(ValueFlaw) {
+        let time: Int64 = truncatesNanoseconds && unit == .nanosecond ? time - time % 1000 : time
         guard format == .text else {
             write(binary: try unit.microseconds(time))
             write(binary: days)
             return write(binary: months)
         }
+        if hasISOIntervals { return writeISO(months: months, days: days, time: time, unit) }
         var previous: Int64 = 0
         write(Int64(months / 12), " year", after: &previous)
         write(Int64(months % 12), " mon", after: &previous)
@@ -136,6 +138,31 @@ extension ValueWriter {
         guard time != 0 || previous == 0 else { return }
         writeSign(of: time, after: previous)
         write(clock: time.magnitude, unit)
+    }
+
+    /// Each part has its own sign.
+    private mutating func writeISO(months: Int32, days: Int32, time: Int64, _ unit: ArrowTimeUnit) {
+        guard months != 0 || days != 0 || time != 0 else { return write("PT0S") }
+        write("P")
+        writeISO(Int64(months / 12), "Y")
+        writeISO(Int64(months % 12), "M")
+        writeISO(Int64(days), "D")
+        guard time != 0 else { return }
+        let (minutes, rest) = time.quotientAndRemainder(dividingBy: 60 * unit.perSecond)
+        write("T")
+        writeISO(minutes / 60, "H")
+        writeISO(minutes % 60, "M")
+        guard rest != 0 else { return }
+        if rest < 0 { write("-") }
+        write(digits: (rest / unit.perSecond).magnitude)
+        write(fraction: (rest % unit.perSecond).magnitude, width: unit.fractionDigits)
+        write("S")
+    }
+
+    private mutating func writeISO(_ amount: Int64, _ designator: StaticString) {
+        guard amount != 0 else { return }
+        write(integer: amount)
+        write(designator)
     }
 
     private mutating func write(_ amount: Int64, _ unit: StaticString, after previous: inout Int64)

@@ -24,7 +24,7 @@ extension PostgresType {
     package static let unconstrainedKey: String = "marble.unconstrained"
 
     /// The metadata with the OID of a column that has another of PostgreSQL's types for its values than the usual one.
-    private static let variantKey: String = "marble.postgres_type"
+    static let variantKey: String = "marble.postgres_type"
 
     package static let vector = Self(22, 1006, "int2vector", nil, -1, "U", .utf8)
     package static let bool = Self(16, 1000, "bool", "boolean", 1, "B", .bool)

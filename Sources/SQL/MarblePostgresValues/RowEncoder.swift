@@ -4,6 +4,7 @@ package import NIOCore
 /// Writes a result as `DataRow` messages.
 package struct RowEncoder: Sendable {
     package let columns: [ColumnEncoder]
+    private let style: TextStyle
     private let zone: ZoneRules
 
     /// The values of this many rows usually stay in the processor's cache until they are arranged as rows.
@@ -25,12 +26,15 @@ package struct RowEncoder: Sendable {
             try ColumnEncoder(
                 $1, format: formats.count > 1 ? formats[$0] : formats.first ?? .text, style: style)
         }
+        self.style = style
         // A text has its offset, so it means the same instant in UTC.
         zone = ZoneRules(style.timeZone) ?? .utc
     }
 
     /// Texts have the time zone UTC.
-    package init(columns: [ColumnEncoder]) { (self.columns, zone) = (columns, .utc) }
+    package init(columns: [ColumnEncoder]) {
+        (self.columns, style, zone) = (columns, TextStyle(), .utc)
+    }
 
     /// Writes only whole messages, even if it throws.
     package func write(_ rows: ArrowRecordBatch, to output: inout ByteBuffer) throws {
@@ -38,7 +42,7 @@ package struct RowEncoder: Sendable {
         for offset in stride(from: 0, to: rows.rowCount, by: Self.stepRowCount) {
             let rowCount = min(Self.stepRowCount, rows.rowCount - offset)
             var values = ValueWriter(capacity: 24 * rowCount * columns.count)
-            values.zone = zone
+            values.adopt(style, zone: zone)
             var starts = try columns.indices.map { index in
                 let start = values.count
                 try columns[index].write(

@@ -1,11 +1,37 @@
 internal import Foundation
+package import MarbleArrow
+internal import MarbleQuery
 
 /// The settings on which the text of a value depends.
 package struct TextStyle: Sendable, Equatable {
     /// Nil for UTC.
     package var timeZone: String?
 
+    package var hasISOIntervals: Bool = false
+    /// In the dialect `postgresql`, JSON is `jsonb`, and nanoseconds are truncated in both formats.
+    package var hasPostgresMeaning: Bool = false
+
     package init(timeZone: String? = nil) { self.timeZone = timeZone }
+
+    /// Gives columns the types that the client is told.
+    ///
+    /// - Parameter jsonColumns: the positions of those that are `json` in every dialect.
+    package func reported(_ schema: ArrowSchema, jsonColumns: [Int] = []) -> ArrowSchema {
+        guard hasPostgresMeaning else { return schema }
+        var fields: [ArrowField] = schema.fields
+        let kept: Set<Int> = Set(jsonColumns)
+        for (position, field) in fields.enumerated() {
+            let kind = ValueKind(field)
+            guard (kind == .array ? ValueKind(field.leaf) : kind) == .json else { continue }
+            let type: PostgresType = kept.contains(position) ? .json : .jsonb
+            let column = (kind == .array ? type.array : type).column(named: field.name)
+            fields[position].type = column.type
+            for key in [PostgresType.variantKey, DeclaredType.metadataKey] {
+                fields[position].metadata[key] = column.metadata[key]
+            }
+        }
+        return ArrowSchema(fields, metadata: schema.metadata)
+    }
 }
 
 /// The offsets of a time zone, by the rules that Foundation bundles. All times are seconds since 1970.

@@ -33,6 +33,15 @@ extension ArrowTimeUnit {
 }
 
 extension ValueWriter {
+    /// A time or timestamp with the precision that is written. An infinity stays as it is.
+    @inline(__always)
+    func truncated(_ count: Int64, _ unit: ArrowTimeUnit) -> (count: Int64, unit: ArrowTimeUnit) {
+        guard truncatesNanoseconds, unit == .nanosecond, count.magnitude != Int64.max else {
+            return (count, unit)
+        }
+        return (count.floorDivided(by: 1000).quotient, .microsecond)
+    }
+
     /// Writes a date, what `time` writes, and the era.
     @inline(__always)
     package mutating func write(day: Int64, time: (inout ValueWriter) -> Void = { _ in }) {

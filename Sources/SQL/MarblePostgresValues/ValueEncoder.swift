@@ -68,9 +68,11 @@ final class ValueEncoder: Sendable {
                 return output.write(day < 0 ? "-infinity" : "infinity")
             }
             output.write(day: day)
-        case .time(let unit): output.write(clock: column.int64(at: row).magnitude, unit)
-        case .timestamp(let unit, let isZoned):
-            let count = column.int64(at: row)
+        case .time(let stored):
+            let (count, unit) = output.truncated(column.int64(at: row), stored)
+            output.write(clock: count.magnitude, unit)
+        case .timestamp(let stored, let isZoned):
+            let (count, unit) = output.truncated(column.int64(at: row), stored)
             guard count.magnitude != Int64.max else {
                 return output.write(count < 0 ? "-infinity" : "infinity")
             }
@@ -118,9 +120,11 @@ final class ValueEncoder: Sendable {
             let day = try Int32(
                 fitting: column.int64(at: row).floorDivided(by: unitsPerDay).quotient)
             output.write(binary: try Self.moved(day, to: Int32(PostgresEpoch.day)))
-        case .time(let unit): output.write(binary: try unit.microseconds(column.int64(at: row)))
-        case .timestamp(let unit, _):
-            let count = column.int64(at: row)
+        case .time(let stored):
+            let (count, unit) = output.truncated(column.int64(at: row), stored)
+            output.write(binary: try unit.microseconds(count))
+        case .timestamp(let stored, _):
+            let (count, unit) = output.truncated(column.int64(at: row), stored)
             let microseconds = count.magnitude == Int64.max ? count : try unit.microseconds(count)
             output.write(binary: try Self.moved(microseconds, to: PostgresEpoch.microsecond))
         case .interval:

@@ -4,6 +4,8 @@ package struct ValueWriter: ~Copyable {
     private var capacity: Int
     package private(set) var count: Int = 0
     var zone: ZoneRules = .utc
+    var hasISOIntervals: Bool = false
+    var truncatesNanoseconds: Bool = false
     /// How many of the bytes were added by quoting the nested keys of maps.
     var keyEscapeCount: Int = 0
 
@@ -12,6 +14,12 @@ package struct ValueWriter: ~Copyable {
     }
 
     deinit { base.deallocate() }
+
+    /// - Parameter zone: the rules of the style's time zone.
+    mutating func adopt(_ style: TextStyle, zone: ZoneRules) {
+        self.zone = zone
+        (hasISOIntervals, truncatesNanoseconds) = (style.hasISOIntervals, style.hasPostgresMeaning)
+    }
 
     package var string: String { String(decoding: bytes(), as: UTF8.self) }
 

@@ -38,6 +38,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.secretsDirectory) var secretsDirectory: String?
     @Option(.connectorMemoryByteCountMax) var connectorMemoryByteCountMax: Int?
     @Flag(.enablePostgres) var enablePostgres: Bool?
+    @Option(.postgresDialectDatabases) var postgresDialectDatabases: String?
     @Option(.electionTimeout) var electionTimeout: Int?
     @Option(.heartbeatInterval) var heartbeatInterval: Int?
     @Option(.snapshotDistance) var snapshotDistance: Int?
@@ -88,6 +89,8 @@ struct ServeCommand: AsyncParsableCommand {
         settings.nodeEndpoints = nodes.map(items)
         settings.listenHost = listenHost
         settings.enablePostgres = enablePostgres
+        settings.postgresDialectDatabases = postgresDialectDatabases?.split(separator: ",").map(
+            String.init)
         settings.allowedHosts = allowedHosts?.split(separator: ",").map(String.init)
         settings.join = join
         settings.isNewCluster = isNewCluster

@@ -42,7 +42,8 @@ def test_reset_restores_the_startup_values(cluster, session):
         ("extra_float_digits", "0", "22023"),
         ("statement_timeout", "9" * 30, "22023"),
         ("TimeZone", "Nowhere", "22023"),
-        ("search_path", "missing", "22023"),
+        ("search_path", "a.b.c", "22023"),
+        ("IntervalStyle", "sql_standard", "22023"),
         ("server_version", "9", "55P02"),
         ("work_mem", "1GB", "42704"),
         ("role", "other", "42501"),
@@ -93,3 +94,44 @@ def test_wait_for_views_reaches_the_session(session):
     session.execute("set wait_for_views = true")
     session.execute("insert into events values (1)")
     assert (value(session, "show wait_for_views"), value(session, "from counted")) == ("on", 1)
+
+
+def test_intervals_in_the_style_of_iso_8601(session):
+    texts = {
+        "0 seconds": b"PT0S",
+        "90 minutes": b"PT1H30M",
+        "14 months 3 days": b"P1Y2M3D",
+        "-0.5 seconds": b"PT-0.5S",
+        "-14 months 3 days -3723.25 seconds": b"P-1Y-2M3DT-1H-2M-3.25S",
+    }
+    session.pgconn.prepare(b"span", b"select $1::interval")
+    assert session.pgconn.exec_prepared(b"span", [b"90 minutes"]).get_value(0, 0) == b"01:30:00"
+    session.execute("set intervalstyle = iso_8601")
+    assert session.info.parameter_status("IntervalStyle") == "iso_8601"
+    for written, text in texts.items():
+        for given in written.encode(), text:
+            assert session.pgconn.exec_prepared(b"span", [given]).get_value(0, 0) == text
+
+
+def test_a_missing_schema_in_the_search_path_takes_effect_once_it_is_created(cluster, session, table):
+    with psycopg.connect(wire.url(cluster.nodes[0]), options=f"-csearch_path={table}_s,public", autocommit=True) as other:
+        other.execute(f"create table {table} as select 1 as n")
+        assert (value(other, "select current_schema"), value(other, f"from public.{table}")) == ("public", 1)
+        assert value(other, f"from {table}", prepare=True) == 1
+        session.execute(f"create schema {table}_s")
+        other.execute(f"create table {table} as select 2 as n")
+        assert (value(other, "select current_schema"), value(other, f"from {table}", prepare=True)) == (f"{table}_s", 2)
+    session.execute("set search_path = missing")
+    for text in f"create table {table}_other (n int)", "use missing":
+        with pytest.raises(psycopg.Error, match="missing"):
+            session.execute(text)
+
+
+@pytest.mark.parametrize(("names", "other"), [("shop,crm", "duckdb"), ("*", "postgresql")])
+def test_the_name_of_the_database_selects_the_initial_dialect(make_cluster, names, other):
+    (node,) = make_cluster(size=1, flags=["--postgres-dialect-databases", names]).nodes
+    for name, options, dialect in ("crm", "", "postgresql"), ("marble", "", other), ("crm", "-cmarble.dialect=duckdb", "duckdb"):
+        with psycopg.connect(wire.url(node), dbname=name, options=options, autocommit=True) as connection:
+            assert value(connection, "select 7 / 2") == (3 if dialect == "postgresql" else 3.5)
+            connection.execute("set marble.dialect = duckdb; reset all")
+            assert value(connection, "show marble.dialect") == dialect

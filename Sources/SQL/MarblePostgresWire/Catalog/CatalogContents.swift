@@ -17,6 +17,7 @@ struct CatalogContents {
     private let catalog: SQLCatalog
     private let main: String
     private let access: TableAccess
+    private let style: TextStyle
     private var ids: ObjectIDs = ObjectIDs()
     /// For each name of a table or view, the first place in the search path that has one.
     private var firstPlaces: [[UInt8]: Int] = [:]
@@ -28,8 +29,8 @@ struct CatalogContents {
     ]
 
     /// - Parameter main: the name under which the schema `main` is listed.
-    init(_ catalog: SQLCatalog, main: String, access: TableAccess) throws {
-        (self.catalog, self.main, self.access) = (catalog, main, access)
+    init(_ catalog: SQLCatalog, main: String, access: TableAccess, style: TextStyle) throws {
+        (self.catalog, self.main, self.access, self.style) = (catalog, main, access, style)
         addBuiltIns()
         for schema in [SQLCatalog.defaultSchema] + catalog.schemas {
             let name = Name(schema: schema, name: "")
@@ -158,7 +159,7 @@ struct CatalogContents {
         add(
             .classes, oid, name.name, schemaID(name), schema(name), isVisible, kind,
             privileges ?? "r", rowCount, fields.count, query)
-        for (number, field) in zip(1..., fields) {
+        for (number, field) in zip(1..., style.reported(ArrowSchema(fields)).fields) {
             let (type, own) = (PostgresType(field), kind == "r" ? field : nil)
             let (identity, generation) = (own?.identity, own?.generation?.expression)
             add(

@@ -6,7 +6,7 @@ enum CatalogFact: String {
     /// The names and types. A column without a type has text.
     private var columns: String {
         switch self {
-        case .session: "usr db version pid:INT super:BOOL main path:TEXT[]"
+        case .session: "usr db version pid:INT super:BOOL main path:TEXT[] in_dialect:BOOL"
         case .settings: "name setting"
         case .statements: "name statement created:DOUBLE oids:UINT32[]"
         case .cursors: "name statement is_holdable:BOOL"

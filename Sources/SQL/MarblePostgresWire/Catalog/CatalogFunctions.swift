@@ -61,7 +61,9 @@ enum CatalogFunctions {
         "regproc": """
         (x) AS coalesce(TRY_CAST(x::TEXT AS UINT32), @hashed(replace(x::TEXT, 'pg_catalog.', '')))
         """,
-        "regproc_name": "(x) AS x::TEXT",
+        // Overloads share one row of `pg_proc`, so the types of the arguments are ignored.
+        "regprocedure": "(x) AS @regproc(split_part(x::TEXT, '(', 1))",
+        "regproc_name regprocedure_name": "(x) AS x::TEXT",
         "_pg_numeric_precision": """
         (t, m) AS if(t = 1700 AND m >= 4, (m - 4) >> 16, MAP {21: 16, 23: 32, 20: 64, 700: 24, 701: 53}[t::INT])
         """,
@@ -217,7 +219,10 @@ enum CatalogFunctions {
             UNION ALL VALUES ('int', 23::UINT32), ('int[]', 1007), ('decimal', 1700), ('trigger', 2279)
             """),
         "type_names": map(
-            "SELECT oid, coalesce(spelled, @qualified(nspname, name, visible)) FROM @types"),
+            """
+            SELECT oid, coalesce(spelled, @qualified(nspname, name, visible)) FROM @types UNION ALL VALUES
+            (2249::UINT32, 'record'), (2275, 'cstring'), (2277, 'anyarray'), (2283, 'anyelement'), (3500, 'anyenum')
+            """),
         "namespace_oids": map("SELECT lower(name), oid FROM @schemas"),
         "namespace_names": map("SELECT oid, @quote_ident(name) FROM @schemas"),
         "class_sizes": map(

@@ -42,7 +42,8 @@ struct CatalogPrelude: SQLPrelude {
                 let counts = texts.flatMap { SQLText($0).names }
                     .contains { ["reltuples", "n_live_tup"].contains($0.lowercased()) }
                 contents = try await CatalogContents(
-                    catalog(counts), main: SchemaNames(host).main, access: host.access)
+                    catalog(counts), main: SchemaNames(host).main, access: host.access,
+                    style: settings.style)
             }
             if fact == .sizes { await contents?.addSizes(on: host) }
             return contents?.rows[fact] ?? []
@@ -61,14 +62,17 @@ struct CatalogPrelude: SQLPrelude {
     }
 
     private func session(on host: any SQLHost) -> [String?] {
-        let main = SchemaNames(host).main
-        var path = settings.schemas.map { $0 == SQLCatalog.defaultSchema ? main : $0 }
+        let names = SchemaNames(host)
+        let main = names.main
+        var path = settings.schemas.compactMap(names.spelling).map {
+            $0 == SQLCatalog.defaultSchema ? main : $0
+        }
         if !path.contains(main) { path.append(main) }
         return [
             settings.user, settings.login.database,
             "PostgreSQL \(Setting.serverVersion) (MarbleDB \(host.version))",
             "\(settings.login.processID)", "\(host.caller?.identity?.role ?? .admin >= .admin)",
-            main, path.jsonText,
+            main, path.jsonText, "\(settings.hasPostgresMeaning)",
         ]
     }
 }

@@ -143,17 +143,22 @@ enum CatalogRelations {
         "pg_tablespace": """
         SELECT 1663::UINT32 AS oid, 'pg_default' AS spcname, 10::UINT32 AS spcowner, \("NULL::TEXT[]", as: "spcacl spcoptions")
         """,
-        // Drivers recognize arrays by the names of their conversion functions.
+        // Drivers join the types to their conversion functions, and recognize arrays by the names of those.
         "pg_proc": """
         SELECT @regproc(name) AS oid, name AS proname, 11::UINT32 AS pronamespace, 10::UINT32 AS proowner,
         if(kind = 'aggregate', 'a', 'f') AS prokind, kind LIKE 'table%' AS proretset, 'v' AS provolatile, 's' AS proparallel,
         []::UINT32[] AS proargtypes, NULL::UINT32[] AS proallargtypes, NULL::INT2 AS pronargs, name AS prosrc,
-        NULL::TEXT AS proargdefaults,
-        \("0::UINT32", as: "prolang provariadic prorettype"), \("false", as: "prosecdef proleakproof proisstrict"),
+        NULL::TEXT AS proargdefaults, result::UINT32 AS prorettype,
+        \("0::UINT32", as: "prolang provariadic"), \("false", as: "prosecdef proleakproof proisstrict"),
         \("NULL::TEXT[]", as: "proargmodes proargnames proconfig proacl")
-        FROM (SELECT function_name, min(function_type) FROM system.main.duckdb_functions()
-        WHERE internal AND function_type <> 'pragma' AND NOT starts_with(function_name, 'marble_') GROUP BY 1
-        UNION ALL SELECT unnest(['array_in', 'array_recv']), 'scalar') t(name, kind)
+        FROM (SELECT name, min(kind) AS kind, if(min(result) = max(result), min(result), 2283) AS result
+        FROM (SELECT function_name, function_type, coalesce(MAP {'BOOLEAN': 16, 'BLOB': 17, 'BIGINT': 20, 'INTEGER': 23,
+        'VARCHAR': 25, 'DOUBLE': 701, 'DATE': 1082, 'TIMESTAMP': 1114, 'TIMESTAMP WITH TIME ZONE': 1184, 'INTERVAL': 1186,
+        'UUID': 2950}[return_type], if(function_type LIKE 'table%', 2249, 2283)) FROM system.main.duckdb_functions()
+        WHERE internal AND function_type <> 'pragma' AND NOT starts_with(function_name, 'marble_')
+        UNION ALL SELECT unnest([typinput, typreceive, typoutput, typsend]), 'scalar', unnest([own, own, 2275, 17])
+        FROM (SELECT *, CASE typcategory WHEN 'A' THEN 2277 WHEN 'E' THEN 3500 ELSE oid END AS own FROM @pg_type())
+        ) t(name, kind, result) GROUP BY name)
         """,
         "pg_get_keywords": """
         SELECT lower(keyword_name) AS word, upper(keyword_category[1]) AS catcode, keyword_category AS catdesc

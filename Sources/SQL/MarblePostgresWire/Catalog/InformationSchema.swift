@@ -7,6 +7,8 @@ enum InformationSchema {
 
     private static let constraint: String = naming("constraint", name: "k")
     private static let constraints: String = "@constraints k JOIN @classes c ON c.oid = k.rel"
+    /// Unlike PostgreSQL, the default dialect lists the materialized views, so that the editors of dashboards offer them.
+    private static let isListed: String = "(c.kind <> 'm' OR NOT getvariable('@own').in_dialect)"
 
     static let views: [String: String] = [
         "schemata": """
@@ -14,14 +16,13 @@ enum InformationSchema {
         \("NULL::TEXT", as: "default_character_set_catalog default_character_set_schema default_character_set_name sql_path")
         FROM @schemas
         """,
-        // Unlike PostgreSQL's, it has the materialized views, so that the editors of dashboards offer them.
         "tables": """
         SELECT \(naming("table")), CASE WHEN kind = 'v' THEN 'VIEW' WHEN kind = 'm' THEN 'MATERIALIZED VIEW'
         WHEN nspname = 'pg_temp_1' THEN 'LOCAL TEMPORARY' ELSE 'BASE TABLE' END AS table_type,
         \("NULL::TEXT", as: "self_referencing_column_name reference_generation"),
         \("NULL::TEXT", as: "user_defined_type_catalog user_defined_type_schema user_defined_type_name"),
         if(kind = 'r', 'YES', 'NO') AS is_insertable_into, 'NO' AS is_typed, NULL::TEXT AS commit_action
-        FROM @classes c WHERE kind IN ('r', 'v', 'm')
+        FROM @classes c WHERE kind IN ('r', 'v', 'm') AND \(isListed)
         """,
         "columns": """
         SELECT \(naming("table")), a.name AS column_name, a.num::INT AS ordinal_position,
@@ -41,7 +42,7 @@ enum InformationSchema {
         if(computed, 'ALWAYS', 'NEVER') AS is_generated, if(computed, expression, NULL) AS generation_expression,
         if(c.kind = 'r', 'YES', 'NO') AS is_updatable
         FROM @attributes a LEFT JOIN @sequences USING (rel, num) JOIN @classes c ON c.oid = a.rel
-        JOIN @types t ON t.oid = typ WHERE c.kind <> 'i' ORDER BY c.nspname, c.name, a.num
+        JOIN @types t ON t.oid = typ WHERE c.kind <> 'i' AND \(isListed) ORDER BY c.nspname, c.name, a.num
         """,
         "views": """
         SELECT \(naming("table")), query AS view_definition, 'NONE' AS check_option,

@@ -25,7 +25,7 @@ final class ClientState {
         self.connection = connection
         self.services = services
         interruptions = connection.backend.interruptions
-        settings = try SessionSettings(connection.login, connectionsMax: services.connectionsMax())
+        settings = try SessionSettings(connection.login, services: services)
         caller = WireCaller(
             address: connection.login.address,
             dialect: .postgresSpellings(

@@ -38,6 +38,8 @@ final class Portal: NamedObject {
     var rows: (any RowSource)?
     /// The same as `rows` for a statement of the SQL service.
     var result: SQLPortal? { didSet { rows = result } }
+    /// The settings with which `result` has started.
+    var style: TextStyle = TextStyle()
     /// How many rows a change has written.
     var changedRowCount: Int64?
     /// The portal of the statement that an `EXECUTE` runs.
@@ -61,7 +63,10 @@ final class Portal: NamedObject {
 
     var isRunning: Bool { rows != nil && !isFailed && !isComplete }
 
-    var schema: ArrowSchema? { statement.schema ?? result?.schema }
+    var schema: ArrowSchema? {
+        statement.schema
+            ?? result?.schema.map { style.reported($0, jsonColumns: ticket?.jsonColumns ?? []) }
+    }
 
     /// Whether it reads a subscription, and so takes long by design.
     var waitsForChanges: Bool {

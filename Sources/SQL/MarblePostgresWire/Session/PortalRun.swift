@@ -101,7 +101,7 @@ struct PortalRun {
         statement.sqlKind = prepared.kind
         guard prepared.isQuery || !asCursor else { throw Self.noQuery }
         let rows = context.portal(for: prepared)
-        portal.result = rows
+        (portal.result, portal.style) = (rows, context.style)
         if context.transaction == nil, statement.plan != nil {
             portal.lookup = context.session.lookup(for: prepared)
         }

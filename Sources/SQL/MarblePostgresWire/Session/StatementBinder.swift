@@ -63,6 +63,7 @@ struct StatementBinder {
         var typed = try await TypedStatement(
             statement.text, declaredTypes: types, by: context.translator)
         typed.schema = CatalogTypes.applied(to: typed.schema, of: typed.sql)
+        typed.schema = context.style.reported(typed.schema, jsonColumns: typed.jsonColumns)
         return WireStatement.Plan(typed: typed, basis: basis)
     }
 
@@ -143,17 +144,21 @@ struct StatementBinder {
     }
 
     func values(of expressions: [String]) async throws -> [ParameterValue] {
-        guard let row = try await row(of: expressions) else { return [] }
+        guard let row = try await row(of: expressions)?.values else { return [] }
+        // An argument keeps its nanoseconds.
+        let style = TextStyle(timeZone: context.style.timeZone)
         return try zip(row.schema.fields, row.columns).map { field, column in
             var bytes: ByteBuffer?
-            try ColumnEncoder(field, format: .text, style: context.style).forEachText(of: column) {
+            try ColumnEncoder(field, format: .text, style: style).forEachText(of: column) {
                 bytes = $0.map { ByteBuffer(bytes: $0) }
             }
             return ParameterValue(bytes: bytes, format: .text)
         }
     }
 
-    private func row(of expressions: [String]) async throws -> ArrowRecordBatch? {
+    private func row(of expressions: [String]) async throws -> (
+        schema: ArrowSchema, values: ArrowRecordBatch
+    )? {
         guard !expressions.isEmpty else { return nil }
         return try await client.interruptions.reading {
             var row: ArrowRecordBatch?
@@ -161,7 +166,7 @@ struct StatementBinder {
             guard try await result.rows.fetch(rowCountMax: 1, { row = $0 }) else {
                 throw WireError(.cardinalityViolation, "an argument must have only one value")
             }
-            return row
+            return row.map { (result.schema, $0) }
         }
     }
 }

@@ -44,6 +44,7 @@ struct StatementContext {
         }
         let rows = portal(for: statement)
         _ = try await rows.fetch(rowCountMax: 0) { _ in }
-        return (rows.schema ?? ArrowSchema([]), rows)
+        let schema: ArrowSchema = rows.schema ?? ArrowSchema([])
+        return (style.reported(schema, jsonColumns: statement.ticket.jsonColumns), rows)
     }
 }

@@ -45,25 +45,26 @@ final class WireStatement: NamedObject {
     var parameterTypes: [UInt32]
     /// Nil if it returns no rows, or isn't described.
     var schema: ArrowSchema? { didSet { lastEncoder = nil } }
-    private var lastEncoder: (formats: [ValueFormat], timeZone: String?, encoder: RowEncoder)?
+    private var lastEncoder: (formats: [ValueFormat], style: TextStyle, encoder: RowEncoder)?
 
     /// - Parameter sql: one statement.
     init(_ sql: SQLText, declaredTypes: [UInt32] = [], of client: ClientState) throws {
         let tree = try StatementTranslator(client.session, in: nil).sessionStatement(sql)
         (text, sqlKind) = (sql.description, tree?.kind ?? .select)
         (self.declaredTypes, parameterTypes) = (declaredTypes, declaredTypes)
-        kind = try Self.kind(of: tree)
+        kind = try Self.kind(of: tree, sql)
         if case .session(.declare(let cursor)) = kind {
             query = try WireStatement(
                 SQLText(cursor.query), declaredTypes: declaredTypes, of: client)
         }
     }
 
-    private static func kind(of tree: StatementTree?) throws -> Kind {
+    private static func kind(of tree: StatementTree?, _ sql: SQLText) throws -> Kind {
         switch tree {
         case .empty: .empty
         case .session(let statement): .session(statement)
-        case .configuration(let statement): .setting(SettingStatement(syntax: statement))
+        case .configuration(let statement):
+            .setting(SettingStatement(syntax: statement, isUse: sql.firstWord == "USE"))
         case .copy(let copy): .copy(try CopyStatement(copy))
         case .subscribe(let subscribe): .subscribe(try SubscribeStatement(subscribe))
         case nil, .query, .rows, .truncate, .create, .drop, .alter, .index, .object, .type,
@@ -86,9 +87,9 @@ final class WireStatement: NamedObject {
     /// Nil without a schema.
     func encoder(formats: [ValueFormat], style: TextStyle) throws -> RowEncoder? {
         guard let schema else { return nil }
-        if lastEncoder?.formats != formats || lastEncoder?.timeZone != style.timeZone {
+        if lastEncoder?.formats != formats || lastEncoder?.style != style {
             lastEncoder = (
-                formats, style.timeZone, try RowEncoder(schema, formats: formats, style: style)
+                formats, style, try RowEncoder(schema, formats: formats, style: style)
             )
         }
         return lastEncoder?.encoder

@@ -11,12 +11,11 @@ struct SessionSettings: Sendable {
     private struct Values: Equatable {
         /// By names in lowercase.
         private(set) var texts: [String: String] = [:]
-        private(set) var timeZone: String?
-        private(set) var hasPostgresMeaning: Bool = false
+        private(set) var style: TextStyle = TextStyle()
         private(set) var statementTimeout: Duration?
         private(set) var idleTimeout: Duration?
         private(set) var mode: SQLTransactionMode = SQLTransactionMode()
-        /// The schemas that `search_path` named when it was set.
+        /// The schemas that `search_path` named when it was set. They needn't exist.
         private(set) var schemas: [String] = []
 
         /// An estimate of the memory of a copy that shares nothing.
@@ -30,8 +29,9 @@ struct SessionSettings: Sendable {
                 text.flatMap(Setting.milliseconds).flatMap { $0 > 0 ? .milliseconds($0) : nil }
             }
             switch key {
-            case "timezone": timeZone = text == "UTC" || text == "Etc/UTC" ? nil : text
-            case Setting.dialect.name: hasPostgresMeaning = text == "postgresql"
+            case "timezone": style.timeZone = text == "UTC" || text == "Etc/UTC" ? nil : text
+            case Setting.dialect.name: style.hasPostgresMeaning = text == "postgresql"
+            case "intervalstyle": style.hasISOIntervals = text == "iso_8601"
             case "statement_timeout": statementTimeout = duration
             case "idle_in_transaction_session_timeout": idleTimeout = duration
             case "default_transaction_read_only": mode.isReadOnly = text == "on"
@@ -64,13 +64,16 @@ struct SessionSettings: Sendable {
     /// The mode of the open transaction.
     var transactionMode: SQLTransactionMode?
 
-    init(_ login: Login, connectionsMax: Int?) throws {
+    init(_ login: Login, services: WireServices) throws {
         self.login = login
         requested =
             try login.parameters.filter { $0.name == "options" }
             .flatMap { try StartupOptions.settings(in: $0.value) }
             + login.parameters.filter { $0.name != "options" && $0.name != "replication" }
-        current.set("max_connections", to: connectionsMax?.description)
+        current.set("max_connections", to: services.connectionsMax()?.description)
+        if services.dialectDatabases.contains(where: { $0 == "*" || $0 == login.database }) {
+            current.set(Setting.dialect.name, to: "postgresql")
+        }
     }
 
     /// Applies the startup parameters.
@@ -91,8 +94,8 @@ struct SessionSettings: Sendable {
 
     var user: String { current.texts["session_authorization"] ?? login.user }
     var schemas: [String] { current.schemas }
-    var hasPostgresMeaning: Bool { current.hasPostgresMeaning }
-    var style: TextStyle { TextStyle(timeZone: current.timeZone) }
+    var hasPostgresMeaning: Bool { current.style.hasPostgresMeaning }
+    var style: TextStyle { current.style }
     var statementTimeout: Duration? { current.statementTimeout }
     var idleInTransactionTimeout: Duration? { current.idleTimeout }
 
@@ -172,7 +175,9 @@ struct SessionSettings: Sendable {
         switch statement.syntax {
         case .set(let key, let items, let isLocal):
             let texts = key == "search_path" ? items?.map(SchemaNames.pathItem) : items
-            try await set(key, to: texts?.joined(separator: ", "), isLocal: isLocal, in: session)
+            try await set(
+                key, to: texts?.joined(separator: ", "), isLocal: isLocal,
+                requiresSchemas: statement.isUse, in: session)
         case .reset(let key?): try await set(key, to: nil, isLocal: false, in: session)
         case .reset(nil):
             try adopt(initial, in: session)
@@ -230,14 +235,17 @@ struct SessionSettings: Sendable {
 
     private mutating func adopt(_ values: Values, in session: SQLSession) throws {
         try session.set(
-            schemas: values.schemas, timeZone: values.timeZone,
+            schemas: values.schemas, timeZone: values.style.timeZone,
             waitsForViews: values.texts[ViewWaitSetting.name] == "on")
         current = values
     }
 
-    /// - Parameter value: nil for the value at startup.
+    /// - Parameters:
+    ///   - value: nil for the value at startup.
+    ///   - requiresSchemas: whether a search path must have only schemas that exist.
     private mutating func set(
-        _ key: String, to value: String?, isLocal: Bool, in session: SQLSession
+        _ key: String, to value: String?, isLocal: Bool, requiresSchemas: Bool = false,
+        in session: SQLSession
     ) async throws {
         // A name with a dot belongs to the application.
         guard let setting = Setting.all[key] ?? (key.contains(".") ? Setting(key, "", .text) : nil)
@@ -261,10 +269,14 @@ struct SessionSettings: Sendable {
             }
             text = session.host.caller?.session?.timeZone ?? "UTC"
         case "search_path":
-            guard let names = SchemaNames(session.host).schemas(inPath: text, user: user),
-                names.isEmpty ? true : try await session.use(names)
-            else { throw setting.refusal(of: text, "list only schemas that exist") }
-            schemas = names.isEmpty ? [] : session.host.caller?.session?.schemas ?? []
+            let names = SchemaNames(session.host)
+            guard let path = try await names.searchPath(text, user: user) else {
+                throw setting.refusal(of: text, "list only schemas that you may use")
+            }
+            guard !requiresSchemas || path.allSatisfy(names.exists) else {
+                throw setting.refusal(of: text, "specify a schema that exists")
+            }
+            schemas = path
         case "role" where text != "none" && text != user,
             "session_authorization" where text != user:
             throw WireError(

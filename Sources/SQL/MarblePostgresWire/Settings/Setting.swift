@@ -30,7 +30,7 @@ struct Setting: Sendable {
         Setting("default_transaction_read_only", "off", .boolean),
         Setting("in_hot_standby", "off", .readOnly),
         Setting("integer_datetimes", "on", .readOnly),
-        Setting("IntervalStyle", "postgres"),
+        Setting("IntervalStyle", "postgres", .oneOf(["postgres", "iso_8601"])),
         Setting("is_superuser", "off", .readOnly),
         Setting("search_path", "public", .text),
         Setting("server_encoding", "UTF8", .readOnly),

@@ -5,6 +5,8 @@ internal import MarbleSQLSyntax
 /// A `SET`, `RESET`, `SHOW` or `SELECT set_config(…)`, as the protocol describes it.
 struct SettingStatement: Sendable {
     let syntax: SQLSettingStatement
+    /// Whether it is DuckDB's `USE`, whose schema must exist.
+    var isUse: Bool = false
 
     static let resetAll: SettingStatement = SettingStatement(syntax: .reset(nil))
 

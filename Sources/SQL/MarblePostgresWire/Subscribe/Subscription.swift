@@ -49,9 +49,11 @@ final class Subscription: RowSource {
         (self.statement, self.context, self.table) = (statement, context, table.storedName)
         self.stream = stream
         rows = SubscriptionRows(stream.schema, reportsProgress: statement.reportsProgress)
+        schema = context.style.reported(rows.schema)
     }
 
-    var schema: ArrowSchema { rows.schema }
+    /// With the types that the client is told.
+    let schema: ArrowSchema
 
     /// With a limit, it waits only for its first rows and the rest of their commit, because many drivers deliver nothing before a fetch ends.
     func fetch(rowCountMax: Int?, _ take: (ArrowRecordBatch) async throws -> Void) async throws

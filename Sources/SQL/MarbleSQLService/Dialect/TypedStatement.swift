@@ -56,7 +56,16 @@ package struct TypedStatement: Sendable {
         let hasBytes: Bool = typed.contains { ValueKind($0.field.leaf) == .bytes }
         plainSQL = hasBytes ? nil : LikePatterns.forPlainParameters(text)
         var types = uses.declared.map { $0 ?? PostgresType.text.oid }
-        for (position, parameter) in parameters { types[position] = parameter.oid }
+        for (position, parameter) in parameters {
+            types[position] = parameter.oid
+            guard session.caller.hasPostgresMeaning, uses.declared[position] == nil else {
+                continue
+            }
+            guard ValueKind(parameter.field.leaf) == .json, parameter.field.dimensionCount <= 1
+            else { continue }
+            let isArray: Bool = parameter.field.dimensionCount == 1
+            types[position] = isArray ? PostgresType.jsonb.arrayOID : PostgresType.jsonb.oid
+        }
         parameterTypes = types
         schema = uses.schema(description?.schema ?? ArrowSchema([]))
     }

@@ -35,7 +35,7 @@ struct CatalogRewriter {
         "character_data": "VARCHAR", "yes_or_no": "VARCHAR", "cardinal_number": "INTEGER",
     ]
     private static let objectTypes: Set<String> = [
-        "regclass", "regtype", "regnamespace", "regproc", "regrole",
+        "regclass", "regtype", "regnamespace", "regproc", "regprocedure", "regrole",
     ]
     /// The columns of type `regproc`.
     private static let procedures: Set<String> = ["typinput", "typoutput", "typreceive", "typsend"]

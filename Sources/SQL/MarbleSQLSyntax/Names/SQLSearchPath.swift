@@ -46,7 +46,7 @@ package struct SQLSearchPath: Sendable {
     }
 
     let catalog: (any SQLNameCatalog)?
-    /// The schemas that are searched before `main`. The first one takes new tables.
+    /// The schemas that are searched before `main`. The first one that exists takes new tables.
     package var schemas: [String]
     /// What the stored names of the session's temporary tables and views begin with.
     private let temporaryPrefix: String
@@ -181,11 +181,10 @@ package struct SQLSearchPath: Sendable {
     /// What a name stands for that is neither temporary nor in the session's schemas. A caller with grants misses it in the first
     /// schema, where it would create it, and so can't tell whether `main` has it outside the grants.
     private func lastResort(_ name: String, mayBeBuiltIn: Bool) -> Relation {
-        guard !defaultsToMain, let first = schemas.first, isOutOfSight(name),
+        // Without the schema, the stored name would be one in main.
+        guard !defaultsToMain, let first = schemas.first(where: hasSchema), isOutOfSight(name),
             !mayBeBuiltIn
-                || !Self.builtInPrefixes.contains(where: { name.sqlKey.starts(with: $0.utf8) }),
-            // Without the schema, the stored name would be one in main.
-            hasSchema(first)
+                || !Self.builtInPrefixes.contains(where: { name.sqlKey.starts(with: $0.utf8) })
         else { return Relation(stored: name) }
         return relation(name, in: first)
     }
@@ -260,7 +259,7 @@ package struct SQLSearchPath: Sendable {
                 .invalid,
                 "only temporary tables and views can be in \"temp\"; use CREATE TEMPORARY, or omit the schema"
             )
-        case (.none, false): schema = schemas.first ?? Self.main
+        case (.none, false): schema = schemas.first(where: hasSchema) ?? schemas.first ?? Self.main
         case (.anyMain, false): schema = Self.main
         case (.schema(let named), false): schema = named
         }

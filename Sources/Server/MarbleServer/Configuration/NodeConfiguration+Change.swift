@@ -144,6 +144,7 @@ extension NodeConfiguration {
         case .listenHost: text(listenHost ?? endpoint.host)
         case .allowedHosts: .array(allowedHosts.map { .string($0) })
         case .enablePostgres: .bool(enablePostgres)
+        case .postgresDialectDatabases: .array(postgresDialectDatabases.map { .string($0) })
         case .connectorHosts: .array(connectors.hosts.map { .string($0) })
         case .secretsDirectory: text(connectors.secretsDirectory)
         case .connectorMemoryByteCountMax: number(connectors.memoryByteCountMax)

@@ -132,6 +132,7 @@ private struct NodeConfigurationLoader {
         try configuration.validateAssignedSettings()
         configuration.listenHost = try await string(.listenHost)
         configuration.enablePostgres = try await boolean(.enablePostgres) ?? true
+        configuration.postgresDialectDatabases = try await strings(.postgresDialectDatabases) ?? []
         configuration.allowedHosts = try await strings(.allowedHosts) ?? []
         if let host = configuration.allowedHosts.first(where: {
             $0.contains(":") || $0.contains("/")

@@ -14,6 +14,8 @@ public struct NodeConfiguration: Sendable {
     public var allowedHosts: [String] = []
     /// Whether the node's port also serves PostgreSQL's protocol.
     public var enablePostgres: Bool = true
+    /// The database names whose connections begin in the dialect `postgresql`; `*` stands for all.
+    public var postgresDialectDatabases: [String] = []
     /// The initial members, in the same order on all nodes. The order determines the node IDs.
     public var nodeEndpoints: [Endpoint]
     /// Whether to bootstrap a new cluster with only a majority of its nodes (`RaftClusterConfig.isNewCluster`).

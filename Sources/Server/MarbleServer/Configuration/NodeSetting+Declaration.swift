@@ -72,6 +72,13 @@ extension NodeSetting {
             Declaration(
                 kind: .boolean, standard: "true",
                 text: "Serve PostgreSQL's protocol on the node's port.")
+        case .postgresDialectDatabases:
+            Declaration(
+                kind: .list, placeholder: "NAME,NAME,…",
+                text: "The database names whose connections begin in the dialect postgresql.",
+                details:
+                    "`*` stands for all names. A client's own value of [`marble.dialect`](sql/settings.md#postgresqls-settings) takes precedence"
+            )
         case .allowedHosts:
             Declaration(
                 kind: .list, placeholder: "HOST,HOST,…",

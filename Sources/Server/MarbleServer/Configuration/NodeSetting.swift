@@ -14,6 +14,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case listenHost = "listen_host"
     case allowedHosts = "allowed_hosts"
     case enablePostgres = "enable_postgres"
+    case postgresDialectDatabases = "postgres_dialect_databases"
 
     case electionTimeout = "election_timeout_ms"
     case heartbeatInterval = "heartbeat_interval_ms"

@@ -7,6 +7,7 @@ public struct NodeSettings: Sendable {
     public var listenHost: String?
     public var allowedHosts: [String]?
     public var enablePostgres: Bool?
+    public var postgresDialectDatabases: [String]?
     public var nodeEndpoints: [String]?
     public var isNewCluster: Bool?
     public var join: String?
@@ -80,6 +81,7 @@ public struct NodeSettings: Sendable {
         set(.secretsDirectory, secretsDirectory.map { .string($0) })
         set(.connectorMemoryByteCountMax, connectorMemoryByteCountMax.map { .int($0) })
         set(.enablePostgres, enablePostgres.map { .bool($0) })
+        set(.postgresDialectDatabases, postgresDialectDatabases.map { .stringArray($0) })
         set(.nodeEndpoints, nodeEndpoints.map { .stringArray($0) })
         set(.join, join.map { .string($0) })
         set(.newCluster, isNewCluster.map { .bool($0) })

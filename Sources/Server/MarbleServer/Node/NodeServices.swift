@@ -119,7 +119,7 @@ final class NodeServices: Sendable {
             isEnabled: configuration.enablePostgres,
             services: WireServices(
                 sql: service, changes: NodeChangeSource(engine: engine, stalledReads: stalledReads),
-                logger: logger,
+                dialectDatabases: configuration.postgresDialectDatabases, logger: logger,
                 connectionsMax: { (try? raft.started())?.transport.connections?.max }
             ) { [callLog] sql, caller, duration in
                 callLog.logIfSlow(statement: sql, by: (caller.identity, caller.address), duration)
