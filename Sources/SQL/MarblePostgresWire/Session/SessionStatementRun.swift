@@ -47,6 +47,7 @@ struct SessionStatementRun {
             try client.renewSession().set(
                 schemas: old.schemas, timeZone: old.timeZone, waitsForViews: old.waitsForViews)
         case .drop(let texts, _): try await drop(texts)
+        case .alter(let head, let actions): try await alter(head, actions)
         case .truncate(let texts):
             _ = try block.join(isLast: false)
             for text in texts { try await perform(part: text) }
@@ -63,10 +64,24 @@ struct SessionStatementRun {
 
     private func drop(_ texts: [String]) async throws {
         let order = try await DropList(client.session).order(of: texts)
-        for (count, position) in order.enumerated() {
-            do { try await perform(part: texts[position]) } catch  where count > 0 {
+        try await perform(parts: order.map { texts[$0] })
+    }
+
+    private func alter(_ head: String, _ actions: [String]) async throws {
+        try await client.interruptions.reading {
+            try await AlterationList(client.session, in: block.transaction).check(head, actions)
+        }
+        try await perform(parts: actions, after: head + " ", separator: ", ")
+    }
+
+    /// Runs DDL whose parts can't be undone, so an error lists those that have succeeded.
+    private func perform(parts: [String], after head: String = "", separator: String = "; ")
+        async throws
+    {
+        for (count, part) in parts.enumerated() {
+            do { try await perform(part: head + part) } catch  where count > 0 {
                 block.noteEffectInRequest()
-                let done = order.prefix(count).map { texts[$0] }.joined(separator: "; ")
+                let done = head + parts.prefix(count).joined(separator: separator)
                 let cause = WireError(error)
                 throw WireError(
                     cause.state, "\(cause.message)\nThis part has taken effect: \(done)")

@@ -9,6 +9,8 @@ internal import MarbleSQLSyntax
 struct TableAlteration {
     let sql: SQLService
     let table: DatabaseState.TableOutline
+    /// Whether rows are checked even without uncommitted changes.
+    var checksStoredRows: Bool = false
 
     // MARK: Columns
 
@@ -215,13 +217,17 @@ struct TableAlteration {
                 .duplicateKey, "rows have the same key (\(list)); remove the duplicates first")
     }
 
-    /// A value of the first row that passes a filter; nil if none does, or if there are no uncommitted changes.
+    /// A value of the first row that passes a filter; nil if none does, or if the rows needn't be checked.
     private func first(_ value: String, _ filter: String, in transaction: SQLTransaction?)
         async throws -> String?
     {
-        guard let transaction, transaction.hasChanges else { return nil }
+        let transaction: SQLTransaction? = transaction?.hasChanges == true ? transaction : nil
+        guard transaction != nil || checksStoredRows else { return nil }
         let query = "SELECT CAST(\(value) AS VARCHAR) FROM \(table.name.sqlName) \(filter) LIMIT 1"
-        let scope = try await StatementScope(sql.host, in: transaction)
+        let scope: StatementScope =
+            if let transaction { try await StatementScope(sql.host, in: transaction) } else {
+                StatementScope(sql.host)
+            }
         return try await sql.process.texts(of: query, from: .scope(scope)).first?[0]
     }
 

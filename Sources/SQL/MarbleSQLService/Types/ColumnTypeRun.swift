@@ -86,6 +86,9 @@ struct ColumnTypeRun: Sendable {
         }
     }
 
+    /// Throws if the column can't have the type, whichever values it has.
+    func check() async throws { _ = try await plan(for: sql.table(name)) }
+
     // MARK: Planning
 
     /// Nil if the column stays as it is.

@@ -32,6 +32,8 @@ package enum SessionStatement: Sendable, Equatable {
     case discardAll, discardTemporary
     /// One statement for each name in a list.
     case drop([String], StatementKind), truncate([String])
+    /// An `ALTER TABLE` with several actions. The head is the text before the first one.
+    case alter(head: String, actions: [String])
     /// It has nothing to do here, such as `UNLISTEN`. It has a notice if the client may rely on an effect.
     case ignored(StatementKind, notice: String? = nil)
 
@@ -55,6 +57,7 @@ package enum SessionStatement: Sendable, Equatable {
         case .discardAll: .discardAll
         case .discardTemporary: .discardTemporary
         case .truncate: .truncate
+        case .alter: .alterTable
         case .drop(_, let kind), .ignored(let kind, _): kind
         }
     }
@@ -129,7 +132,7 @@ struct SessionStatementReader {
             guard skip("SEQUENCES") else { throw unexpected }
             return .ignored(.discardSequences)
         case "DROP", "TRUNCATE": return several()
-
+        case "ALTER": return try severalActions()
         case "VACUUM", "ANALYZE":
             position = end
             return .ignored(
@@ -187,6 +190,24 @@ struct SessionStatementReader {
         let texts = names.map { (head + [tokens.text($0)] + tail).joined(separator: " ") }
         guard tokens.isWord(0, "DROP") else { return .truncate(texts) }
         return .drop(texts, tokens.isWord(1, "VIEW") ? .dropView : .dropTable)
+    }
+
+    private mutating func severalActions() throws(SQLError) -> SessionStatement? {
+        guard skip("TABLE"), !tokens.isUnbalanced else { return nil }
+        _ = skip("IF", "EXISTS")
+        // A table may have the name `only`.
+        if !tokens.isWord(position + 1, "ADD", "ALTER", "DROP", "SET", "RESET") { _ = skip("ONLY") }
+        guard let (_, start) = tokens.dottedName(at: position),
+            case let actions = tokens.items(start..<end), actions.count > 1
+        else { return nil }
+        for action in actions {
+            position = action.lowerBound
+            guard !action.isEmpty else { throw unexpected }
+            guard skip("RENAME") else { continue }
+            throw .unsupported("RENAME with other actions", "run it as a separate statement")
+        }
+        position = end
+        return .alter(head: tokens.text(0..<start), actions: actions.map(tokens.text))
     }
 
     /// The items in optional parentheses.
