@@ -107,6 +107,7 @@ extension Rule.Restriction {
     fileprivate func admits(_ operand: Operand) -> Bool {
         switch self {
         case .literal: operand.isLiteral
+        case .nested: operand.type.isArray || operand.type.is(.record)
         case .nonzero: operand.digits?.contains { ("1"..."9").contains($0) } == true
         case .natural: operand.digits?.hasPrefix("-") == false
         case .scaleMax(let scale):

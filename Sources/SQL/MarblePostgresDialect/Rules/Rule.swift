@@ -20,6 +20,8 @@ struct Rule: Sendable {
     /// Restricts a parameter to some arguments of its type.
     enum Restriction: Sendable, Equatable {
         case literal
+        /// The argument is an array or a row.
+        case nested
         /// The argument is a literal number with that property.
         case nonzero, natural
         /// The argument is a `numeric` of at most that scale.
@@ -64,6 +66,8 @@ struct Rule: Sendable {
     var result: Accepted = .any
     var scale: Scale?
     var shape: Shape = .value
+    /// In `FROM`, the column of a set has this name instead of the function's.
+    var columnName: String?
     var isVolatile: Bool = false
     /// Whether the rule also applies in the default dialect, where DuckDB would refuse the call.
     var appliesEverywhere: Bool = false

@@ -103,6 +103,7 @@ struct RuleReader {
         let isVariadic: Bool = take("VARIADIC")
         var parameter = Rule.Parameter(name: pop(), accepted: accepted(), isVariadic: isVariadic)
         if take("LITERAL") { parameter.restriction = .literal }
+        if take("NESTED") { parameter.restriction = .nested }
         if take("NONZERO") { parameter.restriction = .nonzero }
         if take("NATURAL") { parameter.restriction = .natural }
         if take("SCALE") {
@@ -137,6 +138,7 @@ struct RuleReader {
         }
         if take("SETOF") { rule.shape = .set }
         rule.result = accepted()
+        if take("NAMED") { rule.columnName = pop() }
         guard take("(") else { return }
         var scale = Rule.Scale(isFixed: !take("~"))
         while !take(")") {
