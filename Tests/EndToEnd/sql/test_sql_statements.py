@@ -95,7 +95,7 @@ def test_the_syntax_of_other_streaming_systems_is_refused_with_a_remedy(node, st
     assert remedy in refusal(node, statement)
 
 
-@pytest.mark.parametrize("name", ["last", "session", "to_char"])
+@pytest.mark.parametrize("name", ["last", "session", "proctime"])
 @pytest.mark.parametrize("hint", ["", "materialized", "not materialized"])
 def test_a_common_table_may_have_the_name_of_such_a_function(node, name, hint):
     assert rows(node, f"with x as (select 1), {name}(a, b) as {hint} (select 1, 2) from {name}") == [(1, 2)]

@@ -21,7 +21,6 @@ enum StreamingSyntax {
             "omit it, because a materialized view refreshes itself; see docs/usage/materialized-views.md",
         "TIME_BUCKET_GAPFILL":
             "join time_bucket() with generate_series() when you read the result; see \(timePage)",
-        "TO_CHAR": "use strftime() for a time, and format() for a number",
     ].merging(
         ["TUMBLE", "HOP", "SESSION"].flatMap { name in
             ["START", "END", "ROWTIME"].map { ("\(name)_\($0)", windowBounds) }
