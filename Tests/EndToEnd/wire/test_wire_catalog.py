@@ -137,6 +137,7 @@ def test_the_definitions_of_orms_and_pg_dump(session):
     session.execute("alter table dumped add column big bigserial")
     session.execute("alter table only public.dumped add constraint dumped_pkey primary key (id)")
     session.execute("create index dumped_serial on public.dumped using btree (serial)")
+    session.execute('create index dumped_like on dumped (id, "serial" varchar_pattern_ops desc)')
     assert rows(session, "insert into dumped (serial) values ('a') returning *") == [(1, "a", 1)]
 
 

@@ -1,6 +1,8 @@
 /// Replaces what ORMs and `pg_dump` write in definitions, where this dialect has an equivalent.
 enum DefinitionSpellings {
-    static let triggers: [String] = ["only", "btree"] + serials.keys
+    static let triggers: [String] = ["only", "btree"] + serials.keys + patternClasses
+    /// These operator classes order text by its bytes, as every index here does.
+    private static let patternClasses: [String] = ["TEXT_PATTERN_OPS", "VARCHAR_PATTERN_OPS"]
     private static let serials: [String: String] = [
         "SMALLSERIAL": "SMALLINT", "SERIAL": "INTEGER", "BIGSERIAL": "BIGINT",
         "SERIAL2": "SMALLINT", "SERIAL4": "INTEGER", "SERIAL8": "BIGINT",
@@ -11,12 +13,7 @@ enum DefinitionSpellings {
             let kind = tokens.first(["TABLE", "INDEX", "AS"]),
             !tokens.isWord(kind, "AS")
         else { return tokens }
-        if tokens.isWord(kind, "INDEX") {
-            guard let using = tokens.first(["USING"]), tokens.isWord(using + 1, "BTREE") else {
-                return tokens
-            }
-            return tokens.replacing([(using..<using + 2, " ")])
-        }
+        if tokens.isWord(kind, "INDEX") { return plainIndex(tokens) }
         var (position, replacements) = (name(after: kind, in: tokens), [SQLTokens.Replacement]())
         if tokens.skip(["ONLY"], at: &position) {
             replacements.append((position - 1..<position, " "))
@@ -73,6 +70,25 @@ enum DefinitionSpellings {
             tokens.isWord(with + 2, "FILLFACTOR")
         else { return nil }
         return SQLTokens(tokens, 0..<with)
+    }
+
+    /// Removes the method and the operator classes that make no difference.
+    private static func plainIndex(_ tokens: SQLTokens) -> SQLTokens {
+        var replacements: [SQLTokens.Replacement] = []
+        if let using = tokens.first(["USING"]), tokens.isWord(using + 1, "BTREE") {
+            replacements.append((using..<using + 2, " "))
+        }
+        if let open = tokens.tokens.indices.first(where: { tokens.isSymbol($0, "(") }),
+            let close = tokens.closing(open)
+        {
+            for column in tokens.outermostItems(in: open + 1..<close) where column.count > 1 {
+                let next = column.lowerBound + 1
+                if patternClasses.contains(where: { tokens.isWord(next, $0) }) {
+                    replacements.append((next..<next + 1, " "))
+                }
+            }
+        }
+        return tokens.replacing(replacements)
     }
 
     private static func name(after kind: Int, in tokens: SQLTokens) -> Int {
