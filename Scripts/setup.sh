@@ -8,7 +8,8 @@
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium, PostgreSQL, PgBouncer
 #   Scripts/setup.sh postgresql-18 [DIR]   PostgreSQL 18 from conda-forge, by default in .build/postgresql-18; requires micromamba
 #   Scripts/setup.sh seaweedfs   SeaweedFS from conda-forge, for the slow tests of the Iceberg sink; requires micromamba
-#   Scripts/setup.sh drivers  PostgreSQL's clients for the slow tests: pgjdbc, node-postgres, pgx, ODBC, and psql 18
+#   Scripts/setup.sh drivers  PostgreSQL's clients for the slow tests: pgjdbc, node-postgres, pgx, ODBC, psql 18,
+#                             ActiveRecord, Django, dlt and Superset
 #   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java, dbt, dlt, Ibis, Superset;
 #                             also matplotlib, for the test of the plots
 #   Scripts/setup.sh eslint   ESLint
@@ -103,6 +104,8 @@ postgresql_drivers() {
     need odbc-postgresql header "/usr/lib/*/odbc/psqlodbcw.so"
     need libodbc2 header "/usr/lib/*/libodbc.so.2"
     need nodejs command -v node
+    need ruby-activerecord ruby -e 'gem "activerecord", "~> 6.1.0"'
+    need ruby-pg ruby -e 'gem "pg"'
     install_missing
     # Installing node-pg would require Debian's own Node.js, so it is only unpacked.
     local folder=.build/node-pg package
@@ -178,6 +181,12 @@ PYTHON
         # Python compiles the few modules that are imported; pip would compile all of them.
         "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "${options[@]}"
     fi
+}
+
+# Their requirements conflict with those of the other tests.
+python_tools() {
+    venv=.build/python/tools python_environment tools
+    venv=.build/python/superset python_environment superset
 }
 
 test_tools() {
@@ -269,9 +278,7 @@ check)
     ;;
 engines)
     python_environment demo test engines bench
-    # Their requirements conflict with those of the other tests.
-    venv=.build/python/tools python_environment tools
-    venv=.build/python/superset python_environment superset
+    python_tools
     [ "$(uname)" != Linux ] || need default-jre-headless command -v java
     install_missing
     ;;
@@ -279,6 +286,7 @@ postgresql-18) conda_package "${2:-$PWD/.build/postgresql-18}" postgresql=18 ;;
 seaweedfs) conda_package "$PWD/.build/seaweedfs" seaweedfs=4.18 ;;
 drivers)
     postgresql_drivers
+    python_tools
     conda_package "$PWD/.build/postgresql-18" postgresql=18
     ;;
 eslint)
@@ -327,7 +335,7 @@ bench)
     ;;
 figures) python_environment demo test bench ;;
 *)
-    sed -n '2,20s/^# \{0,1\}//p' "$0"
+    sed -n '2,21s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac
