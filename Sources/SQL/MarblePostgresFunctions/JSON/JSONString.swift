@@ -20,13 +20,14 @@ struct JSONString {
         unescaped = plain
     }
 
-    /// It tests sixteen bytes at once.
+    /// It tests eight bytes at once.
     private static func hasEscape(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        let ones: UInt64 = 0x0101_0101_0101_0101
         var index: Int = 0
-        while index + 16 <= bytes.count {
-            let block = bytes.loadUnaligned(fromByteOffset: index, as: SIMD16<UInt8>.self)
-            if any(block .== UInt8(ascii: "\\")) { return true }
-            index += 16
+        while index + 8 <= bytes.count {
+            let word: UInt64 = bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self)
+            if ((word ^ (ones &* 0x5C)) &- ones) & ~word & (ones &* 0x80) != 0 { return true }
+            index += 8
         }
         return bytes[index...].contains(UInt8(ascii: "\\"))
     }
