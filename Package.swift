@@ -584,7 +584,7 @@ let fuzzed: [Target.Dependency] =
     [
         "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
         "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleNetwork", "MarbleProtobuf",
-        "MarblePostgresWire", "MarbleSQLSyntax",
+        "MarblePostgresDialect", "MarblePostgresWire", "MarbleSQLSyntax",
         "MarbleReplication",
         "MarbleStore", embedded, http1, locks, logging, nioCore,
     ] + http2

@@ -17,7 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "clients/python/src"))
 
-from bench import changes, cost, declared, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, retention, round_goals, scale, shapes, sinks, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
+from bench import changes, cost, declared, dialect, dimensions, failover, files, idle, index, keys, memory, nodes, page, partitions, pauses, postgres, provenance, python_client, reference, results, retention, round_goals, scale, shapes, sinks, soak, source_tables, sources, space, sql, store, suite, tables, transactions, views, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -130,6 +130,7 @@ ENTRIES = {entry.name: entry for entry in [
     Entry("import", "CSV import, beside DuckDB", lambda given: {"rounds": few_rounds(given), "runs": files.run(few_rounds(given))}, default=True),
     Entry("keys", "Generated keys, beside keys from the client", lambda given: {"rounds": given.rounds, "runs": keys.run(given.rounds)}, default=True),
     Entry("transactions", "Transactions, beside PostgreSQL", lambda given: {"rounds": few_rounds(given), "rows": transactions.run(few_rounds(given))}, default=True),
+    Entry("dialect", "The dialect postgresql, beside the default one", lambda given: {"rounds": few_rounds(given), "runs": dialect.run(few_rounds(given))}),
     Entry("postgres", "PostgreSQL's protocol, beside PostgreSQL", lambda given: {"rounds": few_rounds(given), "runs": postgres.run(few_rounds(given))}, default=True),
     Entry("python", "The Python client, beside plain pyarrow", lambda given: {"rounds": given.rounds, "rows": python_client.run(given.rounds)}, default=True),
     Entry("failover", "Failover, beside etcd", lambda given: {"rounds": few_rounds(given), "runs": failover.run(few_rounds(given))}, default=True),

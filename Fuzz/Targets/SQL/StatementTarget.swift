@@ -1,3 +1,5 @@
+import MarblePostgresDialect
+
 @testable import MarbleSQLSyntax
 
 /// The text of a statement, through the parser, the printer and every reader of opaque text.
@@ -44,7 +46,25 @@ enum StatementTarget {
             settings: ["timezone"]),
         database: "marble")
 
+    /// Every name is a table with a column of each kind.
+    private struct AnyTable: DialectCatalog {
+        func table(named parts: [String]) -> RelationOutline? {
+            let types: [ValueType] = [
+                ValueType(.int4), ValueType(.text), .openNumeric, ValueType(.jsonb),
+                ValueType(.text).array,
+            ]
+            return RelationOutline(
+                columns: Array(zip(["a", "b", "c", "d", "e"], types)), primaryKey: ["a"])
+        }
+
+        func isCatalogRelation(_ parts: [String]) -> Bool { false }
+        func describe(_ query: String, isRequired: Bool) -> RelationOutline? { nil }
+    }
+
     private static func translate(_ sql: String) {
+        for mode in [PostgresTranslation.Mode.whole, .additions] {
+            _ = try? PostgresTranslation(sql, mode: mode, parameterTypes: [], catalog: AnyTable())
+        }
         _ = try? StatementTree(session: SQLText(sql), dialect: dialect, objects: NoObjects())
         guard let translation = try? SQLTranslation(sql, from: dialect, objects: NoObjects()) else {
             return

@@ -15,7 +15,7 @@ package struct PostgresTranslation: Sendable {
 
     /// Estimates the memory of a translation.
     package static func byteCount(toTranslate written: String, mode: Mode) -> Int {
-        (mode == .additions && Additions.need(of: written) == .nothing ? 1 : 24)
+        (mode == .additions && !Additions.mayApply(to: written) ? 1 : 24)
             * written.utf8.count
     }
 
@@ -24,26 +24,36 @@ package struct PostgresTranslation: Sendable {
         _ written: String, mode: Mode, parameterTypes: [ValueType], catalog: any DialectCatalog
     ) throws(DialectError) {
         text = written
-        let need: Additions.Need = mode == .whole ? .types : Additions.need(of: written)
-        guard need != .nothing, written.utf8.count < Int32.max, case let tokens = Tokens(written),
-            tokens.isWellFormed
+        guard mode == .whole || Additions.mayApply(to: written), written.utf8.count < Int32.max,
+            case let tokens = Tokens(written), tokens.isWellFormed
         else { return }
-        let cursor = Cursor(
-            tokens, mode: mode, catalog: catalog, parameterTypes: parameterTypes,
-            describesCalls: need == .types)
-        do {
-            let columns: [OutputColumn] = try Self.readStatement(on: cursor) ?? []
+        func attempt(_ mode: Mode, isRepeated: Bool = false) -> Attempt {
+            let cursor = Cursor(
+                tokens, mode: mode, catalog: catalog, parameterTypes: parameterTypes,
+                isRepeated: isRepeated)
+            return (cursor, Result { try Self.readStatement(on: cursor) ?? [] })
+        }
+        var (cursor, result): Attempt = attempt(mode)
+        if cursor.isWhole, cursor.readsCatalog {
+            // A later pass gives PostgreSQL's meaning to the queries on its catalog alone.
+            (cursor, result) = attempt(.additions)
+            if cursor.readsTables { (cursor, result) = attempt(.whole, isRepeated: true) }
+        }
+        if !cursor.isWhole, cursor.lacksTypes {
+            (cursor, result) = attempt(.additions, isRepeated: true)
+        }
+        switch result {
+        case .success(let columns):
             if cursor.draft.isEdited { text = cursor.draft.text(tokens.all.indices) }
-            usesTypes = cursor.usesTypes && (mode == .whole || cursor.draft.isEdited)
+            usesTypes = cursor.usesTypes
             jsonColumns = columns.indices.filter { columns[$0].type.base == .json }
-        } catch let error as DialectError {
-            // DuckDB's own syntax is not fully known here.
-            if mode == .whole { throw error }
-        } catch {
-            self = try PostgresTranslation(
-                written, mode: .additions, parameterTypes: parameterTypes, catalog: catalog)
+        case .failure(let error):
+            // In the default dialect, the statement may have DuckDB's own syntax.
+            if cursor.isWhole, let error = error as? DialectError { throw error }
         }
     }
+
+    private typealias Attempt = (cursor: Cursor, result: Result<[OutputColumn], any Error>)
 
     /// Returns the columns of the result, if they are known.
     private static func readStatement(on cursor: Cursor) throws -> [OutputColumn]? {
@@ -56,7 +66,15 @@ package struct PostgresTranslation: Sendable {
         let queries = QueryReader(cursor: cursor, outer: nil)
         let columns: [OutputColumn]?
         switch verb(on: cursor) {
-        case "select", "values", "table", "(": columns = try queries.read(namesColumns: true)
+        case "select", "values", "table", "(":
+            columns = try queries.read(namesColumns: true)
+            // DuckDB takes a bare null for an integer.
+            for case let value? in (columns ?? []).map(\.sources.first) where cursor.isWhole {
+                guard case .null = value.form, value.type.is(.unknown),
+                    columns?.allSatisfy({ $0.sources.count == 1 }) == true
+                else { continue }
+                cursor.commit(try Conversions(cursor: cursor).implicit(value, to: .text))
+            }
         case "insert", "update", "delete", "merge":
             columns = try ChangeReader(cursor: cursor, scope: queries.readCommonTables()).read()
         case "create", "alter":

@@ -14,7 +14,7 @@ package struct ValueType: Sendable, Equatable {
 
     package var base: Base
     package var isArray: Bool = false
-    /// For a `numeric`, this is at least the number of decimals that DuckDB stores.
+    /// For a `numeric`, this is at least the number of decimals that DuckDB stores. It is 9 for a time with nanoseconds.
     package var scale: Int = 0
     /// This is false for a `numeric` whose number of decimals depends on the value in PostgreSQL.
     var hasFixedScale: Bool = true

@@ -7,10 +7,15 @@ enum TextFunctions {
             conversion("initcap") { bytes, text in
                 var isInWord: Bool = false
                 for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {
+                    guard scalar.isASCII || !scalar.properties.isAlphabetic else {
+                        throw FunctionError(
+                            "initcap supports only ASCII's letters, because PostgreSQL's result for others depends on its locale; use upper and lower"
+                        )
+                    }
                     text.write(
                         scalars: CollectionOfOne(isInWord ? scalar.lowercase : scalar.uppercase))
                     isInWord =
-                        scalar.properties.isAlphabetic || scalar.properties.numericType == .decimal
+                        scalar.properties.isAlphabetic || ("0"..."9").contains(scalar)
                 }
             },
             conversion("upper") { bytes, text in

@@ -133,6 +133,9 @@ struct CallReader {
             return Call(name: name, arguments: [Operand(string: field), try expressions.read()])
         case "position":
             let part: Operand = try expressions.read(.other)
+            if cursor.take(",") {
+                return Call(name: name, arguments: [part, try expressions.read()])
+            }
             try cursor.expect("in")
             return Call(name: name, arguments: [try expressions.read(), part])
         case "substring", "overlay":
@@ -155,7 +158,8 @@ struct CallReader {
             if cursor.take("from") {
                 arguments = try cursor.list { try expressions.read() } + arguments
             }
-            return Call(name: function ?? "btrim", arguments: arguments)
+            // The default dialect keeps DuckDB's `trim`, which also removes the other spaces of Unicode.
+            return Call(name: cursor.isWhole ? function ?? "btrim" : name, arguments: arguments)
         default: return nil
         }
     }

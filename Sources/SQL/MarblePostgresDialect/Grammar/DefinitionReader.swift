@@ -6,7 +6,7 @@ struct DefinitionReader {
         "constraint primary unique check foreign like exclude watermark")
     /// A name follows each of these.
     private static let namePrefixes: Set<String> = Keywords.words(
-        "( , column add drop alter rename to exists for table view index on")
+        "( , column add drop alter rename to exists for as table view index on")
     private static let kinds: Set<String> = Keywords.words(
         "table view index schema type sequence source sink")
 
@@ -61,6 +61,10 @@ struct DefinitionReader {
     private func respellNames(_ range: Range<Int>) {
         for position in range where cursor.tokens[position].kind == .word {
             let key: String = cursor.tokens.key(position)
+            if key == "lambda", (2...6).contains(where: { cursor.tokens.key(position + $0) == ":" })
+            {
+                continue
+            }
             if !Keywords.duckDBOnly.contains(key)
                 || Self.namePrefixes.contains(cursor.tokens.key(position - 1))
             {

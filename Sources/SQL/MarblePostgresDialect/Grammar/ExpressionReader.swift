@@ -123,6 +123,7 @@ struct ExpressionReader {
         }
         let result: Operand = try calls.translate(
             Call(name: sign, arguments: [left, right], range: range, isOperator: true))
+        if sign == "->", left.type.is(.other), right.isLiteral { cursor.lacksTypes = true }
         // DuckDB's arrow binds less tightly than a condition, because it also begins a lambda.
         guard sign == "->", !result.isAtom, left.type.is(.json, .jsonb),
             !cursor.isAt("||", "+", "-", "*", "/")
@@ -200,7 +201,10 @@ struct ExpressionReader {
             guard let lefts = left.fields, let rights = right.fields else {
                 throw cursor.unexpected
             }
-            return try calls.translate(Call(name: word, arguments: lefts + rights, range: range))
+            var result: Operand = try calls.translate(
+                Call(name: word, arguments: lefts + rights, range: range))
+            (result.label, result.hasWeakLabel) = (word, false)
+            return result
         default:
             if word == "similar" { try cursor.expect("to") }
             let sign: String = (negation.isEmpty ? "~~" : "!~~") + (word == "ilike" ? "*" : "")

@@ -29,11 +29,19 @@ struct FromReader {
 
     /// Reads a relation, and those that are joined to it.
     func read() throws -> Input {
+        let first: Int = scope.relations.count
         var left: Input = try cursor.nested(primary)
         while isAtJoin {
             let isNatural: Bool = cursor.key == "natural"
+            let (side, middle): (String, Int) = (
+                cursor.peek(isNatural ? 1 : 0), scope.relations.count
+            )
             while !cursor.take("join") { cursor.position += 1 }
             let right: Input = try cursor.nested(primary)
+            for (index, relation) in scope.relations.enumerated().dropFirst(first)
+            where side == "full" || side == (index < middle ? "right" : "left") {
+                relation.isOptional = true
+            }
             var merged: [String] = []
             if isNatural {
                 let names: [String] = (right.columns ?? []).compactMap(\.label)
@@ -70,7 +78,11 @@ struct FromReader {
         cursor.take("lateral")
         if cursor.key == "(" {
             guard cursor.beginsQuery(at: cursor.position + 1) else {
-                return try cursor.parenthesized(read)
+                let count: Int = scope.relations.count
+                let joined: Input = try cursor.parenthesized(read)
+                // Without a join, it is a statement of DuckDB such as `DESCRIBE t`.
+                guard scope.relations.count > count + 1 else { throw cursor.unexpected }
+                return joined
             }
             let columns: [OutputColumn]? = try queries.subquery(namesColumns: true)
             let alias: Alias = try readAlias()
@@ -98,11 +110,13 @@ struct FromReader {
         let parts: [String] = try cursor.dottedName()
         let name: String = parts[parts.count - 1]
         if parts.count == 1, let common = scope.commonTable(named: name) { return (name, common) }
-        if let table = cursor.catalog.table(named: parts) { return (name, table) }
-        if cursor.catalog.isCatalogRelation(parts) {
-            if cursor.isWhole { throw Cursor.ReadsCatalog() }
-            guard cursor.describesCalls else { return (name, nil) }
+        if let table = cursor.catalog.table(named: parts) {
+            cursor.readsTables = true
+            return (name, table)
         }
+        let isInCatalog: Bool = cursor.catalog.isCatalogRelation(parts)
+        if isInCatalog { cursor.readsCatalog = true } else { cursor.readsTables = true }
+        guard isInCatalog ? cursor.describesCatalog : cursor.describes else { return (name, nil) }
         let query: String = "SELECT * FROM \(cursor.draft.text(start..<cursor.position))"
         return (name, cursor.catalog.describe(query, isRequired: cursor.isWhole))
     }
@@ -138,7 +152,11 @@ struct FromReader {
         let alias: Alias = try readAlias()
         let rows = FunctionRows(
             cursor: cursor, call: call, alias: alias, hasOrdinality: hasOrdinality)
-        return add(try rows.translate(start..<cursor.position), as: alias.name ?? call.name)
+        let input: Input = add(
+            try rows.translate(start..<cursor.position), as: alias.name ?? call.name)
+        scope.relations.last?.isFunction =
+            cursor.isWhole || RuleBook.additions.contains(call.name) && call.name.hasPrefix("json")
+        return input
     }
 
     /// Reads `TUMBLE`, `HOP` or `SESSION`, whose other arguments are names and constants.

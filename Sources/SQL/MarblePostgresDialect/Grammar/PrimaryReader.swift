@@ -302,7 +302,19 @@ struct PrimaryReader {
         }
         if parts.count == 1 || isStar, let whole = scope.relation(named: name), whole.outline != nil
         {
+            if whole.isFunction, !isStar, whole.operands.count == 1, let only = whole.operands.first
+            {
+                return cursor.commit(operand.replaced(by: cursor.sql(only), as: only.type))
+            }
             (operand.type, operand.form) = (ValueType(.record), .row(whole.operands))
+            guard whole.isOptional, cursor.isWhole, !whole.operands.isEmpty else { return operand }
+            // A missing row can't be told from one that has only nulls.
+            let presence: String = whole.operands.map { "\(cursor.sql($0)) IS NOT NULL" }.joined(
+                separator: " OR ")
+            (operand.presence, operand.rewritten) = (
+                presence, "(CASE WHEN \(presence) THEN \(name.quotedName) END)"
+            )
+            operand = cursor.commit(operand)
             return operand
         }
         let isField: Bool = parts.count > 1 && owner == nil

@@ -72,7 +72,11 @@ struct SelectReader {
         -> [OutputColumn]?
     {
         var columns: [OutputColumn]? = []
-        if cursor.key == "from" || cursor.isAtClose { return columns }
+        if cursor.key == "from" || cursor.isAtClose {
+            // `EXISTS` needs no columns in PostgreSQL.
+            if !namesColumns, cursor.isWhole { cursor.draft.insert(" 1", before: cursor.position) }
+            return columns
+        }
         repeat {
             if let expanded = try readStar(of: input) {
                 columns = expanded.flatMap { operands in
@@ -85,7 +89,11 @@ struct SelectReader {
                 }
                 continue
             }
+            let usedTypes: Bool = exchange(&cursor.usesTypes, with: false)
             var operand: Operand = try expressions.read()
+            // In the default dialect, only an item that DuckDB would have refused gets PostgreSQL's name.
+            let isNamed: Bool = namesColumns && (cursor.isWhole || cursor.usesTypes)
+            cursor.usesTypes = cursor.usesTypes || usedTypes
             if isGrouped { operand = cursor.commit(try conversions.grouped(operand)) }
             let alias: String? = try cursor.alias()
             let name: String = alias ?? operand.label ?? "?column?"
@@ -94,7 +102,7 @@ struct SelectReader {
                 if case .column = operand.form { !operand.type.is(.jsonb) || !isGrouped } else {
                     false
                 }
-            if alias == nil, namesColumns, cursor.isWhole, !isPlain {
+            if alias == nil, isNamed, !isPlain {
                 cursor.draft.insert(" AS \(name.quotedName)", before: cursor.position)
             }
             columns?.append(OutputColumn(name: name, type: operand.type, sources: [operand]))

@@ -30,6 +30,9 @@ struct TypeName {
             }
             cursor.skip()
         }
+        if modifiers.isEmpty, name.hasPrefix("char"), cursor.tokens[start].kind == .word {
+            modifiers = [1]
+        }
         if cursor.take("with", "time", "zone") { name += "tz" }
         cursor.take("without", "time", "zone")
         if name == "float", modifiers.first ?? 53 <= 24 { name = "float4" }
@@ -88,7 +91,7 @@ struct TypeName {
         }
         let digits = Operand(ValueType(.int4), text: "\(modifier)", form: .number("\(modifier)"))
         if type.is(.text) {
-            guard label != "bpchar" else {
+            guard label != "bpchar" || modifier == 1 else {
                 throw DialectError.unsupported("a cast to char(n)", "use varchar(n) or rpad")
             }
             return try call("left", conversions.explicit(operand, to: type), digits)

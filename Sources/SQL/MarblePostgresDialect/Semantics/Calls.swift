@@ -17,11 +17,15 @@ struct Calls {
     private var conversions: Conversions { Conversions(cursor: cursor) }
 
     /// Translates a call that the client has written.
-    func translate(_ call: Call) throws -> Operand {
+    func translate(_ written: Call) throws -> Operand {
+        let call: Call = try JSONCalls(cursor: cursor).restated(written)
         guard let rules = RuleBook.all[call.name] else { return try describe(call) }
         let candidates: [Rule] = rules.filter { !$0.isTable }
         guard let overload = Overload.best(of: candidates, for: call) else {
-            guard cursor.isWhole else { return try describe(call) }
+            guard cursor.isWhole else {
+                noteMissingTypes(of: call)
+                return try describe(call)
+            }
             guard candidates.isEmpty else { throw Self.undefined(call) }
             throw DialectError.unsupported("\(call.name) in a select list", "call it in FROM")
         }
@@ -32,6 +36,15 @@ struct Calls {
         // DuckDB's own function may return a fraction.
         if case .template = overload.rule.body, type.isNumber { type = .openNumeric }
         return kept(call, as: type)
+    }
+
+    /// Most subtractions are of numbers, and must not cost a description.
+    func noteMissingTypes(of call: Call) {
+        guard RuleBook.additions.contains(call.name),
+            call.arguments.contains(where: { $0.type.is(.other) }),
+            call.name != "-" || call.arguments.last?.string != nil
+        else { return }
+        cursor.lacksTypes = true
     }
 
     /// Returns a call that the translation needs, in either mode. It is not committed.
@@ -56,7 +69,6 @@ struct Calls {
     }
 
     func apply(_ overload: Overload, to call: Call) throws -> Operand {
-        cursor.usesTypes = true
         let rule: Rule = overload.rule
         if case .refused(let remedy) = rule.body {
             throw DialectError.unsupported("this use of \(call.name.drop { $0 == "_" })", remedy)
@@ -76,6 +88,7 @@ struct Calls {
         var result: Operand = kept(call, as: overload.resultType)
         result.isVolatile = result.isVolatile || rule.isVolatile
         if case .template(let template) = rule.body {
+            cursor.usesTypes = true
             guard template.hasAggregate || call.clauses.isEmpty else {
                 throw DialectError(.syntax, "\(call.name) is not an aggregate or window function")
             }
@@ -85,12 +98,16 @@ struct Calls {
                 throw Cursor.tooDeep
             }
             result = result.replaced(by: text, as: result.type)
+            result.isNormalized = true
         } else if call.range.isEmpty {
             var converted: Call = call
             converted.arguments = Array(arguments.joined())
             result = result.replaced(by: text(of: converted, cursor.enclosed), as: result.type)
         } else {
-            for operand in arguments.joined() { cursor.commit(operand) }
+            for operand in arguments.joined() where operand.rewritten != nil {
+                cursor.usesTypes = true
+                cursor.commit(operand)
+            }
         }
         return result
     }
@@ -147,7 +164,7 @@ struct Calls {
         let isNamedPlainly: Bool =
             call.isOperator
             || call.name.utf8.allSatisfy { $0 &- 0x61 < 26 || $0 &- 0x30 < 10 || $0 == 0x5F }
-        guard cursor.describesCalls, isNamedPlainly,
+        guard cursor.describes, !cursor.readsCatalog || cursor.describesCatalog, isNamedPlainly,
             call.arguments.allSatisfy({ $0.type.duckDBName != nil })
         else { return kept(call, as: .other) }
         let probe: String = text(of: call) {

@@ -81,6 +81,9 @@ struct Comparisons {
     ) throws -> Operand {
         let operands: [Operand] = [left, array]
         let isComparison: Bool = Self.signs.contains(sign)
+        if !isComparison, operands.contains(where: { $0.type.is(.other) }) {
+            cursor.lacksTypes = true
+        }
         guard array.type.isArray || array.type.is(.unknown), cursor.isWhole || !isComparison else {
             return condition(range, of: operands)
         }

@@ -191,6 +191,12 @@ struct Conversions {
         if operand.type.isArray {
             return place(try call("_json_array", map(operand, jsonItem)), of: operand)
         }
+        if operand.type.is(.numeric) {
+            // Trailing zeros don't change the value of JSON.
+            var number: Operand = operand
+            number.type.hasFixedScale = true
+            return try explicit(number, to: .text)
+        }
         guard let fields = operand.fields else {
             return place(try call("_json", operand), of: operand)
         }
@@ -198,9 +204,11 @@ struct Conversions {
             let name = Operand(string: field.range.isEmpty ? field.label ?? "" : "f\(index + 1)")
             return "\(cursor.sql(try json(name))) || ':' || \(cursor.sql(try jsonItem(field)))"
         }
+        let object: String =
+            "concat(chr(123), concat_ws(',', \(members.joined(separator: ", "))), chr(125))"
         return operand.replaced(
-            by: "concat(chr(123), concat_ws(',', \(members.joined(separator: ", "))), chr(125))",
-            as: .text)
+            by: operand.presence.map { "(CASE WHEN \($0) THEN \(object) END)" } ?? object, as: .text
+        )
     }
 
     func jsonItem(_ operand: Operand) throws -> Operand {
@@ -209,10 +217,12 @@ struct Conversions {
 
     /// Returns a value that is equal for equal values of `jsonb`. A stored one has its original spelling.
     func grouped(_ operand: Operand) throws -> Operand {
-        guard cursor.isWhole, operand.type.is(.jsonb), case .column = operand.form else {
+        guard cursor.isWhole, operand.type.is(.jsonb), !operand.isNormalized else {
             return operand
         }
-        return place(try call("_jsonb_normalized", operand), of: operand)
+        var normalized: Operand = place(try call("_jsonb_normalized", operand), of: operand)
+        normalized.isNormalized = true
+        return normalized
     }
 
     /// Returns a value that DuckDB orders as PostgreSQL orders the operand.

@@ -23,6 +23,7 @@ struct FunctionRows {
             cursor.isWhole || overload.rule.appliesEverywhere
         else {
             if cursor.isWhole, !rules.isEmpty { throw Calls.undefined(call) }
+            calls.noteMissingTypes(of: call)
             return described()
         }
         let result: Operand = try calls.apply(overload, to: call)
@@ -33,7 +34,7 @@ struct FunctionRows {
         case .set:
             var list: Operand = result
             list.type = result.type.array
-            return replace(range, lists: [(name, list)])
+            return replace(range, lists: [(overload.rule.columnName ?? name, list)])
         case .table(let columns):
             var source: String = "(\(cursor.sql(result)))"
             if hasOrdinality { source = "(SELECT *, row_number() OVER () FROM \(source))" }
@@ -43,7 +44,7 @@ struct FunctionRows {
 
     /// Has DuckDB describe its own function.
     private func described() -> RelationOutline? {
-        guard cursor.describesCalls, !hasOrdinality, call.arguments.allSatisfy(\.isLiteral) else {
+        guard cursor.describes, !hasOrdinality, call.arguments.allSatisfy(\.isLiteral) else {
             return nil
         }
         return cursor.catalog.describe(

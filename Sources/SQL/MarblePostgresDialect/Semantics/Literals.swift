@@ -41,23 +41,35 @@ enum LiteralSpelling {
 
     /// Returns nil if the string can stay.
     static func of(_ text: String, as type: ValueType) -> LiteralSpelling? {
-        guard type.is(.bool, .date, .timestamp, .timestamptz), text.utf8.count < 64 else {
-            return nil
-        }
+        // PostgreSQL has no nanoseconds, so its reading would round them.
+        guard type.is(.bool, .date, .time, .timestamp, .timestamptz, .interval), type.scale == 0
+        else { return nil }
         let word: String = text.trimmed.lowercased()
         if type.is(.bool) { return ["on": .string("true"), "off": .string("false")][word] }
-        if let moment = moments[word] { return .expression(moment) }
-        let bytes: [UInt8] = Array(word.utf8)
-        if bytes.prefix(while: { $0 &- 0x30 < 10 }).count == 8 {
-            return .string(
-                "\(word.prefix(4))-\(word.dropFirst(4).prefix(2))-\(text.trimmed.dropFirst(6))")
+        if let moment = moments[word], !type.is(.time, .interval) { return .expression(moment) }
+        return isPlain(word, as: type)
+            ? nil : .expression("marble_pg_\(type.base.rawValue)_input(\(text.quotedText))")
+    }
+
+    /// Whether a time has a usual spelling, which both systems read alike.
+    private static func isPlain(_ word: String, as type: ValueType) -> Bool {
+        if type.is(.interval) {
+            let parts: [Substring] = word.split(separator: " ")
+            return parts.count == 2 && UInt32(parts[0]) != nil && parts[0].first != "+"
+                && TypeName.intervalFields.contains(String(parts[1]))
         }
+        var shape: String = String(
+            decoding: word.utf8.map { $0 &- 0x30 < 10 ? 0x30 : $0 == 0x74 ? 0x20 : $0 },
+            as: UTF8.self)
         // PostgreSQL ignores the zone in a value without one, whereas DuckDB converts it to UTC.
-        guard !type.is(.timestamptz), let colon = bytes.firstIndex(of: 0x3A),
-            let sign = bytes[colon...].firstIndex(where: { $0 == 0x2B || $0 == 0x2D }),
-            bytes[(sign + 1)...].allSatisfy({ $0 &- 0x30 <= 10 })
-        else { return nil }
-        return .string(String(decoding: text.trimmed.utf8.prefix(sign), as: UTF8.self).trimmed)
+        if type.is(.timestamptz), shape.utf8.count > 19,
+            let zone = ["z", "+00", "-00", "+00:00", "-00:00"].first(where: shape.hasSuffix)
+        {
+            shape.removeLast(zone.count)
+        }
+        let full: String = type.is(.time) ? "00:00:00.000000" : "0000-00-00 00:00:00.000000"
+        return full.hasPrefix(shape) && shape.last == "0"
+            && shape.utf8.count >= (type.is(.time) ? 5 : 10)
     }
 }
 

@@ -26,6 +26,10 @@ struct Operand {
     var hasWeakLabel: Bool = false
     var isAtom: Bool = true
     var isVolatile: Bool = false
+    /// Whether it is `jsonb` that a rule has computed, instead of a text as it was written.
+    var isNormalized: Bool = false
+    /// For the row of an outer join, this is the condition that it exists.
+    var presence: String?
     /// These simpler texts of some parts are equivalent in a filter, where null counts as false.
     var filterForms: [(range: Range<Int>, text: String)] = []
 

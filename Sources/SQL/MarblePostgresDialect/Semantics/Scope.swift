@@ -8,6 +8,10 @@ final class Scope {
         let outline: RelationOutline?
         /// These are the columns that expressions have named, in that order.
         var used: [String] = []
+        /// The row of a function with one column is that column's value.
+        var isFunction: Bool = false
+        /// Whether an outer join can put nulls in the place of its row.
+        var isOptional: Bool = false
 
         init(name: String?, outline: RelationOutline?) {
             (self.name, self.outline) = (name, outline)

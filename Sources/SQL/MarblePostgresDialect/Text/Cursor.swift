@@ -1,20 +1,23 @@
 /// Holds the state of one translation: the position in the statement, and the edits so far.
 final class Cursor {
-    /// This ends a translation that has to be repeated in the mode `additions`.
-    struct ReadsCatalog: Error {}
-
     var draft: Draft
     let mode: PostgresTranslation.Mode
     let catalog: any DialectCatalog
     let parameterTypes: [ValueType]
-    /// Whether DuckDB is asked for the types of the functions that have no rules.
-    let describesCalls: Bool
+    /// Whether DuckDB is asked for the types of views, and of the functions that have no rules.
+    let describes: Bool
+    /// Whether it is also asked for those of PostgreSQL's catalog, which takes much longer.
+    let describesCatalog: Bool
 
     var position: Int = 0 { didSet { key = draft.tokens.key(position) } }
     /// This is `Tokens.key` of the current token.
     private(set) var key: String
     /// Whether a rule was applied, so that the result may depend on the types of columns.
     var usesTypes: Bool = false
+    /// Whether an addition might have applied if the type of an operand had been described.
+    var lacksTypes: Bool = false
+    var readsCatalog: Bool = false
+    var readsTables: Bool = false
     private var depth: Int = 0
 
     /// This bounds the recursion, for which a thread's stack must suffice.
@@ -22,11 +25,12 @@ final class Cursor {
 
     init(
         _ tokens: Tokens, mode: PostgresTranslation.Mode, catalog: any DialectCatalog,
-        parameterTypes: [ValueType], describesCalls: Bool
+        parameterTypes: [ValueType], isRepeated: Bool
     ) {
         (draft, key) = (Draft(tokens), tokens.key(0))
         (self.mode, self.catalog) = (mode, catalog)
-        (self.parameterTypes, self.describesCalls) = (parameterTypes, describesCalls)
+        self.parameterTypes = parameterTypes
+        (describes, describesCatalog) = (mode == .whole || isRepeated, isRepeated)
     }
 
     var tokens: Tokens { _read { yield draft.tokens } }

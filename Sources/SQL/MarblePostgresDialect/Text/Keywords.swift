@@ -6,7 +6,7 @@ enum Keywords {
         all and any array as asc between both case cast check collate column constraint create cross default desc distinct do \
         else end except false fetch for foreign from full group having ilike in inner intersect into is isnull join lateral \
         leading left like limit natural not notnull null offset on only or order outer over overlaps placing primary \
-        references returning right select similar some table tablesample then to trailing true union unique using when where \
+        references returning right select similar some table tablesample then to trailing true union unique using variadic when where \
         window with
         """)
 

@@ -190,5 +190,5 @@ struct RegexAutomaton {
 }
 
 extension RegexSet {
-    fileprivate var cost: Int { ranges.count + letters.count + complements.count }
+    fileprivate var cost: Int { ranges.count + complements.count }
 }

@@ -76,47 +76,26 @@ indirect enum RegexNode {
 
 /// The characters that a literal, a class or a bracket expression matches.
 struct RegexSet: Sendable {
-    /// The classes with Unicode's letters have the raw values by which RE2 knows them.
-    enum Letters: String {
-        case all = #"\pL"#
-        case upper = #"\p{Lu}"#
-        case lower = #"\p{Ll}"#
-
-        func contains(_ scalar: Unicode.Scalar) -> Bool {
-            switch scalar.properties.generalCategory {
-            case .uppercaseLetter: self != .lower
-            case .lowercaseLetter: self != .upper
-            case .titlecaseLetter, .modifierLetter, .otherLetter: self == .all
-            default: false
-            }
-        }
-    }
-
     var ranges: [ClosedRange<UInt32>] = []
-    var letters: [Letters] = []
+
     /// The set also has every character that one of these lacks, as for `[\W]`.
     var complements: [RegexSet] = []
     var isNegated: Bool = false
     var ignoresCase: Bool = false
 
-    static let word: RegexSet = RegexSet(ranges: [0x30...0x39, 0x5F...0x5F], letters: [.all])
+    private static let letters: [ClosedRange<UInt32>] = [0x41...0x5A, 0x61...0x7A]
+    static let word: RegexSet = RegexSet(ranges: [0x30...0x39, 0x5F...0x5F] + letters)
+    /// These are the classes of the locale C, which a node reports as its own.
     static let classes: [String: RegexSet] = [
-        "word": word, "alpha": RegexSet(letters: [.all]), "upper": RegexSet(letters: [.upper]),
-        "lower": RegexSet(letters: [.lower]), "digit": RegexSet(ranges: [0x30...0x39]),
-        "alnum": RegexSet(ranges: [0x30...0x39], letters: [.all]),
+        "word": word, "alpha": RegexSet(ranges: letters), "upper": RegexSet(ranges: [0x41...0x5A]),
+        "lower": RegexSet(ranges: [0x61...0x7A]), "digit": RegexSet(ranges: [0x30...0x39]),
+        "alnum": RegexSet(ranges: [0x30...0x39] + letters),
         "xdigit": RegexSet(ranges: [0x30...0x39, 0x41...0x46, 0x61...0x66]),
         "ascii": RegexSet(ranges: [0...0x7F]), "blank": RegexSet(ranges: [9...9, 0x20...0x20]),
         "cntrl": RegexSet(ranges: [0...0x1F, 0x7F...0x9F]),
-        "space": RegexSet(ranges: [9...13, 0x20...0x20] + wideSpaces),
-        "print": RegexSet(ranges: [0x20...0x7E, 0xA0...0x2027, 0x202A...0x10FFFF]),
-        "graph": RegexSet(complements: [RegexSet(ranges: [0...0x20, 0x7F...0x9F] + wideSpaces)]),
-        "punct": RegexSet(complements: [
-            RegexSet(ranges: [0...0x20, 0x30...0x39, 0x7F...0x9F] + wideSpaces, letters: [.all])
-        ]),
-    ]
-    private static let wideSpaces: [ClosedRange<UInt32>] = [
-        0x1680...0x1680, 0x2000...0x2006, 0x2008...0x200A, 0x2028...0x2029, 0x205F...0x205F,
-        0x3000...0x3000,
+        "space": RegexSet(ranges: [9...13, 0x20...0x20]),
+        "print": RegexSet(ranges: [0x20...0x7E]), "graph": RegexSet(ranges: [0x21...0x7E]),
+        "punct": RegexSet(ranges: [0x21...0x2F, 0x3A...0x40, 0x5B...0x60, 0x7B...0x7E]),
     ]
 
     func contains(_ scalar: Unicode.Scalar) -> Bool {
@@ -125,7 +104,7 @@ struct RegexSet: Sendable {
     }
 
     private func lists(_ scalar: Unicode.Scalar) -> Bool {
-        ranges.contains { $0.contains(scalar.value) } || letters.contains { $0.contains(scalar) }
+        ranges.contains { $0.contains(scalar.value) }
             || complements.contains { !$0.contains(scalar) }
     }
 
@@ -135,7 +114,7 @@ struct RegexSet: Sendable {
             ranges.map {
                 "\\x{\(String($0.lowerBound, radix: 16))}-\\x{\(String($0.upperBound, radix: 16))}"
             }
-            + letters.map(\.rawValue)
+
         return items.isEmpty ? "(?s:.)" : "[\(isNegated ? "^" : "")\(items.joined())]"
     }
 }

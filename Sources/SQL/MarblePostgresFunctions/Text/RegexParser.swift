@@ -4,7 +4,7 @@ struct RegexParser {
     private(set) var groupCount: Int = 0
     private(set) var isGlobal: Bool = false
     private(set) var ignoresCase: Bool = false
-    /// This estimates the size of RE2's program, in which a class of letters is large.
+    /// This estimates the size of RE2's program.
     private var weight: Int = 0
     private var rest: ArraySlice<Unicode.Scalar>
     private var isLiteral: Bool = false
@@ -114,7 +114,7 @@ struct RegexParser {
         let before: Int = weight
         let node: RegexNode = try atom(depth: depth)
         if case .constraint = node { return node }
-        if case .character(let set) = node, !set.letters.isEmpty { weight += 16 }
+
         skipComments()
         guard let (min, max, isExact) = try bounds() else { return node }
         weight = Swift.min(
@@ -218,10 +218,10 @@ struct RegexParser {
             var low: UInt32?
             if let named = try namedClass() {
                 if named.isNegated {
-                    set.complements.append(RegexSet(ranges: named.ranges, letters: named.letters))
+                    set.complements.append(RegexSet(ranges: named.ranges))
                 } else {
                     set.ranges += named.ranges
-                    set.letters += named.letters
+
                     set.complements += named.complements
                 }
             } else {
@@ -254,7 +254,6 @@ struct RegexParser {
         guard let set = RegexSet.classes[name] else {
             throw Self.invalid("invalid character class")
         }
-        return ignoresCase && set.ranges.isEmpty && !set.letters.isEmpty
-            ? RegexSet(letters: [.all]) : set
+        return set
     }
 }

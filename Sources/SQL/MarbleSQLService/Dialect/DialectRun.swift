@@ -140,6 +140,9 @@ extension ValueType {
         case .json: self.init(.jsonb)
         case .decimal(_, let scale): self.init(.numeric, scale: max(scale, 0))
         case .unsigned, .hugeint, .bignum: self.init(.numeric)
+        case .time(.nanosecond), .timestamp(.nanosecond, _):
+            self.init(named: PostgresType(field).name)
+            scale = 9
         default: self.init(named: PostgresType(field).name)
         }
     }
