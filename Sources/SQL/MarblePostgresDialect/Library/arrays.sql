@@ -64,3 +64,10 @@ MACRO subscripts(a, dimension) AS CAST(range(1, dimension_length(a, dimension) +
 FUNCTION generate_subscripts (a element[], dimension int4) RETURNS SETOF int4 AS subscripts(a, dimension);
 FUNCTION generate_subscripts (a element[], dimension int4, backward bool) RETURNS SETOF int4 EVERYWHERE AS
     CASE backward WHEN true THEN list_reverse(subscripts(a, dimension)) WHEN false THEN subscripts(a, dimension) END;
+
+-- The array has the lower bounds of the buckets. DuckDB would compare the texts of JSON.
+FUNCTION width_bucket (a jsonb, bounds jsonb[]) REFUSED 'extract a number first';
+FUNCTION width_bucket (a element, bounds element[]) RETURNS int4 AS
+    CASE WHEN a IS NULL THEN NULL
+    WHEN list_count(bounds) < len(bounds) OR bounds <> list_sort(bounds) THEN error('the bounds must be ascending, and must not be null')
+    ELSE CAST(len(list_filter(bounds, lambda marble_e: marble_e <= a)) AS INTEGER) END;

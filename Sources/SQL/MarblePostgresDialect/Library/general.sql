@@ -29,3 +29,9 @@ FUNCTION current_setting (name any) RETURNS text SAME;
 FUNCTION current_setting (name any, missing_ok any) RETURNS text SAME;
 FUNCTION pg_backend_pid () RETURNS int4 SAME;
 FUNCTION pg_cancel_backend, pg_terminate_backend (pid any) RETURNS bool SAME;
+
+-- Without these rules, an operator on the result would advise a cast.
+FUNCTION int4range, int8range, numrange, daterange, tsrange, tstzrange (VARIADIC a any) REFUSED 'compare the bounds, or use OVERLAPS';
+FUNCTION to_tsvector, to_tsquery, plainto_tsquery, phraseto_tsquery, websearch_to_tsquery (VARIADIC a any) REFUSED
+    'use ILIKE or a regular expression';
+FUNCTION hashtext (a text) REFUSED 'use md5';

@@ -32,8 +32,9 @@ OPERATOR + (a interval, b date) RETURNS timestamp SAME;
 OPERATOR + (a date, b time) RETURNS timestamp SAME;
 OPERATOR + (a time, b date) RETURNS timestamp SAME;
 OPERATOR - (a interval) RETURNS interval SAME;
-FOR T IN (int4, int8, float8) OPERATOR * (a interval, b T) RETURNS interval SAME;
-FOR T IN (int4, int8, float8) OPERATOR * (a T, b interval) RETURNS interval SAME;
+-- A bigint becomes a float, as in PostgreSQL, because DuckDB would narrow it to an integer.
+FOR T IN (int4, float8) OPERATOR * (a interval, b T) RETURNS interval SAME;
+FOR T IN (int4, float8) OPERATOR * (a T, b interval) RETURNS interval SAME;
 OPERATOR / (a interval, b float8) RETURNS interval AS a / CAST(divisor(a, b) AS DOUBLE);
 
 FUNCTION age (a timestamptz, b timestamptz) RETURNS interval AS age(CAST(a AS TIMESTAMP), CAST(b AS TIMESTAMP));
