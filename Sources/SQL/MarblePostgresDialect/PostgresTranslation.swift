@@ -31,7 +31,12 @@ package struct PostgresTranslation: Sendable {
             let cursor = Cursor(
                 tokens, mode: mode, catalog: catalog, parameterTypes: parameterTypes,
                 isRepeated: isRepeated)
-            return (cursor, Result { try Self.readStatement(on: cursor) ?? [] })
+            let result = Result {
+                let columns: [OutputColumn]? = try Self.readStatement(on: cursor)
+                try cursor.spend()
+                return columns ?? []
+            }
+            return (cursor, result)
         }
         var (cursor, result): Attempt = attempt(mode)
         if cursor.isWhole, cursor.readsCatalog {
@@ -69,10 +74,11 @@ package struct PostgresTranslation: Sendable {
         case "select", "values", "table", "(":
             columns = try queries.read(namesColumns: true)
             // DuckDB takes a bare null for an integer.
-            for case let value? in (columns ?? []).map(\.sources.first) where cursor.isWhole {
-                guard case .null = value.form, value.type.is(.unknown),
-                    columns?.allSatisfy({ $0.sources.count == 1 }) == true
-                else { continue }
+            guard cursor.isWhole, columns?.allSatisfy({ $0.sources.count == 1 }) == true else {
+                break
+            }
+            for case let value? in (columns ?? []).map(\.sources.first) {
+                guard case .null = value.form, value.type.is(.unknown) else { continue }
                 cursor.commit(try Conversions(cursor: cursor).implicit(value, to: .text))
             }
         case "insert", "update", "delete", "merge":

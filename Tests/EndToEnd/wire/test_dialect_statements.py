@@ -9,6 +9,8 @@ from pathlib import Path
 import psycopg
 import pytest
 from dialect_peers import Result
+from rig.commands import marble
+from rig.security import add_token
 from wire import url
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -131,3 +133,67 @@ def test_a_nested_statement_stays_small(sales):
     for text in ["(" * 5000 + "1" + ")" * 5000, "1" + " + 1" * 5000, "not " * 5000 + "true", "1" + "::int" * 5000]:
         with pytest.raises(psycopg.errors.ProgramLimitExceeded):
             sales.node.execute(f"select {text}".encode())
+
+
+def test_repeated_operands_and_columns_are_bounded(sales):
+    for text, shape in [
+        ("true", "({} between symmetric true and false)"),
+        ("'1'::jsonb", "nullif({}, '2')"),
+        ("(select 1)", "(select *, * from {} t)"),
+    ]:
+        for _ in range(40):
+            text = shape.format(text)
+        with pytest.raises(psycopg.errors.ProgramLimitExceeded):
+            sales.node.execute(f"select {text}".encode())
+
+
+def test_a_repeated_call_is_described_once(sales):
+    rows = ", ".join(["(uuid())"] * 1200)
+    assert sales.node.execute(f"select count(*) from (values {rows}) t".encode()).fetchone() == (1200,)
+
+
+@pytest.mark.parametrize(
+    ("expression", "expected"),
+    [
+        ("list_transform([3], lambda doc: doc - 1)", [2]),
+        ("list_filter([1, 2], doc -> doc > 1)", [2]),
+        ("list_reduce([5, 2], (doc, n) -> doc - n)", 3),
+        ("(select doc - 1 from range(1) r(doc))", -1),
+        ("(select sum(wait) from range(id + 2) r(wait))", 3),
+        ("(time '10:00' - '1 hour')::text", "09:00:00"),
+        (r"octet_length('\xaa')", 1),
+        (r"shop ~ any (['\bnorth'])", True),
+        ("'[4, 5]'::json -> id & 1", 5),
+        pytest.param("len([" + ", ".join(f"json('{n}') -> 'a'" for n in range(1200)) + "])", 1200, id="many calls"),
+    ],
+)
+def test_additions_leave_the_default_dialect_alone(sales, expression, expected):
+    sales.node.execute("set marble.dialect = 'duckdb'")
+    # The subtraction makes the translator read the statement.
+    assert sales.node.execute(f"select {expression} from sales where id - 1 = 0".encode()).fetchone() == (expected,)
+
+
+@pytest.mark.parametrize("dialect", ["postgresql", "duckdb"])
+def test_errors_reveal_no_columns_outside_the_grants(make_cluster, tmp_path, dialect):
+    path = tmp_path / "access-list"
+    marble("password", "root", "--role", "admin", "--file", path, input="correct horse\n")
+    marble("password", "ann", "--role", "admin", "--on", "main.open", "--file", path, input="correct horse\n")
+    cluster = make_cluster(start=False, size=1, flags=["--auth-tokens-path", path])
+    cluster.tokens = {"admin": add_token(path, "admin", "admin")}
+    cluster.nodes[0].start()
+    root, ann = (psycopg.connect(url(cluster.nodes[0], user), password="correct horse", autocommit=True) for user in ("root", "ann"))
+    with root, ann:
+        root.execute("create table hidden (pay jsonb); create view hidden_view as table hidden")
+        ann.execute(f"set marble.dialect = {dialect}".encode())
+        for form in [
+            "select to_char({1}, '9') from {0}",
+            "select {1} / 2 from {0}",
+            "select {1} / 2 from query_table('{0}')",
+            "update {0} set {1} = {1} / 2",
+            "insert into {0} values (1) returning {1} / 2",
+            "alter table {0} add check ({1} / 2 > 0)",
+            "alter table {0} add n int, alter {1} set not null",
+        ]:
+            for table in "hidden", "hidden_view":
+                errors = [str(Result(ann, form.format(table, name)).error).replace(name, "") for name in ("pay", "zzz")]
+                assert errors[0] == errors[1] != "None", form

@@ -6,6 +6,8 @@ struct CallReader {
     /// Their arguments are alternatives, which get a common type.
     private static let choices: Set<String> = ["coalesce", "greatest", "least"]
     private static let separators: Set<String> = [",", "from", "for", "placing"]
+    /// The names of DuckDB's functions that take a lambda end with these.
+    private static let lambdaSuffixes: [String] = ["transform", "apply", "filter", "reduce"]
     private static let trims: [String: String] = [
         "both": "btrim", "leading": "ltrim", "trailing": "rtrim",
     ]
@@ -19,6 +21,10 @@ struct CallReader {
         var result: Operand
         if Self.choices.contains(call.name) {
             result = Operand(try conversions.unify(call.arguments), call.range)
+            if cursor.isWhole, call.name != "coalesce", result.type.is(.interval) {
+                result = try calls.translate(
+                    Call(name: "_" + call.name, arguments: call.arguments, range: call.range))
+            }
             guard call.name == "coalesce" || !result.type.is(.jsonb) || !cursor.isWhole else {
                 throw DialectError.unsupported("\(call.name) of jsonb", "use CASE")
             }
@@ -51,7 +57,19 @@ struct CallReader {
 
     private func nullif(_ call: Call) throws -> Operand {
         let (value, other): (Operand, Operand) = (call.arguments[0], call.arguments[1])
-        let type: ValueType = value.type.is(.unknown) ? other.type : value.type
+        var type: ValueType = value.type.is(.unknown) ? other.type : value.type
+        // The result has the type in which PostgreSQL's operator receives the value.
+        if cursor.isWhole,
+            type.isInteger && other.type.is(.numeric)
+                || (type.isInteger || type.is(.numeric)) && other.type.is(.float4, .float8)
+        {
+            type =
+                cursor.commit(
+                    try conversions.implicit(
+                        value, to: other.type.is(.numeric) ? other.type : ValueType(.float8))
+                ).type
+            return Operand(type, call.range)
+        }
         let comparisons = Comparisons(cursor: cursor)
         guard cursor.isWhole, type.is(.jsonb) else {
             _ = try comparisons.keep(call.arguments, in: call.range)
@@ -106,7 +124,7 @@ struct CallReader {
                 call.argumentNames[call.arguments.count] = cursor.tokens.name(cursor.position)
                 cursor.position += 2
             }
-            var argument: Operand = try expressions.read()
+            var argument: Operand = try readArrowLambda(in: call) ?? expressions.read()
             if call.clauses.isDistinct {
                 argument = cursor.commit(try conversions.grouped(argument))
             }
@@ -118,6 +136,20 @@ struct CallReader {
             call.clauses.order = " " + cursor.draft.text(order..<cursor.position + 1).dropLast()
         }
         return call
+    }
+
+    /// Reads DuckDB's `x -> body` or `(x, y) -> body`, if the next argument of a call is such a lambda.
+    private func readArrowLambda(in call: Call) throws -> Operand? {
+        let (start, arrow): (Int, Int) = (cursor.position, cursor.tokens.after(cursor.position))
+        // In `list.apply(…)`, the first argument precedes the name.
+        guard !cursor.isWhole, cursor.tokens.key(arrow) == "->", !call.name.contains("json"),
+            call.arguments.count == (call.name.contains(".") ? 0 : 1),
+            Self.lambdaSuffixes.contains(where: call.name.hasSuffix)
+        else { return nil }
+        let inner: Scope = scope.hiding((start..<arrow).compactMap(cursor.tokens.name))
+        cursor.position = arrow + 1
+        _ = try ExpressionReader(cursor: cursor, scope: inner).read()
+        return Operand(.other, start..<cursor.position)
     }
 
     /// Reads the arguments of a function that SQL's standard gives a syntax of its own.

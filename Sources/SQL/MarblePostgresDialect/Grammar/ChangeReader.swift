@@ -13,7 +13,7 @@ struct ChangeReader {
         cursor.position += 1
         _ = cursor.take("into") || cursor.take("from")
         cursor.take("only")
-        let (name, outline) = try from.table()
+        let (name, outline) = try from.table(isTarget: true)
         let alias: String? = try cursor.alias(before: ["set", "values", "overriding", "by"])
         let target = Scope.Relation(name: alias ?? name, outline: outline)
         var input = FromReader.Input()
@@ -60,14 +60,7 @@ struct ChangeReader {
         }
         if cursor.take("overriding") { cursor.position += 2 }
         if cursor.take("default", "values") { return }
-        guard cursor.take("values") else {
-            let columns: [OutputColumn]? = try QueryReader(cursor: cursor, outer: scope).read(
-                namesColumns: false)
-            for (column, type) in zip(columns ?? [], types) where column.sources.count == 1 {
-                try assign(column.sources[0], to: type)
-            }
-            return
-        }
+        guard cursor.take("values") else { return try readQuery(for: types) }
         // A long list is not kept in memory.
         repeat {
             try cursor.parenthesized {
@@ -83,6 +76,39 @@ struct ChangeReader {
                 } while cursor.take(",")
             }
         } while cursor.take(",")
+    }
+
+    /// Reads a query whose rows are inserted into columns of some types.
+    private func readQuery(for types: [ValueType?]) throws {
+        let start: Int = cursor.position
+        let columns: [OutputColumn] =
+            try QueryReader(cursor: cursor, outer: scope).read(namesColumns: false) ?? []
+        guard cursor.isWhole, columns.count <= types.count else { return }
+        // A conversion within the select list would change what the query sorts or compares.
+        let comparesRows: Bool = (start..<cursor.position).contains {
+            ["order", "distinct"].contains(cursor.tokens.key($0))
+        }
+        let names: [String] = columns.indices.map { "marble_\($0)" }
+        var items: [String] = names
+        for (index, column) in columns.enumerated() {
+            let (source, type): (Operand, ValueType) = (column.sources[0], types[index] ?? .other)
+            if column.sources.count == 1, !source.range.isEmpty,
+                !comparesRows || source.type.is(.unknown)
+            {
+                try assign(source, to: type)
+                continue
+            }
+            let value = Operand(
+                column.type, text: names[index], form: .column(nil, name: names[index]))
+            guard try !type.is(.text) || conversions.special(value, to: type) != nil else {
+                continue
+            }
+            items[index] = cursor.sql(try conversions.assigned(value, to: type))
+        }
+        guard items != names else { return }
+        cursor.draft.insert(" SELECT \(items.joined(separator: ", ")) FROM (", before: start)
+        cursor.draft.insert(
+            ") AS marble_rows(\(names.joined(separator: ", ")))", before: cursor.position)
     }
 
     /// Whether the value is one token that DuckDB stores as PostgreSQL does.
@@ -116,7 +142,7 @@ struct ChangeReader {
         cursor.skip(to: ["do"])
         guard !cursor.take("do", "nothing") else { return }
         guard cursor.take("do", "update") else { throw cursor.unexpected }
-        from.add(target.outline, as: "excluded")
+        try from.add(target.outline, as: "excluded")
         try readAssignments(to: target)
     }
 

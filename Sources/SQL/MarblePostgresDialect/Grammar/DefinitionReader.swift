@@ -65,6 +65,7 @@ struct DefinitionReader {
             {
                 continue
             }
+            if key == "unpack", cursor.tokens.key(position + 1) == "(" { continue }
             if !Keywords.duckDBOnly.contains(key)
                 || Self.namePrefixes.contains(cursor.tokens.key(position - 1))
             {

@@ -126,7 +126,8 @@ struct ExpressionReader {
         if sign == "->", left.type.is(.other), right.isLiteral { cursor.lacksTypes = true }
         // DuckDB's arrow binds less tightly than a condition, because it also begins a lambda.
         guard sign == "->", !result.isAtom, left.type.is(.json, .jsonb),
-            !cursor.isAt("||", "+", "-", "*", "/")
+            !cursor.isAt("||", "+", "-", "*", "/"),
+            cursor.isWhole || !cursor.isAt("&", "|", "<<", ">>")
         else { return result }
         return cursor.commit(result.replaced(by: cursor.enclosed(result), as: result.type))
     }

@@ -20,11 +20,16 @@ struct FromReader {
     private static let joinWords: Set<String> = Keywords.words(
         "natural cross inner left right full outer asof semi anti positional")
     private static let windowFunctions: Set<String> = ["tumble", "hop", "session"]
+    /// Each name of a column is looked up in all of them.
+    private static let relationCountMax: Int = 1000
 
     private var queries: QueryReader { QueryReader(cursor: cursor, outer: scope) }
 
     func readList() throws -> Input {
-        try cursor.list(read).reduce(Input()) { $0.followed(by: $1) }
+        try cursor.list(read).reduce(Input()) {
+            try cursor.spend($0.columns?.count ?? 0)
+            return $0.followed(by: $1)
+        }
     }
 
     /// Reads a relation, and those that are joined to it.
@@ -44,14 +49,15 @@ struct FromReader {
             }
             var merged: [String] = []
             if isNatural {
-                let names: [String] = (right.columns ?? []).compactMap(\.label)
+                let names: Set<String> = Set((right.columns ?? []).compactMap(\.label))
                 merged = (left.columns ?? []).compactMap(\.label).filter(names.contains)
             } else if cursor.take("using") {
                 merged = try cursor.nameList()
             } else if cursor.take("on") {
                 try ExpressionReader(cursor: cursor, scope: scope).readFilter()
             }
-            left = Self.merging(merged, in: left.followed(by: right))
+            try cursor.spend(left.columns?.count ?? 0)
+            left = try merging(merged, in: left.followed(by: right))
         }
         return left
     }
@@ -62,10 +68,18 @@ struct FromReader {
         return cursor.peek(distance) == "join"
     }
 
-    private static func merging(_ names: [String], in input: Input) -> Input {
+    private func merging(_ names: [String], in input: Input) throws -> Input {
         guard !names.isEmpty, let all = input.columns else { return input }
-        let merged: [Operand] = names.compactMap { name in
-            var operand: Operand? = all.first { $0.label == name }
+        try cursor.spend(16 * names.count * all.count)
+        let merged: [Operand] = try names.compactMap { name in
+            let pair: [Operand] = all.filter { $0.label == name }
+            // PostgreSQL gives the merged column the common type, and DuckDB that of one side.
+            if cursor.isWhole, pair.count == 2, !pair[0].type.matches(pair[1].type),
+                !pair.allSatisfy(\.type.isInteger), !pair.contains(where: { $0.type.is(.other) })
+            {
+                throw DialectError.unsupported("USING for columns of different types", "use ON")
+            }
+            var operand: Operand? = pair.first
             operand?.rewritten = name.quotedName
             return operand
         }
@@ -75,6 +89,7 @@ struct FromReader {
 
     private func primary() throws -> Input {
         let start: Int = cursor.position
+        guard scope.relations.count < Self.relationCountMax else { throw Cursor.tooDeep }
         cursor.take("lateral")
         if cursor.key == "(" {
             guard cursor.beginsQuery(at: cursor.position + 1) else {
@@ -86,7 +101,7 @@ struct FromReader {
             }
             let columns: [OutputColumn]? = try queries.subquery(namesColumns: true)
             let alias: Alias = try readAlias()
-            return add(try queries.outline(columns, named: alias.columns), as: alias.name)
+            return try add(queries.outline(columns, named: alias.columns), as: alias.name)
         }
         if cursor.key == "only" {
             cursor.draft.replace(cursor.position, with: "")
@@ -101,15 +116,19 @@ struct FromReader {
             cursor.skip()
             if cursor.take("repeatable") { cursor.skip() }
         }
-        return add(outline?.renaming(alias.columns), as: alias.name ?? name)
+        return try add(outline?.renaming(alias.columns), as: alias.name ?? name)
     }
 
     /// Reads the name of a table, view or common table.
-    func table() throws -> (name: String, outline: RelationOutline?) {
+    ///
+    /// - Parameter isTarget: whether the statement changes it, so that it is no common table.
+    func table(isTarget: Bool = false) throws -> (name: String, outline: RelationOutline?) {
         let start: Int = cursor.position
         let parts: [String] = try cursor.dottedName()
         let name: String = parts[parts.count - 1]
-        if parts.count == 1, let common = scope.commonTable(named: name) { return (name, common) }
+        if parts.count == 1, !isTarget, let common = scope.commonTable(named: name) {
+            return (name, common)
+        }
         if let table = cursor.catalog.table(named: parts) {
             cursor.readsTables = true
             return (name, table)
@@ -131,7 +150,8 @@ struct FromReader {
     }
 
     @discardableResult
-    func add(_ outline: RelationOutline?, as name: String?) -> Input {
+    func add(_ outline: RelationOutline?, as name: String?) throws -> Input {
+        try cursor.spend(onColumns: outline?.columns.count)
         let relation = Scope.Relation(name: name, outline: outline)
         scope.relations.append(relation)
         return Input(columns: outline == nil ? nil : relation.operands)
@@ -141,19 +161,19 @@ struct FromReader {
         if cursor.key == "table" {
             cursor.position += 1
             let outline: RelationOutline? = try cursor.parenthesized(window)
-            return add(outline, as: try readAlias().name)
+            return try add(outline, as: readAlias().name)
         }
         if Self.windowFunctions.contains(cursor.key) {
             let name: String = cursor.key
-            return add(try window(), as: try readAlias().name ?? name)
+            return try add(window(), as: readAlias().name ?? name)
         }
         let call: Call = try CallReader(cursor: cursor, scope: scope).readCall()
         let hasOrdinality: Bool = cursor.take("with", "ordinality")
         let alias: Alias = try readAlias()
         let rows = FunctionRows(
             cursor: cursor, call: call, alias: alias, hasOrdinality: hasOrdinality)
-        let input: Input = add(
-            try rows.translate(start..<cursor.position), as: alias.name ?? call.name)
+        let input: Input = try add(
+            rows.translate(start..<cursor.position), as: alias.name ?? call.name)
         scope.relations.last?.isFunction =
             cursor.isWhole || RuleBook.additions.contains(call.name) && call.name.hasPrefix("json")
         return input
@@ -173,6 +193,7 @@ struct FromReader {
                 outline?.columns.last?.name != "window_end"
             {
                 cursor.position += 1
+                try cursor.spend(onColumns: outline?.columns.count)
                 let name: String? = cursor.tokens.name(
                     cursor.position + (cursor.key == "descriptor" ? 2 : 0))
                 if let time = outline?.columns.first(where: {

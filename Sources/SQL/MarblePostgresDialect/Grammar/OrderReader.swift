@@ -5,6 +5,9 @@ struct OrderReader {
     /// In a query's `ORDER BY`, a name or number can refer to one of these.
     var columns: [OutputColumn] = []
 
+    private static let frameWords: Set<String> = Keywords.words(
+        "rows range groups between and unbounded preceding following current row")
+
     private var conversions: Conversions { Conversions(cursor: cursor) }
 
     /// Reads the clause if it follows, and returns its expressions.
@@ -50,6 +53,7 @@ struct OrderReader {
             cursor.position += 1
             return columns[number - 1]
         }
+        try cursor.spend(8 * columns.count)
         guard let name = cursor.tokens.name(cursor.position)?.lowercased(),
             cursor.kind == .quotedName || !Keywords.reserved.contains(name),
             let column = columns.first(where: { $0.name.lowercased() == name })
@@ -71,7 +75,13 @@ struct OrderReader {
                 }
             }
             try readOrder()
-            // A frame's bounds are constants.
+            while cursor.isWhole, !cursor.isAtClose, cursor.key != "exclude" {
+                if Self.frameWords.contains(cursor.key) {
+                    cursor.position += 1
+                } else {
+                    _ = try ExpressionReader(cursor: cursor, scope: scope).read(.other)
+                }
+            }
             cursor.skip(to: [])
         }
     }

@@ -154,8 +154,9 @@ struct PrimaryReader {
         case "interval" where isAtInterval: return try interval()
         case "lambda" where !cursor.isWhole && [":", ","].contains(cursor.peek(2)):
             cursor.skip(to: [":"])
+            let variables: [String] = (start + 1..<cursor.position).compactMap(cursor.tokens.name)
             try cursor.expect(":")
-            _ = try expressions.read()
+            _ = try ExpressionReader(cursor: cursor, scope: scope.hiding(variables)).read()
             return finished(.other, from: start)
         default:
             if let literal = try typedLiteral() { return literal }
@@ -294,7 +295,7 @@ struct PrimaryReader {
         var operand: Operand = finished(.other, from: start, label: name)
         if !isStar, let owner, let column = owner.column(name) {
             (operand.type, operand.form) = (column.type, .column(owner, name: column.name))
-            if !owner.used.contains(column.name) { owner.used.append(column.name) }
+            owner.used.insert(column.name)
             if parts.count == 1, scope.aliases.contains(name), owner.name != nil, cursor.isWhole {
                 operand.rewritten = owner.reference(to: column.name)
             }
@@ -302,6 +303,7 @@ struct PrimaryReader {
         }
         if parts.count == 1 || isStar, let whole = scope.relation(named: name), whole.outline != nil
         {
+            try cursor.spend(onColumns: whole.outline?.columns.count)
             if whole.isFunction, !isStar, whole.operands.count == 1, let only = whole.operands.first
             {
                 return cursor.commit(operand.replaced(by: cursor.sql(only), as: only.type))

@@ -167,6 +167,8 @@ struct QueryReader {
                 _ = try ExpressionReader(cursor: cursor, scope: scope).read()
                 _ = cursor.take("rows") || cursor.take("row")
             } else if cursor.take("fetch") {
+                cursor.skip(to: ["(", "only", "ties"])
+                if cursor.key == "(" { _ = try PrimaryReader(cursor: cursor, scope: scope).read() }
                 cursor.skip(to: ["only", "ties"])
                 guard cursor.take("only") || cursor.take("ties") else { throw cursor.unexpected }
             } else {

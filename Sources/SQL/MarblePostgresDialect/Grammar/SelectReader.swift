@@ -79,13 +79,10 @@ struct SelectReader {
         }
         repeat {
             if let expanded = try readStar(of: input) {
-                columns = expanded.flatMap { operands in
-                    columns.map {
-                        $0
-                            + operands.map {
-                                OutputColumn(name: $0.label ?? "", type: $0.type, sources: [$0])
-                            }
-                    }
+                try cursor.spend(onColumns: expanded?.count)
+                if expanded == nil { columns = nil }
+                columns? += (expanded ?? []).map {
+                    OutputColumn(name: $0.label ?? "", type: $0.type, sources: [$0])
                 }
                 continue
             }
@@ -126,7 +123,7 @@ struct SelectReader {
         }
         cursor.position = end + 1
         for case .column(let relation?, let name) in (operands ?? []).map(\.form) {
-            if !relation.used.contains(name) { relation.used.append(name) }
+            relation.used.insert(name)
         }
         // These are DuckDB's modifiers.
         while !cursor.isWhole,
@@ -165,10 +162,15 @@ struct SelectReader {
 
     /// PostgreSQL lets a query read all columns of a table whose primary key it groups by. DuckDB needs them in `GROUP BY`.
     private func addDependentColumns(to keys: [Operand], before end: Int) throws {
-        func grouped(of relation: Scope.Relation) -> [String] {
-            keys.compactMap {
-                if case .column(let own, let name) = $0.form, own === relation { name } else { nil }
-            }
+        func grouped(of relation: Scope.Relation) -> Set<String> {
+            Set(
+                keys.compactMap {
+                    if case .column(let own, let name) = $0.form, own === relation {
+                        name
+                    } else {
+                        nil
+                    }
+                })
         }
         let determined: [Scope.Relation] = scope.relations.filter {
             let key: [String] = $0.outline?.primaryKey ?? []
@@ -186,8 +188,9 @@ struct SelectReader {
             }
         }
         for relation in determined {
+            let grouped: Set<String> = grouped(of: relation)
             for operand in relation.operands {
-                guard let name = operand.label, !grouped(of: relation).contains(name),
+                guard let name = operand.label, !grouped.contains(name),
                     relation.used.contains(name) || later.contains(name)
                 else { continue }
                 cursor.draft.insert(", \(cursor.sql(operand))", before: end)

@@ -20,6 +20,7 @@ struct Calls {
     func translate(_ written: Call) throws -> Operand {
         let call: Call = try JSONCalls(cursor: cursor).restated(written)
         guard let rules = RuleBook.all[call.name] else { return try describe(call) }
+        guard cursor.isWhole || !isDuckDBs(call) else { return kept(call, as: .other) }
         let candidates: [Rule] = rules.filter { !$0.isTable }
         guard let overload = Overload.best(of: candidates, for: call) else {
             guard cursor.isWhole else {
@@ -36,6 +37,13 @@ struct Calls {
         // DuckDB's own function may return a fraction.
         if case .template = overload.rule.body, type.isNumber { type = .openNumeric }
         return kept(call, as: type)
+    }
+
+    /// Whether an addition would take an untyped argument for which the default dialect has another type.
+    private func isDuckDBs(_ call: Call) -> Bool {
+        guard let last = call.arguments.last, last.type.is(.unknown) else { return false }
+        return call.name == "-" && call.arguments[0].type.is(.time)
+            || call.name == "octet_length" && last.string?.hasPrefix("\\x") == true
     }
 
     /// Most subtractions are of numbers, and must not cost a description.
@@ -94,9 +102,7 @@ struct Calls {
             }
             let text: String = template.expanded(
                 for: overload, clauses: call.clauses, on: cursor)
-            guard text.utf8.count <= 64 * cursor.tokens.bytes.count + (1 << 16) else {
-                throw Cursor.tooDeep
-            }
+            guard text.utf8.count <= cursor.textByteCountMax else { throw Cursor.tooDeep }
             result = result.replaced(by: text, as: result.type)
             result.isNormalized = true
         } else if call.range.isEmpty {

@@ -3,6 +3,8 @@ struct Comparisons {
     let cursor: Cursor
 
     static let signs: Set<String> = ["=", "<>", "!=", "<", "<=", ">", ">=", "=="]
+    /// DuckDB accepts these before `ANY` and `ALL` too.
+    private static let regexSigns: Set<String> = ["~", "~*", "!~", "!~*"]
 
     private var conversions: Conversions { Conversions(cursor: cursor) }
     private var call: Calls { Calls(cursor: cursor) }
@@ -53,6 +55,7 @@ struct Comparisons {
 
     /// DuckDB orders the nulls in a row like values, so rows are compared field by field.
     func text(_ left: Operand, _ sign: String, _ right: Operand) throws -> String {
+        try cursor.spend()
         guard let lefts = left.fields, let rights = right.fields else {
             let pair: [Operand] = try comparable([left, right])
             return "\(cursor.enclosed(pair[0])) \(sign) \(cursor.enclosed(pair[1]))"
@@ -66,13 +69,12 @@ struct Comparisons {
                 .joined(separator: sign == "=" || sign == "==" ? " AND " : " OR ")
         }
         let last: (Operand, Operand) = pairs[pairs.count - 1]
-        return try pairs.dropLast().reversed().reduce(text(last.0, sign, last.1)) { rest, pair in
-            let (decides, ties): (String, String) = (
-                try text(pair.0, String(sign.prefix(1)), pair.1), try text(pair.0, "=", pair.1)
-            )
-            // A null in an earlier field makes the result null, whatever follows.
-            return "CASE WHEN \(ties) THEN \(rest) ELSE \(decides) END"
+        // A null in an earlier field makes the result null, whatever follows.
+        let ties: [String] = try pairs.dropLast().map { "CASE WHEN \(try text($0, "=", $1)) THEN " }
+        let decisions: [String] = try pairs.dropLast().reversed().map {
+            " ELSE \(try text($0, String(sign.prefix(1)), $1)) END"
         }
+        return try ties.joined() + text(last.0, sign, last.1) + decisions.joined()
     }
 
     /// Translates `left sign ANY (array)`, or the same with `ALL`.
@@ -81,10 +83,11 @@ struct Comparisons {
     ) throws -> Operand {
         let operands: [Operand] = [left, array]
         let isComparison: Bool = Self.signs.contains(sign)
-        if !isComparison, operands.contains(where: { $0.type.is(.other) }) {
+        let isAddition: Bool = !isComparison && !Self.regexSigns.contains(sign)
+        if isAddition, operands.contains(where: { $0.type.is(.other) }) {
             cursor.lacksTypes = true
         }
-        guard array.type.isArray || array.type.is(.unknown), cursor.isWhole || !isComparison else {
+        guard array.type.isArray || array.type.is(.unknown), cursor.isWhole || isAddition else {
             return condition(range, of: operands)
         }
         cursor.usesTypes = true

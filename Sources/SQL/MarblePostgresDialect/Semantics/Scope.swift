@@ -6,12 +6,18 @@ final class Scope {
         let name: String?
         /// It is nil if the columns are unknown.
         let outline: RelationOutline?
-        /// These are the columns that expressions have named, in that order.
-        var used: [String] = []
+        /// These are the columns that expressions have named.
+        var used: Set<String> = []
         /// The row of a function with one column is that column's value.
         var isFunction: Bool = false
         /// Whether an outer join can put nulls in the place of its row.
         var isOptional: Bool = false
+
+        /// This has the position of each column by its name, and else by its name in lowercase.
+        private lazy var positions: [String: Int] = {
+            let names = (outline?.columns ?? []).enumerated().map { ($1.name, $0) }
+            return Dictionary(names + names.map { ($0.lowercased(), $1) }) { first, _ in first }
+        }()
 
         init(name: String?, outline: RelationOutline?) {
             (self.name, self.outline) = (name, outline)
@@ -19,8 +25,7 @@ final class Scope {
 
         /// DuckDB ignores the case of names, so a column with another spelling matches too.
         func column(_ name: String) -> (name: String, type: ValueType)? {
-            outline?.columns.first { $0.name == name }
-                ?? outline?.columns.first { $0.name.lowercased() == name.lowercased() }
+            (positions[name] ?? positions[name.lowercased()]).flatMap { outline?.columns[$0] }
         }
 
         func reference(to column: String) -> String {
@@ -46,13 +51,23 @@ final class Scope {
 
     init(parent: Scope?) { self.parent = parent }
 
+    /// Returns the scope of a lambda's body.
+    func hiding(_ variables: [String]) -> Scope {
+        let inner = Scope(parent: self)
+        let outline = RelationOutline(columns: variables.map { ($0, .other) })
+        inner.relations = [Relation(name: nil, outline: outline)]
+        return inner
+    }
+
     func relation(named name: String) -> Relation? {
         relations.last { $0.name?.lowercased() == name.lowercased() }
             ?? parent?.relation(named: name)
     }
 
+    /// A relation with unknown columns may hide those of the outer queries.
     func relation(withColumn name: String) -> Relation? {
-        relations.first { $0.column(name) != nil } ?? parent?.relation(withColumn: name)
+        if let own = relations.first(where: { $0.column(name) != nil }) { return own }
+        return relations.contains { $0.outline == nil } ? nil : parent?.relation(withColumn: name)
     }
 
     /// Whether a name may belong to a relation whose columns are unknown.

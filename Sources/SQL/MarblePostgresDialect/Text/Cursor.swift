@@ -19,6 +19,8 @@ final class Cursor {
     var readsCatalog: Bool = false
     var readsTables: Bool = false
     private var depth: Int = 0
+    /// This many bytes may still be copied. Nested constructs that repeat their operands would otherwise grow exponentially.
+    private var budget: Int
 
     /// This bounds the recursion, for which a thread's stack must suffice.
     private static let depthMax: Int = 200
@@ -31,6 +33,7 @@ final class Cursor {
         (self.mode, self.catalog) = (mode, catalog)
         self.parameterTypes = parameterTypes
         (describes, describesCatalog) = (mode == .whole || isRepeated, isRepeated)
+        budget = 256 * tokens.bytes.count + (64 << 20)
     }
 
     var tokens: Tokens { _read { yield draft.tokens } }
@@ -88,12 +91,22 @@ final class Cursor {
     func nested<Result>(_ body: () throws -> Result) throws -> Result {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= Self.depthMax else { throw Self.tooDeep }
+        guard depth <= Self.depthMax, budget >= 0 else { throw Self.tooDeep }
         return try body()
     }
 
+    /// Counts some work as the copying of so many bytes, and throws once the budget is used up.
+    func spend(_ byteCount: Int = 0) throws {
+        budget -= byteCount
+        guard budget >= 0 else { throw Self.tooDeep }
+    }
+
+    func spend(onColumns count: Int?) throws {
+        try spend((count ?? 0) * MemoryLayout<Operand>.stride)
+    }
+
     static let tooDeep: DialectError = DialectError(
-        .tooComplex, "the statement is nested too deeply; simplify its expressions")
+        .tooComplex, "the statement is too complex; simplify its expressions")
 
     // MARK: Names
 
@@ -154,7 +167,15 @@ final class Cursor {
 
     // MARK: Operands
 
-    func sql(_ operand: Operand) -> String { operand.rewritten ?? draft.text(operand.range) }
+    /// The text is empty once the budget is used up, and the translation then fails.
+    func sql(_ operand: Operand) -> String {
+        guard budget >= 0 else { return "" }
+        let text: String = operand.rewritten ?? draft.text(operand.range)
+        budget = text.utf8.count > textByteCountMax ? -1 : budget - text.utf8.count
+        return text
+    }
+
+    var textByteCountMax: Int { 64 * tokens.bytes.count + (1 << 18) }
 
     /// Returns a text that can stand beside any operator.
     func enclosed(_ operand: Operand) -> String {

@@ -25,11 +25,14 @@ struct DialectRun {
         let mode: PostgresTranslation.Mode = session.caller.hasPostgresMeaning ? .whole : .additions
         let types: [ValueType] = parameterTypes.map(ValueType.init(oid:))
         var (catalog, isCurrent): (SessionTypes, Bool) = (SessionTypes(session), false)
-        for _ in 0..<Self.roundCountMax {
+        for round in 1...Self.roundCountMax {
             let result = try await attempt(written, mode: mode, types: types, catalog: catalog)
-            if !catalog.missing.isEmpty {
-                guard catalog.described.count + catalog.missing.count <= Self.descriptionCountMax
-                else { break }
+            let mayDescribe: Bool =
+                catalog.described.count + catalog.missing.count <= Self.descriptionCountMax
+                && round < Self.roundCountMax - 1
+            // In the default dialect, a statement stays as it is where types are unknown.
+            if !catalog.missing.isEmpty, mayDescribe || mode == .whole {
+                guard mayDescribe else { break }
                 try await describe(missingIn: catalog)
                 continue
             }
@@ -73,8 +76,7 @@ struct DialectRun {
     }
 
     private func describe(missingIn catalog: SessionTypes) async throws {
-        for (query, isRequired) in exchange(&catalog.missing, with: [])
-        where catalog.described[query] == nil {
+        for (query, isRequired) in catalog.takeMissing() {
             do {
                 let ticket: SQLTicket = try await translator.ticket(respelling: query, of: query)
                 let schema: ArrowSchema = try await session.describe(session.prepare(ticket)).schema
@@ -94,7 +96,8 @@ struct DialectRun {
 private final class SessionTypes: DialectCatalog {
     let version: Int
     var described: [String: RelationOutline?] = [:]
-    var missing: [(query: String, isRequired: Bool)] = []
+    private(set) var missing: [(query: String, isRequired: Bool)] = []
+    private var requested: Set<String> = []
     private(set) var hasReadTables: Bool = false
     private let session: SQLSession
 
@@ -120,9 +123,11 @@ private final class SessionTypes: DialectCatalog {
 
     func describe(_ query: String, isRequired: Bool) -> RelationOutline? {
         if let known = described[query] { return known }
-        missing.append((query, isRequired))
+        if requested.insert(query).inserted { missing.append((query, isRequired)) }
         return nil
     }
+
+    func takeMissing() -> [(query: String, isRequired: Bool)] { exchange(&missing, with: []) }
 }
 
 extension RelationOutline {
