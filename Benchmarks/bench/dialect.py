@@ -26,14 +26,15 @@ BY_HOUR = "select date_trunc('hour', taken) as hour, count(*) as n, sum(qty) as 
 STATEMENTS = {
     "Prepared lookup": "select shop, qty from sales where id = %s",
     "Lookup": "select shop, qty from sales where id = {id}",
-    "Update by key": "update counters set n = n + 1 where id = {id} % 1000",
+    "Update by key": "update counters set n = n + 1 where id = {id}",
     "Insert of 1,000 rows": "insert into log values " + ", ".join(f"({n}, 'line {n}', '2026-01-01 10:00:00')" for n in range(1000)),
     "Range of times": "select count(*), sum(qty) from sales where taken >= '2026-01-10' and taken < date '2026-01-10' + 1",
     "Latest rows": "select id, shop from sales order by taken desc limit 10",
     "Sums and averages by hour": BY_HOUR.format("sales"),
     "Revenue by shop": "select shop, sum(price * qty), round(sum(price) / count(*), 2) from sales group by 1 order by 2 desc",
     "Integer division of each row": "select sum(id / 60) from sales",
-    "Decimal division of each row": "select sum(price / 3) from sales",
+    "Decimal division of each row by 100": "select sum(price / 100) from sales",
+    "Decimal division of each row by 3": "select sum(price / 3) from sales",
     "A member of JSON": "select doc ->> 'os', count(*) from sales group by 1",
     "A regular expression": "select count(*) from sales where shop ~ '[1-3]7$'",
     "Refresh after 10,000 rows": "insert into events_{dialect} select * from sales where id < 10000; refresh materialized view hourly_{dialect}",
@@ -47,7 +48,7 @@ def create_tables(sessions: dict[str, Session]) -> None:
     default.execute("create table sales (id bigint primary key, shop text, qty int, price numeric(10, 2), taken timestamptz, doc jsonb)")
     default.execute(FILL.encode())
     default.execute("create table counters (id bigint primary key, n bigint)")
-    default.execute("insert into counters select i, 0 from range(1000) t(i)")
+    default.execute("insert into counters select id, 0 from sales")
     default.execute("create table log (id int, line text, taken timestamp)")
     for dialect, session in sessions.items():
         default.execute(f"create table events_{dialect} as from sales limit 0".encode())

@@ -18,6 +18,8 @@ package struct ValueType: Sendable, Equatable {
     package var scale: Int = 0
     /// This is false for a `numeric` whose number of decimals depends on the value in PostgreSQL.
     var hasFixedScale: Bool = true
+    /// For an enum, this is its type in DuckDB. Functions treat its values as `text`.
+    package var enumeration: String?
 
     /// This is the scale of quotients, and of other numbers that PostgreSQL stores without a fixed one.
     static let openScale: Int = 16
@@ -108,6 +110,9 @@ package struct ValueType: Sendable, Equatable {
                 result = type
             } else if !type.converts(to: previous) {
                 return nil
+            }
+            if !previous.is(.unknown), previous.enumeration != type.enumeration {
+                result.enumeration = nil
             }
             guard result.base == .numeric, !previous.is(.unknown) else { continue }
             result.scale = max(previous.scale, type.scale)

@@ -20,9 +20,11 @@ package struct DialectFunction: Sendable {
 
     /// The values of one row. They are valid only during the call.
     package struct Arguments {
-        package var values: [UnsafeRawBufferPointer]
+        private let values: UnsafeMutableBufferPointer<UnsafeRawBufferPointer>
 
-        package init(values: [UnsafeRawBufferPointer]) { self.values = values }
+        package init(values: UnsafeMutableBufferPointer<UnsafeRawBufferPointer>) {
+            self.values = values
+        }
 
         func bytes(_ index: Int) -> UnsafeRawBufferPointer { values[index] }
         func string(_ index: Int) -> String { String(decoding: values[index], as: UTF8.self) }

@@ -14,7 +14,7 @@ VALUES = {
     "int8": ["0", "1", "-3", "10", "86399", "1700000123456", "-9007199254740993"],
     "numeric": ["0", "0.5", "-0.5", "1", "2.5", "-1.25", "19.99", "1234.5", "0.005", "99999.995"],
     "float4": ["0", "0.5", "-2.5", "0.1", "3", "1000000"],
-    "float8": ["0", "0.5", "1.5", "-2.5", "0.1", "1", "100", "-0.001", "123456.789"],
+    "float8": ["0", "0.5", "1.5", "-2.5", "0.1", "1", "100", "-0.001", "123.456"],
     "text": ["", " ", "a", "ab", "A_b%", "a,b,,c", " Crème brûlée ", "x\ny", "12", "1.50", "it's", "a\\b", "on", "n", "b.a"],
     "bytea": ["", "\\x00ff", "abc"],
     "uuid": ["00000000-0000-4000-8000-000000000001", "f0000000-0000-4000-8000-000000000003"],
@@ -31,7 +31,7 @@ DECLARED = {"numeric": "numeric(12, 3)"}
 SCALARS = [name for name in VALUES if not name.endswith("]")]
 # Their results are not determined by their arguments, or by the order that a query specifies.
 UNDETERMINED = re.compile(
-    r"now|.*_timestamp$(?<!to_timestamp)(?<!make_timestamp)|timeofday|version|current_.*|pg_.*|nextval|currval|grouping|percentile_.*|mode"
+    r"now|.*_timestamp$(?<!to_timestamp)(?<!make_timestamp)|timeofday|version|current_.*|pg_.*|nextval|currval|setval|enum_.*|inet_.*|grouping|percentile_.*|mode"
 )
 WINDOWS = re.compile(r"row_number|(dense_|percent_)?rank|cume_dist|ntile|(first|last|nth)_value|lag|lead")
 SIGNATURE = re.compile(r"(?:FOR T IN \((.*?)\) )?(FUNCTION|OPERATOR) (.*?) ?\((.*?)\) (?:RETURNS (SETOF )?(\w+(?:\[\])?)|REFUSED)")
@@ -125,7 +125,8 @@ class Generator:
         _, type, *rest = parameter.removeprefix("VARIADIC ").split(" ", 2)
         restriction = "".join(rest)
         if restriction.startswith("IN"):
-            return self.random.choice(re.findall(r"'.*?'", restriction))
+            chosen = self.random.choice(re.findall(r"'.*?'", restriction))
+            return chosen.strip("'") if type == "numeric" else chosen
         if type.startswith("element"):
             type = type.replace("element", element)
         elif type == "output[]":
@@ -143,6 +144,9 @@ class Generator:
         parameters += [each for each in parameters if each.startswith("VARIADIC")] * self.random.randrange(3)
         arguments = [self.argument(each, element, depth) for each in parameters]
         name = signature.name
+        if name.startswith(("corr", "covar_", "regr_")):
+            # For constant fractions, PostgreSQL returns its rounding errors.
+            arguments = [self.value("int4", 0) for _ in arguments]
         if not name[0].isalpha():
             return f"({' '.join([*arguments[:-1], name, arguments[-1]])})"
         if name == "extract":

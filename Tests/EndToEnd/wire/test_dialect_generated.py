@@ -77,8 +77,9 @@ def test_views_follow_their_tables(peers, seed):
 def test_each_shared_name_has_rules(peers):
     theirs = {name for (name,) in peers.reference.execute("select proname from pg_proc")}
     shared = theirs & {name for (name,) in duckdb.sql("select function_name from duckdb_functions()").fetchall()}
-    volatile = {"random", "gen_random_uuid", "nextval", "currval", "clock_timestamp"}
+    volatile = {"random", "gen_random_uuid", "nextval", "currval", "setval", "clock_timestamp"}
     # The catalog has its own versions of PostgreSQL's functions.
     catalog = {name for name in shared if name.startswith(("pg_", "has_")) or name.endswith("_description")}
     catalog |= {"format_type", "current_schemas", "current_user", "session_user"}
-    assert shared - catalog - volatile - {each.name for each in signatures()} == set()
+    missing = shared - catalog - volatile - {each.name for each in signatures()}
+    assert not missing, " ".join(sorted(missing))

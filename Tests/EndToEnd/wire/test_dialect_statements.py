@@ -3,6 +3,7 @@
 import os
 import random
 import re
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
 
@@ -102,6 +103,25 @@ def test_a_literal_keeps_its_nanoseconds(sales):
     sales.node.execute("insert into spans values ('2024-01-01 00:00:00.000001902')")
     found = sales.node.execute("select epoch_ns(began) % 10000 from spans where began = '2024-01-01 00:00:00.000001902'")
     assert found.fetchall() == [(1902,)]
+
+
+def test_a_change_of_type_gives_no_mixed_result(sales, cluster):
+    sales.node.execute("create table changing as select 7 as n; create view through as select n from changing")
+    path = sales.node.execute("show search_path").fetchone()[0]
+
+    def alter():
+        with psycopg.connect(url(cluster.nodes[0]), autocommit=True) as other:
+            for type in ["numeric(10, 2)", "float8", "int"] * 8:
+                other.execute(f"alter table {path}.changing alter n type {type} using n".encode())
+
+    seen = set()
+    with ThreadPoolExecutor(1) as pool:
+        altering = pool.submit(alter)
+        while not altering.done():
+            for relation in "changing", "through":
+                seen.update(map(tuple, Result(sales.node, f"select n, n / 2, pg_typeof(n) from {relation}").rows))
+        altering.result()
+    assert seen and seen <= {(b"7", b"3", b"integer"), (b"7.00", b"3.5000000000000000", b"numeric"), (b"7", b"3.5", b"double precision")}
 
 
 def test_a_view_does_not_round_after_its_column_gets_decimals(sales):

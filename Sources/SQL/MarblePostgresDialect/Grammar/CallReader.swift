@@ -38,6 +38,7 @@ struct CallReader {
         } else {
             result = try calls.translate(call)
             if returnsSet(call) {
+                result.returnsSet = true
                 result = cursor.commit(
                     result.replaced(by: "unnest(\(cursor.sql(result)))", as: result.type))
             }
@@ -131,6 +132,13 @@ struct CallReader {
             call.arguments.append(argument)
         } while cursor.take(",")
         let order: Int = cursor.position
+        // PostgreSQL sorts values to remove duplicates, and programs rely on that order.
+        if call.clauses.isDistinct, cursor.isWhole, cursor.key == ")",
+            name == "array_agg" || name == "string_agg",
+            !call.arguments[0].type.is(.jsonb), !call.arguments[0].isLiteral
+        {
+            cursor.draft.insert(" ORDER BY \(cursor.sql(call.arguments[0]))", before: order)
+        }
         if !(try OrderReader(cursor: cursor, scope: scope).readOrder()).isEmpty {
             // The closing parenthesis carries what was inserted before it.
             call.clauses.order = " " + cursor.draft.text(order..<cursor.position + 1).dropLast()

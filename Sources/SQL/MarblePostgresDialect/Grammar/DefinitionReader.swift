@@ -81,7 +81,7 @@ struct DefinitionReader {
             cursor.take("column")
             let name: String = try cursor.name()
             if cursor.take("type") || cursor.take("set", "data", "type") {
-                return try TypeName(on: cursor).type
+                return try readType()
             }
             return table?.columns.first { $0.name == name }?.type
         }
@@ -93,9 +93,24 @@ struct DefinitionReader {
         cursor.take("if", "not", "exists")
         let name: String = try cursor.name()
         let isTyped: Bool = !cursor.isAt("generated", "as", ",", ")")
-        let type: ValueType = isTyped ? try TypeName(on: cursor).type : .other
+        let type: ValueType = isTyped ? try readType() : .other
         table?.columns.append((name, type))
         return type
+    }
+
+    /// Times have six decimals by default, and DuckDB refuses to be told so. It has only 0, 3 and 6 for timestamps.
+    private func readType() throws -> ValueType {
+        let name = try TypeName(on: cursor)
+        guard cursor.isWhole, let digits = name.modifiers.first,
+            name.type.element.is(.time, .timetz, .timestamp, .timestamptz, .interval)
+        else { return name.type }
+        if digits == 6 {
+            cursor.draft.replace(name.modifierRange, with: " ")
+        } else if name.type.base != .timestamp || digits % 3 != 0 {
+            throw DialectError.unsupported(
+                "columns of type \(name.label)(\(digits))", "omit the precision")
+        }
+        return name.type
     }
 
     private func readExpressions(of type: ValueType?, in scope: Scope) throws {

@@ -89,7 +89,11 @@ struct ExpressionReader {
         case .is: return try test(left)
         case .membership: return try membership(left)
         case .zone where cursor.take("collate"):
-            _ = try cursor.dottedName()
+            let keyword: Int = cursor.position - 1
+            // Strings are ordered by their bytes anyway.
+            if ["C", "POSIX", "default"].contains(try cursor.dottedName().last), cursor.isWhole {
+                cursor.draft.replace(keyword..<cursor.position, with: "")
+            }
             var result: Operand = left
             (result.range, result.form, result.isAtom) = (start..<cursor.position, .computed, false)
             return result
@@ -231,7 +235,7 @@ struct ExpressionReader {
         let high: Operand = try read(.other)
         let range: Range<Int> = value.range.lowerBound..<cursor.position
         guard isSymmetric || value.fields != nil && cursor.isWhole else {
-            return try comparisons.keep([value, low, high], in: range)
+            return try comparisons.keep([value, low, high], in: range, isOrdering: true)
         }
         let tests: [String] = try ([(low, high)] + (isSymmetric ? [(high, low)] : [])).map {
             "(\(try comparisons.text(value, ">=", $0))) AND (\(try comparisons.text(value, "<=", $1)))"

@@ -79,6 +79,9 @@ struct FromReader {
             {
                 throw DialectError.unsupported("USING for columns of different types", "use ON")
             }
+            if cursor.isWhole, pair.first?.type.is(.jsonb) == true {
+                throw DialectError.unsupported("USING for jsonb", "use ON")
+            }
             var operand: Operand? = pair.first
             operand?.rewritten = name.quotedName
             return operand

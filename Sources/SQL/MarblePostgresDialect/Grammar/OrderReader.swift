@@ -44,8 +44,11 @@ struct OrderReader {
     func readColumn() throws -> OutputColumn? {
         let next: Tokens.Token = cursor.tokens[cursor.position + 1]
         guard next.kind != .operator, next.kind != .string,
-            !["(", "[", ".", "::", "is", "in", "not", "at", "and", "or", "like", "between"]
-                .contains(cursor.peek())
+            ![
+                "(", "[", ".", "::", "is", "in", "not", "at", "and", "or", "like", "between",
+                "collate",
+            ]
+            .contains(cursor.peek())
         else { return nil }
         if cursor.kind == .number, let number = Int(cursor.tokens.written(cursor.position)),
             columns.indices.contains(number - 1)

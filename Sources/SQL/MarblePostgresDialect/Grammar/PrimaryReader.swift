@@ -78,7 +78,11 @@ struct PrimaryReader {
         operand.isAtom = operand.range.count == 1
         if let integer = Int64(text) {
             if Int32(exactly: integer) == nil { operand.type = ValueType(.int8) }
-            return operand
+            // DuckDB reads the digits before it applies the sign.
+            if integer == Int32.min, cursor.isWhole {
+                operand.rewritten = "CAST(\(text) AS INTEGER)"
+            }
+            return cursor.commit(operand)
         }
         guard let number = NumberLiteral(text) else {
             // Only a float can hold such a number.

@@ -4,6 +4,8 @@ struct OutputColumn {
     var type: ValueType
     /// This has its expression in each branch of a set operation, or in each row of `VALUES`.
     var sources: [Operand]
+    /// For a plain column without an alias, this is the position at which one can be inserted.
+    var aliasPosition: Int?
 }
 
 /// Reads a query: its common tables, set operations, order and limit. Its columns are nil if they are unknown.
@@ -20,13 +22,14 @@ struct QueryReader {
     /// - Parameters:
     ///   - namesColumns: whether the columns need PostgreSQL's names.
     ///   - afterFirst: gets the columns of the first branch, which a recursive query then reads.
-    func read(namesColumns: Bool, afterFirst: ([OutputColumn]?) throws -> Void = { _ in }) throws
+    func read(namesColumns: Bool, afterFirst: (inout [OutputColumn]?) throws -> Void = { _ in })
+        throws
         -> [OutputColumn]?
     {
         try cursor.nested {
             let scope: Scope = try readCommonTables()
             var (columns, inner) = try branch(in: scope, namesColumns: namesColumns)
-            try afterFirst(columns)
+            try afterFirst(&columns)
             var (isCombined, removesDuplicates): (Bool, Bool) = (false, false)
             while cursor.take("union") || cursor.take("intersect") || cursor.take("except") {
                 if !cursor.take("all") { removesDuplicates = true }
@@ -38,12 +41,19 @@ struct QueryReader {
                 (inner, isCombined) = (Scope(parent: scope), true)
             }
             if isCombined {
+                // A cast to the common type must not rename a column.
+                for column in columns ?? [] where cursor.isWhole {
+                    column.aliasPosition.map {
+                        cursor.draft.insert(" AS \(column.name.quotedName)", before: $0)
+                    }
+                }
                 columns = try columns?.map { try unified($0, isGrouped: removesDuplicates) }
             }
             try OrderReader(cursor: cursor, scope: inner, columns: columns ?? []).readOrder()
             try readLimits(in: scope)
             return columns?.map { column in
                 var typed: OutputColumn = column
+                if isCombined { typed.aliasPosition = nil }
                 if column.type.base == .unknown { typed.type.base = .text }
                 return typed
             }
@@ -65,14 +75,34 @@ struct QueryReader {
             }
             let columns: [OutputColumn]? = try cursor.parenthesized {
                 try QueryReader(cursor: cursor, outer: scope).read(namesColumns: true) {
-                    if isRecursive {
-                        scope.commonTables[name] = .some(try outline($0, named: names))
-                    }
+                    guard isRecursive else { return }
+                    if cursor.isWhole, cursor.key == "union" { $0 = try $0?.map(widened) }
+                    scope.commonTables[name] = .some(try outline($0, named: names))
                 }
             }
             scope.commonTables[name] = .some(try outline(columns, named: names))
         } while cursor.take(",")
         return scope
+    }
+
+    /// The first branch of a recursive query determines its types, so its decimals need room for the later rows.
+    private func widened(_ column: OutputColumn) throws -> OutputColumn {
+        guard column.type.is(.numeric), column.type.scale < ValueType.openScale else {
+            return column
+        }
+        var wide: OutputColumn = column
+        wide.type = .openNumeric
+        wide.sources = try column.sources.map { source in
+            guard !source.range.isEmpty else {
+                throw DialectError.unsupported(
+                    "* with numeric in a recursive query", "list the columns")
+            }
+            return cursor.commit(
+                source.replaced(
+                    by: "CAST(\(cursor.sql(source)) AS \(wide.type.duckDBName ?? ""))",
+                    as: wide.type))
+        }
+        return wide
     }
 
     /// Describes a query's result as a relation, whose first columns may have other names.

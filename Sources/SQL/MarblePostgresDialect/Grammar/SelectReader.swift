@@ -11,6 +11,9 @@ struct SelectReader {
         let start: Int = cursor.position
         skipToClause()
         let listEnd: Int = cursor.position
+        if cursor.key == "into" {
+            throw DialectError.unsupported("SELECT INTO", "use CREATE TABLE … AS")
+        }
         var input = FromReader.Input()
         if cursor.take("from") { input = try FromReader(cursor: cursor, scope: scope).readList() }
         if cursor.take("where") { try expressions.readFilter() }
@@ -30,6 +33,10 @@ struct SelectReader {
             scope.aliases.insert(column.name)
         }
         if let distinctOn {
+            if cursor.isWhole, columns?.contains(where: { $0.sources[0].returnsSet }) == true {
+                throw DialectError.unsupported(
+                    "DISTINCT ON with a function that returns rows", "use a subquery")
+            }
             cursor.position = distinctOn
             _ = try cursor.parenthesized { try cursor.list { try readKey(columns ?? []) } }
         }
@@ -102,7 +109,10 @@ struct SelectReader {
             if alias == nil, isNamed, !isPlain {
                 cursor.draft.insert(" AS \(name.quotedName)", before: cursor.position)
             }
-            columns?.append(OutputColumn(name: name, type: operand.type, sources: [operand]))
+            columns?.append(
+                OutputColumn(
+                    name: name, type: operand.type, sources: [operand],
+                    aliasPosition: alias == nil && isNamed && isPlain ? cursor.position : nil))
         } while cursor.take(",")
         return columns
     }

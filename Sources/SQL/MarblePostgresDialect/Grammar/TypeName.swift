@@ -4,6 +4,7 @@ struct TypeName {
     /// This is PostgreSQL's own name of the type, which also labels a cast.
     private(set) var label: String
     private(set) var modifiers: [Int] = []
+    private(set) var modifierRange: Range<Int> = 0..<0
     private(set) var range: Range<Int>
     /// Whether an interval is restricted to some fields, as in `interval day`.
     private(set) var hasFields: Bool = false
@@ -25,12 +26,13 @@ struct TypeName {
             (hasFields, cursor.position) = (true, cursor.position + 1)
         }
         if cursor.key == "(" {
+            modifierRange = cursor.position..<cursor.tokens.after(cursor.position)
             modifiers = (cursor.position..<cursor.tokens.after(cursor.position)).compactMap {
                 Int(cursor.tokens.written($0))
             }
             cursor.skip()
         }
-        if modifiers.isEmpty, name.hasPrefix("char"), cursor.tokens[start].kind == .word {
+        if modifiers.isEmpty, name == "char" || name == "character" {
             modifiers = [1]
         }
         if cursor.take("with", "time", "zone") { name += "tz" }
@@ -81,6 +83,10 @@ struct TypeName {
         if hasFields {
             throw DialectError.unsupported("a cast to some fields of an interval", "use date_trunc")
         }
+        if label == "bit" || label == "varbit", operand.type.isInteger {
+            throw DialectError.unsupported("a cast of an integer to bits", "use to_hex")
+        }
+        if label == "name", !type.isArray { return try conversions.explicit(operand, to: type) }
         guard let modifier = modifiers.first else {
             if type.base == .numeric, operand.type.base == .other { return nil }
             // DuckDB's cast of a parameter gives it the type.

@@ -29,6 +29,18 @@ FUNCTION current_setting (name any) RETURNS text SAME;
 FUNCTION current_setting (name any, missing_ok any) RETURNS text SAME;
 FUNCTION pg_backend_pid () RETURNS int4 SAME;
 FUNCTION pg_cancel_backend, pg_terminate_backend (pid any) RETURNS bool SAME;
+FUNCTION setval (VARIADIC a any) RETURNS int8 VOLATILE SAME;
+FUNCTION enum_first, enum_last (a any) RETURNS text SAME;
+FUNCTION enum_range (a any) RETURNS text[] SAME;
+-- These are null, as for a connection through a Unix socket.
+FUNCTION inet_client_addr, inet_server_addr () RETURNS other SAME;
+FUNCTION inet_client_port, inet_server_port () RETURNS int4 SAME;
+FUNCTION current_query, txid_current () REFUSED 'query marble.activity instead';
+FUNCTION setseed (seed float8) REFUSED 'derive repeatable values with md5 instead';
+
+-- DuckDB's own `greatest` and `least` compare the months of intervals before their days.
+FUNCTION _greatest (VARIADIC a interval) RETURNS interval AS list_max([a]);
+FUNCTION _least (VARIADIC a interval) RETURNS interval AS list_min([a]);
 
 -- Without these rules, an operator on the result would advise a cast.
 FUNCTION int4range, int8range, numrange, daterange, tsrange, tstzrange (VARIADIC a any) REFUSED 'compare the bounds, or use OVERLAPS';

@@ -64,6 +64,9 @@ OPERATOR * (a numeric SCALE <= 18, b numeric SCALE <= 4) RETURNS numeric(a + b) 
 OPERATOR * (a numeric SCALE <= 4, b numeric SCALE <= 18) RETURNS numeric(a + b) SAME;
 OPERATOR * (a numeric, b numeric) RETURNS numeric AS
     CAST(marble_pg_multiply(CAST(a AS VARCHAR), CAST(b AS VARCHAR)) AS DECIMAL(38, 16));
+-- These divisors have an exact reciprocal, and a product is much faster.
+OPERATOR / (a numeric SCALE <= 10, b numeric IN ('2', '4', '5', '10', '100', '1000', '1000000', '2.0', '10.0', '100.0', '1000.0')) RETURNS numeric AS
+    CAST(CAST(a AS DECIMAL(38, SCALE(a))) * decimal_division(1, b, 6) AS DECIMAL(38, 16));
 -- DuckDB's exact division is faster, and needs room for the divisor's decimals among the dividend's digits.
 OPERATOR / (a numeric SCALE <= 16, b numeric SCALE <= 4) RETURNS numeric AS
     CAST(decimal_division(CAST(a AS DECIMAL(SCALE(22 + a - b), SCALE(a))), CAST(b AS DECIMAL(38, SCALE(b))), 16) AS DECIMAL(38, 16));

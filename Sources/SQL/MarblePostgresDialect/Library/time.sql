@@ -128,8 +128,8 @@ FUNCTION timezone (zone text IN ('utc'), a timestamptz) RETURNS timestamp AS in_
 FUNCTION timezone (zone text IN ('utc'), a timestamp) RETURNS timestamptz AS in_utc(a);
 FUNCTION timezone (zone text, a timestamptz) RETURNS timestamp AS to_local(zone, a);
 FUNCTION timezone (zone text, a timestamp) RETURNS timestamptz AS from_local(zone, a);
-FUNCTION timezone (zone interval, a timestamptz) RETURNS timestamp EVERYWHERE AS in_utc(a) + fixed(zone);
-FUNCTION timezone (zone interval, a timestamp) RETURNS timestamptz EVERYWHERE AS in_utc(a - fixed(zone));
+FUNCTION timezone (zone interval, a timestamptz) RETURNS timestamp EVERYWHERE AS in_utc(a) + fixed(date_trunc('second', zone));
+FUNCTION timezone (zone interval, a timestamp) RETURNS timestamptz EVERYWHERE AS in_utc(a - fixed(date_trunc('second', zone)));
 
 -- Buckets. Rollups and scans recognize only a direct call of `date_trunc` or `time_bucket`.
 

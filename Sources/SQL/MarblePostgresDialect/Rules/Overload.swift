@@ -112,7 +112,8 @@ extension Rule.Restriction {
         case .natural: operand.digits?.hasPrefix("-") == false
         case .scaleMax(let scale):
             (operand.type.is(.unknown) ? ValueType.openScale : operand.type.scale) <= scale
-        case .oneOf(let texts): texts.contains(operand.string?.lowercased() ?? "\0")
+        case .oneOf(let texts):
+            texts.contains(operand.string?.lowercased() ?? operand.digits ?? "\0")
         }
     }
 }

@@ -26,7 +26,7 @@ struct Rule: Sendable {
         case nonzero, natural
         /// The argument is a `numeric` of at most that scale.
         case scaleMax(Int)
-        /// The argument is one of these strings, in any case.
+        /// The argument is one of these strings in any case, or a number with these digits.
         case oneOf([String])
     }
 

@@ -6,11 +6,13 @@ struct Comparisons {
     /// DuckDB accepts these before `ANY` and `ALL` too.
     private static let regexSigns: Set<String> = ["~", "~*", "!~", "!~*"]
 
+    private static let orderings: Set<String> = ["<", "<=", ">", ">="]
+
     private var conversions: Conversions { Conversions(cursor: cursor) }
     private var call: Calls { Calls(cursor: cursor) }
 
     /// Returns operands that DuckDB compares with each other as PostgreSQL compares the given ones.
-    func comparable(_ operands: [Operand]) throws -> [Operand] {
+    func comparable(_ operands: [Operand], isOrdering: Bool = false) throws -> [Operand] {
         guard cursor.isWhole, let type = ValueType.common(operands.lazy.map(\.type)) else {
             return operands
         }
@@ -25,7 +27,10 @@ struct Comparisons {
             if isWidened { return try conversions.implicit(operand, to: ValueType(.float8)) }
             guard let text = operand.string, operand.type.is(.unknown) else { return operand }
             // DuckDB would round the string to the other operand's scale.
-            if type.is(.numeric) || type.isInteger && Int64(text) == nil {
+            // It would also order an enum and a string like two strings.
+            if type.is(.numeric) || type.isInteger && Int64(text) == nil
+                || isOrdering && type.enumeration != nil
+            {
                 return try conversions.implicit(operand, to: type)
             }
             return try conversions.respelled(operand, as: type)
@@ -33,8 +38,10 @@ struct Comparisons {
     }
 
     /// Commits the operands of a construct that compares them.
-    func keep(_ operands: [Operand], in range: Range<Int>) throws -> Operand {
-        for operand in try comparable(operands) { cursor.commit(operand) }
+    func keep(_ operands: [Operand], in range: Range<Int>, isOrdering: Bool = false) throws
+        -> Operand
+    {
+        for operand in try comparable(operands, isOrdering: isOrdering) { cursor.commit(operand) }
         return condition(range, of: operands)
     }
 
@@ -48,7 +55,7 @@ struct Comparisons {
         -> Operand
     {
         guard cursor.isWhole, left.fields != nil, right.fields != nil else {
-            return try keep([left, right], in: range)
+            return try keep([left, right], in: range, isOrdering: Self.orderings.contains(sign))
         }
         return condition(range, of: [left, right], text: try text(left, sign, right))
     }
@@ -57,14 +64,15 @@ struct Comparisons {
     func text(_ left: Operand, _ sign: String, _ right: Operand) throws -> String {
         try cursor.spend()
         guard let lefts = left.fields, let rights = right.fields else {
-            let pair: [Operand] = try comparable([left, right])
+            let pair: [Operand] = try comparable(
+                [left, right], isOrdering: Self.orderings.contains(sign))
             return "\(cursor.enclosed(pair[0])) \(sign) \(cursor.enclosed(pair[1]))"
         }
         guard lefts.count == rights.count, !lefts.isEmpty else {
             throw DialectError(.syntax, "unequal number of entries in row expressions")
         }
         let pairs: [(Operand, Operand)] = Array(zip(lefts, rights))
-        guard ["<", "<=", ">", ">="].contains(sign) else {
+        guard Self.orderings.contains(sign) else {
             return try pairs.map { "(\(try text($0, sign, $1)))" }
                 .joined(separator: sign == "=" || sign == "==" ? " AND " : " OR ")
         }

@@ -71,6 +71,8 @@ struct Conversions {
     /// Gives a string, null or parameter a type.
     private func typed(_ operand: Operand, as type: ValueType) throws -> Operand {
         switch operand.form {
+        case .string where type.is(.text) && type.enumeration != nil:
+            return cast(operand, to: type, named: type.enumeration)
         case .string where type.is(.text):
             var text: Operand = operand
             text.type = type
@@ -83,8 +85,10 @@ struct Conversions {
             result.form = .number(number.digits)
             return result
         case .string(let text?) where type.isInteger:
-            guard Int64(text.trimmed) != nil else { throw Self.invalid(text, type) }
-            return cast(operand, to: type)
+            guard let number = Int64(text.trimmed) else { throw Self.invalid(text, type) }
+            var result: Operand = cast(operand, to: type)
+            result.form = .number("\(number)")
+            return result
         case .parameter where type.base == .numeric, .string where type.base == .numeric:
             // A later pass replaces this name by the digits of the value.
             return cast(

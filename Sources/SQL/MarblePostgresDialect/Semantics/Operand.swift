@@ -26,6 +26,8 @@ struct Operand {
     var hasWeakLabel: Bool = false
     var isAtom: Bool = true
     var isVolatile: Bool = false
+    /// Whether it is the call of a function such as `unnest`.
+    var returnsSet: Bool = false
     /// Whether it is `jsonb` that a rule has computed, instead of a text as it was written.
     var isNormalized: Bool = false
     /// For the row of an outer join, this is the condition that it exists.

@@ -56,14 +56,16 @@ enum DialectFunctions {
         duckdb.vector_ensure_validity_writable(output)
         let (data, validity) = (duckdb.vector_get_data(output), duckdb.vector_get_validity(output))
         let body: DialectFunction.Body = function.makeBody()
-        var arguments = DialectFunction.Arguments(
-            values: columns.map { _ in .init(start: nil, count: 0) })
+        let values = UnsafeMutableBufferPointer<UnsafeRawBufferPointer>.allocate(
+            capacity: columns.count)
+        defer { values.deallocate() }
+        let arguments = DialectFunction.Arguments(values: values)
         var text = ValueWriter()
         for row in 0..<Int(duckdb.data_chunk_get_size(input)) {
             var hasNull: Bool = false
             for index in columns.indices {
                 hasNull = hasNull || !columns[index].has(row)
-                arguments.values[index] = columns[index][row]
+                values[index] = columns[index][row]
             }
             text.removeAll()
             switch hasNull ? .null : try body(arguments, &text) {

@@ -25,7 +25,8 @@ struct ChangeRun: Sendable {
     /// A change with the names that a scope sees, and the service that runs it. Its target may now be another table.
     private func rebind(
         _ first: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
-    ) throws(FlightError) -> (sql: SQLService, statement: ParsedStatement) {
+    ) throws -> (sql: SQLService, statement: ParsedStatement) {
+        try ticket.assumed.check(in: scope, of: sql)
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             first, ticket, in: scope)
         if !host.access.isUnrestricted || statement.change.table != first.change.table {

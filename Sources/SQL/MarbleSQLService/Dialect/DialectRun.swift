@@ -4,6 +4,7 @@ internal import MarbleFlight
 internal import MarblePostgresDialect
 internal import MarblePostgresFunctions
 internal import MarblePostgresValues
+internal import MarbleQuery
 internal import MarbleReplication
 internal import MarbleSQLSyntax
 
@@ -19,9 +20,9 @@ struct DialectRun {
     private var session: SQLSession { translator.session }
 
     func translate(_ written: String, parameterTypes: [UInt32]) async throws -> (
-        text: String, jsonColumns: [Int]
+        text: String, jsonColumns: [Int], assumed: AssumedTypes
     ) {
-        guard session.caller.dialect.isPostgres else { return (written, []) }
+        guard session.caller.dialect.isPostgres else { return (written, [], AssumedTypes()) }
         let mode: PostgresTranslation.Mode = session.caller.hasPostgresMeaning ? .whole : .additions
         let types: [ValueType] = parameterTypes.map(ValueType.init(oid:))
         var (catalog, isCurrent): (SessionTypes, Bool) = (SessionTypes(session), false)
@@ -38,7 +39,7 @@ struct DialectRun {
             }
             let usesTypes: Bool = (try? result.get().usesTypes) ?? true
             // This node may not have applied the newest change of a table's columns.
-            if usesTypes, catalog.hasReadTables, !exchange(&isCurrent, with: true) {
+            if usesTypes, !catalog.assumed.isEmpty, !exchange(&isCurrent, with: true) {
                 try await session.host.linearizeInterruptibly()
                 if catalog.version != session.host.database.catalog.version {
                     catalog = SessionTypes(session)
@@ -51,7 +52,10 @@ struct DialectRun {
             {
                 try session.host.require(.watermarks, for: "this use of PostgreSQL's functions")
             }
-            return (translation.text, translation.jsonColumns)
+            return (
+                translation.text, translation.jsonColumns,
+                usesTypes ? catalog.assumed : AssumedTypes()
+            )
         }
         throw WireError(
             .programLimitExceeded,
@@ -79,7 +83,12 @@ struct DialectRun {
         for (query, isRequired) in catalog.takeMissing() {
             do {
                 let ticket: SQLTicket = try await translator.ticket(respelling: query, of: query)
-                let schema: ArrowSchema = try await session.describe(session.prepare(ticket)).schema
+                let prepared: PreparedStatement = try await session.prepare(ticket)
+                // The tables behind a view are recorded first, so that any later change is noticed.
+                for name in prepared.parsed.names.tables {
+                    if let table = try? session.sql.table(name) { catalog.assumed.add(table) }
+                }
+                let schema: ArrowSchema = try await session.describe(prepared).schema
                 catalog.described[query] = .some(RelationOutline(schema, primaryKey: []))
             } catch let error as FlightError
                 where !isRequired
@@ -98,7 +107,7 @@ private final class SessionTypes: DialectCatalog {
     var described: [String: RelationOutline?] = [:]
     private(set) var missing: [(query: String, isRequired: Bool)] = []
     private var requested: Set<String> = []
-    private(set) var hasReadTables: Bool = false
+    var assumed: AssumedTypes = AssumedTypes()
     private let session: SQLSession
 
     init(_ session: SQLSession) {
@@ -113,7 +122,7 @@ private final class SessionTypes: DialectCatalog {
         }
         guard let table = (try? resolver.path.existing(parts)).flatMap(resolver.readableTable)
         else { return nil }
-        hasReadTables = true
+        assumed.add(table)
         return RelationOutline(table.schema, primaryKey: table.primaryKey)
     }
 
@@ -142,6 +151,11 @@ extension ValueType {
         switch ValueKind(field) {
         case .array: self = ValueType(field.leaf).array
         case .document: self = .other
+        case .text:
+            self.init(.text)
+            if case .enumeration? = field.plain.declaredType {
+                enumeration = field.plain.sqlTypeName
+            }
         case .json: self.init(.jsonb)
         case .decimal(_, let scale): self.init(.numeric, scale: max(scale, 0))
         case .unsigned, .hugeint, .bignum: self.init(.numeric)

@@ -20,7 +20,7 @@ package struct StatementTranslator {
         let translation = try await DialectRun(translator: self).translate(
             written, parameterTypes: [])
         var ticket: SQLTicket = try await ticket(respelling: translation.text, of: written)
-        ticket.jsonColumns = translation.jsonColumns
+        (ticket.jsonColumns, ticket.assumed) = (translation.jsonColumns, translation.assumed)
         return ticket
     }
 

@@ -21,6 +21,7 @@ package struct TypedStatement: Sendable {
     package let jsonColumns: [Int]
 
     private let origin: SQLTicket.Origin
+    private let assumed: AssumedTypes
 
     package init(_ written: String, declaredTypes: [UInt32], by translator: StatementTranslator)
         async throws
@@ -28,7 +29,7 @@ package struct TypedStatement: Sendable {
         let session = translator.session
         let translation = try await DialectRun(translator: translator).translate(
             written, parameterTypes: declaredTypes)
-        jsonColumns = translation.jsonColumns
+        (jsonColumns, assumed) = (translation.jsonColumns, translation.assumed)
         func sites() async throws -> ValueSites {
             let (sites, edits) = try await LiteralTyping(translator: translator).edits(
                 of: translation.text, of: written)
@@ -77,7 +78,7 @@ package struct TypedStatement: Sendable {
 
     package func ticket(_ values: [ParameterValue], style: TextStyle) throws -> SQLTicket {
         var ticket = try bound(values, style: style)
-        ticket.origin = origin
+        (ticket.origin, ticket.assumed) = (origin, assumed)
         return ticket
     }
 

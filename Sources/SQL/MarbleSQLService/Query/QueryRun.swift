@@ -53,6 +53,7 @@ struct QueryRun: Sendable {
     ) async throws {
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             statement, ticket, in: scope)
+        try ticket.assumed.check(in: scope, of: sql)
         if let (explanation, change) = statement.explained {
             do {
                 return try await ExplainRun(
@@ -83,7 +84,10 @@ struct QueryRun: Sendable {
         // A filter may hide the row of a node that hasn't answered, so there is a warning too.
         let listsActivity = statement.names.tables.contains(SystemTableName.activity)
         var listingStart: ContinuousClock.Instant? = listsActivity ? .now : nil
+        // Outside a transaction, a table can change until DuckDB has bound the query.
+        var isChecked: Bool = scope != nil
         func send(_ data: FlightData, _ further: [String]) async throws {
+            if !exchange(&isChecked, with: true) { try ticket.assumed.check(in: scope, of: sql) }
             let omissions = listingStart.take().map {
                 sql.host.systemTables.activity.warnings(since: $0)
             }

@@ -21,6 +21,8 @@ package struct SQLTicket: Sendable {
     /// In the dialect `postgresql`, these columns of the result have the type `json`, and other JSON is `jsonb`.
     package var jsonColumns: [Int] = []
 
+    var assumed: AssumedTypes = AssumedTypes()
+
     /// What errors, listings and logs show.
     var clientText: String { origin?.text ?? sql }
 
