@@ -36,6 +36,9 @@ STATEMENTS = {
     "Decimal division of each row by 100": "select sum(price / 100) from sales",
     "Decimal division of each row by 3": "select sum(price / 3) from sales",
     "A member of JSON": "select doc ->> 'os', count(*) from sales group by 1",
+    "An array within JSON": "select count(doc -> 'list') from sales",
+    "Building JSON": "select count(json_build_object('id', id, 'shop', shop, 'qty', qty)) from sales",
+    "Rows by hour of the day": "select extract(hour from taken), count(*) from sales group by 1",
     "A regular expression": "select count(*) from sales where shop ~ '[1-3]7$'",
     "Refresh after 10,000 rows": "insert into events_{dialect} select * from sales where id < 10000; refresh materialized view hourly_{dialect}",
 }

@@ -48,7 +48,7 @@ ROUND_LOADS = page.BLOCKS["rounds"].parts
 SINGLE_REFRESHES = ("cost", "scaling", "state")
 #: The longest steps come last.
 STEPS = (
-    *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql", "keys", "index", "idle", "dimensions", "retention")),
+    *(Step(name, (name,)) for name in (*page.UNDIVIDED, "sql", "dialect", "keys", "index", "idle", "dimensions", "retention")),
     Step("cost", tuple(load.name for load in cost.LOADS)),
     Step("reference", page.BLOCKS["reference"].parts),
     Step("rounds", ROUND_LOADS, f"--loads {' '.join(ROUND_LOADS)}"),

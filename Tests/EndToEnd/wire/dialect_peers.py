@@ -52,6 +52,9 @@ def are_equal(expected, found, oid):
         )
     if oid not in (FLOAT4, FLOAT8, NUMERIC):
         return False
+    # PostgreSQL keeps fewer decimals of a large result.
+    if oid == NUMERIC and abs(float(expected)) > 1e9 and b"." not in expected and b"." in found:
+        return abs(Decimal(expected.decode()) - Decimal(found.decode())) <= Decimal("0.5") or math.isclose(float(expected), float(found), rel_tol=1e-14)
     return math.isclose(float(expected), float(found), rel_tol=1e-6 if oid == FLOAT4 else 1e-12, abs_tol=1e-12)
 
 

@@ -38,9 +38,11 @@ FUNCTION inet_client_port, inet_server_port () RETURNS int4 SAME;
 FUNCTION current_query, txid_current () REFUSED 'query marble.activity instead';
 FUNCTION setseed (seed float8) REFUSED 'derive repeatable values with md5 instead';
 
--- DuckDB's own `greatest` and `least` compare the months of intervals before their days.
-FUNCTION _greatest (VARIADIC a interval) RETURNS interval AS list_max([a]);
-FUNCTION _least (VARIADIC a interval) RETURNS interval AS list_min([a]);
+-- DuckDB's own `greatest` and `least` compare the months of intervals before their days. Of equal intervals, the first one counts.
+FUNCTION _greatest (VARIADIC a interval) RETURNS interval AS
+    list_reduce([a], lambda marble_a, marble_b: CASE WHEN marble_a IS NULL OR marble_b > marble_a THEN marble_b ELSE marble_a END);
+FUNCTION _least (VARIADIC a interval) RETURNS interval AS
+    list_reduce([a], lambda marble_a, marble_b: CASE WHEN marble_a IS NULL OR marble_b < marble_a THEN marble_b ELSE marble_a END);
 
 -- Without these rules, an operator on the result would advise a cast.
 FUNCTION int4range, int8range, numrange, daterange, tsrange, tstzrange (VARIADIC a any) REFUSED 'compare the bounds, or use OVERLAPS';

@@ -113,6 +113,8 @@ FUNCTION json_build_array () RETURNS json AS as_document(json_bracketed(''));
 FUNCTION jsonb_build_array () RETURNS jsonb EVERYWHERE AS as_document(json_bracketed(''));
 FUNCTION json_build_array (VARIADIC a as_json_item) RETURNS json AS as_document(json_bracketed(concat_ws(', ', a)));
 FUNCTION jsonb_build_array (VARIADIC a as_json_item) RETURNS jsonb EVERYWHERE AS as_normalized(json_bracketed(concat_ws(',', a)));
+FUNCTION _json_build_object (a text) RETURNS json AS as_document(a);
+FUNCTION _jsonb_build_object (a text) RETURNS jsonb AS as_normalized(a);
 FUNCTION json_build_object () RETURNS json AS as_document(json_braced(''));
 FUNCTION jsonb_build_object () RETURNS jsonb EVERYWHERE AS as_document(json_braced(''));
 FUNCTION json_build_object (VARIADIC a as_json_item) RETURNS json AS as_document(json_braced(concat_ws(chr(1), a)));

@@ -6,6 +6,7 @@ struct JSONCalls {
         switch call.name {
         case "->", "->>", "#>", "#>>": cursor.isWhole ? chained(call) : call
         case "json_agg", "jsonb_agg": call.clauses.isDistinct ? try distinct(call) : call
+        case "json_build_object", "jsonb_build_object": cursor.isWhole ? try joined(call) : call
         default: call
         }
     }
@@ -21,6 +22,28 @@ struct JSONCalls {
             by: "marble_pg_json_" + text.dropFirst(prefix.count).dropLast(suffix.count),
             as: left.type)
         return result
+    }
+
+    /// Literal keys need no check for each row, so the members can be concatenated.
+    private func joined(_ call: Call) throws -> Call {
+        let keys: StrideTo<Int> = stride(from: 0, to: call.arguments.count, by: 2)
+        guard !call.arguments.isEmpty, call.arguments.count.isMultiple(of: 2),
+            keys.allSatisfy({
+                call.arguments[$0].string != nil && call.arguments[$0].type.is(.unknown)
+            })
+        else { return call }
+        let conversions = Conversions(cursor: cursor)
+        let parts: [String] = try keys.map {
+            let (key, value) = try (
+                conversions.json(call.arguments[$0]), conversions.jsonItem(call.arguments[$0 + 1])
+            )
+            return
+                "\($0 == 0 ? "chr(123)" : "', '") || \(cursor.sql(key)) || ' : ', \(cursor.sql(value))"
+        }
+        var text = Operand(.text, text: "concat(\(parts.joined(separator: ", ")), chr(125))")
+        text.isVolatile = call.arguments.contains(where: \.isVolatile)
+        return Call(
+            name: "_" + call.name, arguments: [text], range: call.range, clauses: call.clauses)
     }
 
     /// DuckDB can order distinct values only by the aggregated text, so duplicates are removed after the aggregation.
