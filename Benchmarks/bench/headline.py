@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from .excerpts import median_of, rows_of
 
-QUOTED = ("views ingestion", "views latency", "views nexmark", "reference")
+QUOTED = ("views ingestion", "views latency", "views nexmark", "nodes views", "reference")
 MACHINE = re.compile(r"^\*.*; ([^;]+, \d+ cores)[;.]", re.MULTILINE)
 
 
@@ -23,13 +23,14 @@ def number(text: str) -> float:
 
 def render(blocks: Mapping[str, str]) -> str:
     """`blocks` has the text of the page's blocks by name."""
-    ingestion, latency, nexmark, transport = (blocks[name] for name in QUOTED)
+    ingestion, latency, nexmark, scaling, transport = (blocks[name] for name in QUOTED)
     machines = dict.fromkeys(each for name in QUOTED for each in MACHINE.findall(blocks[name]))
     rate = number(figure(ingestion, "Three nodes: per second, until the view is current", "One rollup"))
     load, p50, p99 = (figure(latency, title, "Result") for title in ("Written rows/s", "p50, ms", "p99, ms"))
     heap = figure(nexmark, r"Heap: geometric mean of \w+ queries", "Result")
     rocksdb = figure(nexmark, r"RocksDB: geometric mean of \w+ stateful queries", "Result")
     rounds = re.findall(r", (\d+ rounds?);", nexmark)[0]
+    rollup, totals = (figure(scaling, f"Batches under {each}", "10 nodes") for each in ("a rollup", "totals per user"))
     ring = "1 KiB, 10 nodes: Pipeline on the loop"
     messages, tail = (figure(transport, ring, column) for column in ("Messages/s", "p99, ms"))
     items = (
@@ -39,6 +40,8 @@ def render(blocks: Mapping[str, str]) -> str:
         "rows/s on three nodes. The refresh interval is 20 ms; the default is 1 s.",
         f"**Nexmark, in events per CPU second:** {rocksdb} Flink with RocksDB on the stateful queries, and {heap} Flink "
         f"with heap state on all compared queries (one node, a refresh every 50,000 events, {rounds}).",
+        f"**Scaling:** with the same CPU quota for each node, ten nodes ingest {rollup} as many rows as three under a "
+        f"rollup, and {totals} under a partitioned view of totals per user.",
         f"**Transport:** a ring of ten nodes sustains {round(number(messages), -3):,.0f} pipelined 1 KiB messages/s, "
         f"with p99 {tail} ms.",
     )

@@ -1,7 +1,8 @@
-"""Views of orders with 15 columns and random UUID keys: their cost to updates, and refreshes with large state."""
+"""Views of orders with 15 columns and random UUID keys: their throughput, their cost to updates, and large state."""
 
 import argparse
 import sys
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -29,6 +30,8 @@ BATCH_ROWS = 1000
 BY_COUNTRY = "select country, count(*) as n, sum(amount) as total from orders group by all"
 ROWS_PER_REFRESH = 10_000
 
+STREAM_BATCH_ROWS = 10_000
+
 SMALL_ROWS = 100_000
 CHANGE_COUNTS = (1000, 10_000)
 #: The placeholder is the size of the tables.
@@ -41,7 +44,8 @@ STATE_VIEWS = {
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group("views: writes and state")
+    group = parser.add_argument_group("views: wide, writes and state")
+    group.add_argument("--stream-rows", type=int, default=6_000_000, help="wide: the rows of the stream")
     group.add_argument("--order-rows", type=int, default=600_000, help="writes: the rows, of which half are updated")
     group.add_argument("--state-rows", type=int, default=2_000_000, help="state: the rows of the larger tables")
 
@@ -102,6 +106,46 @@ def measure_writes(options: argparse.Namespace) -> dict[str, Any]:
         print(f"  round {number + 1}", file=sys.stderr)
         order = ("view", "no_view") if number % 2 else ("no_view", "view")
         runs.append({side: update_cost(side == "view", inserts, updates, options.limit_seconds) for side in order})
+    return {"runs": runs}
+
+
+def stream_of(orders: WideOrders, row_count: int) -> list[pa.RecordBatch]:
+    """Half of each batch are new orders, and the others replace random earlier ones. The first batch has only new orders."""
+    half = STREAM_BATCH_ROWS // 2
+    tables = [orders.rows(np.arange(STREAM_BATCH_ROWS))]
+    for number in range(1, row_count // STREAM_BATCH_ROWS):
+        known = (number + 1) * half
+        replaced = orders.random.choice(known, half, replace=False)
+        tables.append(orders.rows(np.concatenate([np.arange(known, known + half), replaced]), number))
+    return [batch for table in tables for batch in table.to_batches()]
+
+
+def stream_rates(has_view: bool, batches: list[pa.RecordBatch], limit_seconds: float) -> dict[str, float]:
+    """Rows per second until the view is current, and per CPU second until the nodes have also written their files."""
+    count = sum(map(len, batches))
+    with new_case(3, limit_seconds) as case:
+        case.execute(f"create table orders {COLUMNS}")
+        if has_view:
+            case.create_view("by_country", BY_COUNTRY)
+        began, used = time.perf_counter(), case.cpu_seconds()
+        case.write("orders", batches[0].schema, batches)
+        if has_view:
+            case.refresh("by_country")
+        seconds = time.perf_counter() - began
+        case.wait_for_files()
+        used = case.cpu_seconds() - used
+        if has_view:
+            case.check("by_country", BY_COUNTRY)
+    return {"current": count / seconds, "cpu": count / used}
+
+
+def measure_stream(options: argparse.Namespace) -> dict[str, Any]:
+    batches = stream_of(WideOrders(), options.stream_rows)
+    runs = []
+    for number in range(options.rounds):
+        print(f"  round {number + 1}", file=sys.stderr)
+        order = ("view", "no_view") if number % 2 else ("no_view", "view")
+        runs.append({side: stream_rates(side == "view", batches, options.limit_seconds) for side in order})
     return {"runs": runs}
 
 

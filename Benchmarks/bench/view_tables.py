@@ -162,6 +162,14 @@ def ingestion(part: Part) -> Iterator[str]:
     yield markdown(["Ingested rows", "No view", "One rollup", "Ratio", "Goal"], rows)
 
 
+def wide(part: Part) -> Iterator[str]:
+    rows = []
+    for title, key in (("Per CPU second", "cpu"), ("Per second, until the view is current", "current")):
+        plain, viewed = (column(part["runs"], side, key) for side in ("no_view", "view"))
+        rows.append([title, spread(plain), spread(viewed), factor(ratios(viewed, plain))])
+    yield markdown(["Upserted rows on three nodes", "No view", "A view of 40 groups", "Ratio"], rows)
+
+
 def clickhouse(part: Part) -> Iterator[str]:
     rows = []
     for size in part["runs"][0]:
@@ -265,7 +273,7 @@ TABLES = {
     each.__name__: each
     for each in (
         *(cost, scaling, sliding, state, writes, queries, pipelines),
-        *(latency, ingestion, clickhouse, nexmark, windows, memory, idle),
+        *(latency, ingestion, wide, clickhouse, nexmark, windows, memory, idle),
     )
 }
 

@@ -292,6 +292,7 @@ SCENARIOS = {
     "pipelines": ("Views of a partitioned table, by cluster size", view_pipelines.run),
     "latency": ("From the acknowledgment to the view", measure_latency),
     "ingestion": ("Ingestion with a rollup", measure_ingestion),
+    "wide": ("Ingestion of a wide stream with a key", view_orders.measure_stream),
     "clickhouse": ("A rollup beside ClickHouse", view_clickhouse.run),
     "nexmark": ("Nexmark", nexmark.run),
     "windows": ("Windows by event time", view_windows.run),
