@@ -35,7 +35,7 @@ POLL_SECONDS = 0.02
 #: Variables that would narrow a step, or point it at another build or repository. make exports its command line.
 REMOVED_PREFIXES = ("MARBLE_", "PYTEST_", "MAKE", "DUCKDB")
 REMOVED_VARIABLES = {
-    *("ARGS", "BOTH", "DURATION", "FILTER", "GROW_TO", "NAME", "NODES", "PATHS", "RELEASES", "SEED"),
+    *("ARGS", "BOTH", "COUNT", "DURATION", "FILTER", "GROW_TO", "NAME", "NODES", "PATHS", "PATIENCE", "RELEASES", "SEED"),
     *("QUERY_COUNT", "VALUE_COUNT", "GNUMAKEFLAGS", "MFLAGS", "PYTHONPATH", "PYTHONOPTIMIZE"),
     *("GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"),
 }
@@ -61,10 +61,13 @@ class Step:
 RELEASE_BUILD = "MARBLE_BIN=$(CURDIR)/.build/release"
 
 
-def pytest_step(target: str) -> Step:
-    """The step of a target that tests the release build, and passes ARGS to pytest."""
+def pytest_step(target: str, uses_release_build: bool = True) -> Step:
+    """The step of a target that passes ARGS to pytest."""
     report = f".build/{target}.xml"
-    return Step(target, (target, RELEASE_BUILD, f"ARGS=--junitxml='$(CURDIR)/{report}'"), "package", report)
+    arguments = (target, f"ARGS=--junitxml='$(CURDIR)/{report}'")
+    if uses_release_build:
+        return Step(target, (*arguments, RELEASE_BUILD), "package", report)
+    return Step(target, arguments, reports=report)
 
 
 STEPS = (
@@ -73,6 +76,8 @@ STEPS = (
     Step("test-wheel", ("test-wheel",), needs="package", measures=True),
     pytest_step("test-package"),
     Step("test-all", ("test-all",), reports=".build/test-results/*.xml"),
+    pytest_step("pipelines", uses_release_build=False),
+    pytest_step("overload", uses_release_build=False),
     pytest_step("upgrade"),
     pytest_step("test-rdma"),
     # Long enough for every kind of fault.
@@ -80,6 +85,7 @@ STEPS = (
     Step("mutants", ("mutants",)),
     Step("model", ("model",)),
     Step("cost", ("bench", "NAME=cost")),
+    Step("soak", ("bench", "NAME=soak")),
 )
 
 

@@ -58,7 +58,7 @@ class Repository:
         (self.root / "Scripts").mkdir(parents=True)
         shutil.copy(release_check.__file__, self.root / "Scripts")
         recipe = re.search(r"^release-check:.*\n(\t.*\n)+", MAKEFILE, re.MULTILINE)[0]
-        (self.root / "Makefile").write_text(f"{recipe}{' '.join(TARGETS)}:\n\t@sh target.sh $@ $(ARGS)\n")
+        (self.root / "Makefile").write_text(f"{recipe}{' '.join(sorted(set(TARGETS)))}:\n\t@sh target.sh $@ $(ARGS)\n")
         (self.root / "target.sh").write_text(TARGET_SCRIPT)
         (self.root / ".gitignore").write_text(".build/\n")
         self.git("init")
@@ -286,10 +286,10 @@ def test_ctrl_c_leaves_no_process_and_the_next_run_resumes(repository):
         os.killpg(process.pid, signal.SIGINT)
     assert not repository.finish(process)
     assert [Path("/proc", each).exists() for each in repository.strays()] == [False] * 3
-    assert repository.not_passed() == {"mutants": "interrupted", "model": "not started", "cost": "not started"}
+    assert repository.not_passed() == {"mutants": "interrupted"} | dict.fromkeys(("model", "cost", "soak"), "not started")
     repository.script("mutants", "")
     assert repository.check()
-    assert repository.calls == ["mutants", "model", "bench"]
+    assert repository.calls == ["mutants", "model", "bench", "bench"]
 
 
 # The scripts of the steps
