@@ -1,11 +1,12 @@
-"""The examples of the manual's pages on windows and time. The comments after a query are its expected rows."""
+"""The examples of the manual's pages on views. The comments after a statement are its expected rows, or its error."""
 
 import re
 
 import pytest
 from rig.commits import last_index
 from rig.processes import ROOT
-from view_session import in_new_schema
+from rig.sql import REFUSED
+from view_session import in_new_schema, session
 
 pytestmark = pytest.mark.cluster(size=1)
 
@@ -21,7 +22,7 @@ def examples(page):
     text = (ROOT / f"docs/usage/{page}.md").read_text()
     sql = "".join(re.findall(r"^```sql\n(.*?)^```", text, re.MULTILINE | re.DOTALL))
     found = re.findall(r"\s*([^;]+);\n((?:-- .*\n)*)", sql)
-    assert len(found) == sql.count(";") > 0
+    assert len(found) == re.sub(r"^-- .*", "", sql, flags=re.MULTILINE).count(";") > 0
     return found
 
 
@@ -33,9 +34,13 @@ def creation(name):
 def run_examples(db, page):
     """Also registers the views that must equal their queries."""
     for statement, expected in examples(page):
+        if expected.startswith("-- ERROR: "):
+            with pytest.raises(REFUSED, match=re.escape(" ".join(expected.removeprefix("-- ERROR: ").replace("\n--", "").split()))):
+                db.query(statement)
+            continue
         result = db.query(statement)
         assert b"marble.notices" not in (result.schema.metadata or {}), statement
-        if statement.startswith("SELECT"):
+        if statement.startswith("SELECT") or expected:
             assert ["-- " + ", ".join(map(str, row.values())) for row in result.to_pylist()] == expected.splitlines(), statement
         elif view := re.fullmatch(r"CREATE MATERIALIZED VIEW (\w+) AS\n(.*)(?<!WINDOW CLOSE)", statement, re.DOTALL):
             db.queries[view[1]] = view[2]
@@ -60,6 +65,27 @@ def test_the_examples_of_watermarks_return_the_documented_rows(db):
     db.run("alter table orders set (retention = '6 days')")
     db.wait_count("orders", 1)
     assert db.refreshed("lifetime") == [("Ada", 3, 50)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "page",
+    [
+        "materialized-views",
+        "pausing-views",
+        "retention",
+        "rollups",
+        "view-changes",
+        "view-failures",
+        "view-keys",
+        "view-queries",
+        "view-scaling",
+    ],
+)
+def test_the_examples_of_a_page_return_the_documented_rows(make_cluster, page):
+    """On a node of its own, because the pages look up their views by names without a schema."""
+    with session(make_cluster(size=1).nodes[0]) as db:
+        run_examples(db, page)
 
 
 def test_the_recipe_sends_each_window_once(db):
