@@ -14,7 +14,7 @@ struct RoundPlan: Sendable {
         var view: MaterializedView
         /// When this node last knew that the view had all changes of its sources.
         var currentAt: Instant?
-        /// See `ClockWatch.verifiedAt`.
+        /// See `ClockWatch.verifiedAt`. A replacement has that of its predecessor.
         var verifiedAt: Instant?
         var usualDuration: Duration
         /// Whether an earlier attempt from the same position has failed.

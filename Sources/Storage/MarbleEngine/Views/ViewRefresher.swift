@@ -44,6 +44,7 @@ final class ViewRefresher: Sendable {
     private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
         NIOLockedValueBox((nil, 0))
     private let diagnosed: NIOLockedValueBox<EngineError?> = NIOLockedValueBox(nil)
+    private let commitNeed: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
     private let cancellation: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
     /// Follows the evaluator's version in a position with `sourceIndexes`. After a downgrade, release 0.4.0 then rebuilds the
@@ -94,6 +95,9 @@ final class ViewRefresher: Sendable {
             || catalog.views[id: view.id]?.isPublished != view.isPublished
             || catalog.views[id: view.id]?.revision != view.revision
     }
+
+    /// See `AgingTracker.needsCommit`. It requires the evaluation.
+    var needsCommit: Bool { commitNeed.withLockedValue { $0 } }
 
     /// Whether an operator has asked for the refresh to stop. Its round notices that at the next tick.
     var isCancelled: Bool { cancellation.withLockedValue { $0 } }
@@ -179,7 +183,7 @@ final class ViewRefresher: Sendable {
             var next = rollup?.inheritedPosition ?? progress.position
             next.clockMicroseconds = time?.microseconds
             (next.staleMicroseconds, next.confirmedMicroseconds) = (nil, nil)
-            let (refresh, origin, first) = try await begin(
+            let (refresh, origin, first, cutoffs) = try await begin(
                 from: &snapshot, after: outputs, builds: builds, replays: replays, by: evaluator,
                 aging: aging,
                 shared: builds ? nil : shared, next: &next)
@@ -237,12 +241,16 @@ final class ViewRefresher: Sendable {
             if let aging {
                 let holds = aging.affectedHolds(by: refresh, origin: origin, firstChange: first)
                 if !isSuperseded { try await aging.report(to: holds, through: router) }
+                if !round.isProbe, aging.needsCommit { commitNeed.withLockedValue { $0 = true } }
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(
                 refresh.examinedRowCount + (shared?.examinedRowCount ?? 0))
             next.ignoredChangeCount &+= UInt64(refresh.ignoredChangeCount)
             next.windows?.openMicroseconds = refresh.windows?.openMicroseconds
+            for times in windows?.expiredTimes(before: cutoffs, in: refresh, next.windows) ?? [] {
+                refresh.addLateTimes(times)
+            }
             rollup?.recordLateRows(of: refresh, in: &next)
             var part = try await refresh.finish(within: budget)
             part.commit.parked = shared?.parked ?? []
@@ -289,12 +297,14 @@ final class ViewRefresher: Sendable {
     }
 
     /// Reads the changes, and sets the members of the next position that don't depend on the evaluator.
+    ///
+    /// - Returns: as `cutoffs`, the latest cutoff of each source whose changes include an expiry.
     private func begin(
         from snapshot: inout RefreshSnapshot, after outputs: [String: ViewOutput], builds: Bool,
         replays: Bool, by evaluator: any ViewEvaluator, aging: AgingTracker?,
         shared: ShardRound.Result?,
         next: inout ViewProgress.Position
-    ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime) {
+    ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime, cutoffs: [String: CommitTime]) {
         var history = rollup?.history
         let upstream = watermarks.reduce(unconsumedOrigin) {
             min($0, outputs[$1.table]?.origin ?? $1.time)
@@ -311,6 +321,7 @@ final class ViewRefresher: Sendable {
         var changes: [String: WeightedRows]? =
             builds || windows != nil && timeline == nil ? nil : [:]
         var lateTimes: [ClosedRange<Int64>] = []
+        var cutoffs: [String: CommitTime] = [:]
         var firstTimes: [CommitTime] = []
         var removalTimes: [String: CommitTime?] = [:]
         var looseRows: WeightedRows?
@@ -340,12 +351,7 @@ final class ViewRefresher: Sendable {
                 history?.time = max(first, known)
             }
             if own.isComplete { changes?[source.table] = own.rows } else { changes = nil }
-
-            if let cutoff = own.cutoff, view.freeze?.isAdditive != true || builds,
-                let times = windows?.expiredTimes(before: cutoff, of: source.table)
-            {
-                lateTimes.append(times)
-            }
+            cutoffs[source.table] = own.cutoff
             try await rollup?.recordCutoff(
                 of: history, after: own, in: source.table, by: evaluator, in: &next
             ) {
@@ -407,9 +413,7 @@ final class ViewRefresher: Sendable {
             transaction: DatabaseTransaction(node.database, snapshot: snapshot.state),
             step: changes != nil && shared?.isCombined == true ? .combine(shared?.partials) : nil,
             windows: windowWork)
-        refresh.lateTimes = lateTimes.reduce(lateTimes.first) { all, own in
-            all.map { min($0.lowerBound, own.lowerBound)...max($0.upperBound, own.upperBound) }
-        }
+        for times in lateTimes { refresh.addLateTimes(times) }
         precondition(!builds || changes == nil, "a build reads the sources, not their changes")
         (next.index, next.microseconds) = (snapshot.state.index, started.microseconds)
         next.refreshCount &+= 1
@@ -422,7 +426,7 @@ final class ViewRefresher: Sendable {
                 "a materialized view has fallen behind the expiry of its rows, and its frozen buckets may lack some",
                 metadata: ["view": "\(view.name)"])
         }
-        return (refresh, origin, first)
+        return (refresh, origin, first, cutoffs)
     }
 
     /// Waits for the flush of a snapshot's sealed rows, unless the memory budget has room for them or flushes fail.

@@ -212,7 +212,7 @@ struct ViewScheduler: Sendable {
             members: members.map {
                 RoundPlan.Member(
                     view: $0, currentAt: lastCurrent($0.id),
-                    verifiedAt: schedules[$0.id]?.clock?.verifiedAt,
+                    verifiedAt: lastVerified($0),
                     usualDuration: schedules[$0.id]?.usualDuration ?? .zero,
                     hasFailed: schedules[$0.id]?.failureCount ?? 0 > 0,
                     followsClock: groups.followsClock($0),
@@ -222,6 +222,11 @@ struct ViewScheduler: Sendable {
             }, isGrouped: groups.isEnabled, isRequested: isRequested,
             isProbe: isProbe, claims: members.count > 1 && isContested && !isProbe,
             definitionChanges: changes)
+    }
+
+    private func lastVerified(_ view: MaterializedView) -> Instant? {
+        let published: MaterializedView? = view.isPublished ? view : groups.views.owner(of: view.name)
+        return published.flatMap { schedules[$0.id]?.clock?.verifiedAt }
     }
 
     /// Frees the views that have left a round. The others are slow.
