@@ -239,7 +239,7 @@ def test_listings_show_what_the_client_has_written_without_credentials(cluster, 
 
 
 def test_the_upgrade_notes_find_the_definitions_that_were_misread(cluster, db, table):
-    node, page = cluster.nodes[0], (ROOT / "docs/operations/upgrading.md").read_text()
+    node, page = cluster.nodes[0], (ROOT / "docs/operations/data-checks.md").read_text()
     (query,) = [each for each in re.findall(r"```sql\n(.*?)```", page, re.DOTALL) if "misread" in each]
     # Flight stores a literal as it is written, as 0.5.0 did for all clients.
     for name, run in ("old", lambda text: sql(node, text)), ("new", db.execute):
