@@ -346,7 +346,7 @@ def test_help_groups_the_commands_by_task():
     groups = [line.removesuffix(" SUBCOMMANDS:") for line in text.splitlines() if line.endswith("SUBCOMMANDS:")]
     assert groups == ["SERVER", "DATA", "MONITORING", "ADMINISTRATION", "BACKUP AND RECOVERY", "SECURITY"]
     assert "marble help <subcommand>" in text
-    assert "marble demo" in text
+    assert "marble demo" in text and "views" in text
 
 
 @pytest.mark.parametrize("line", ["nosuch", "nosuch --help", "help nosuch", "store nosuch", "help store nosuch"])

@@ -83,9 +83,13 @@ def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(make_clus
         "constraints",
         "generated-values",
         "indexes",
+        "query-performance",
         "schemas",
+        "sql",
+        "table-options",
         "tables",
         "time-zones",
+        "transactions",
         "types",
     )
     for page in pages:
@@ -198,13 +202,3 @@ def test_the_python_of_a_page_runs_from_top_to_bottom(demo, run_python, tmp_path
     assert blocks, f"{page} shows no Python"
     done = run_python("\n".join(blocks), tmp_path)
     assert done.returncode == 0, done.stderr
-
-
-def test_the_python_that_the_demo_prints_runs(demo, run_python, tmp_path):
-    lines = demo.output().splitlines()
-    program = "\n".join(line[4:] for line in lines if line.startswith("    "))
-    assert "pyarrow" in program
-    done = run_python(program, tmp_path)
-    assert done.returncode == 0, done.stderr
-    shards = re.findall(r"^{'shard': \d+, 'leader': \w+, 'rows': (\d+)}$", done.stdout, re.MULTILINE)
-    assert len(shards) == 12 and sum(map(int, shards)) == 100_000

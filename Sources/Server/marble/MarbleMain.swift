@@ -48,8 +48,14 @@ enum MarbleMain {
 struct MarbleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "marble",
-        abstract: "MarbleDB: a replicated, Arrow-native database.",
-        discussion: "To try it, run 'marble demo', which starts a cluster on this machine.",
+        abstract: "MarbleDB: a replicated database for streaming SQL.",
+        discussion: """
+            MarbleDB ingests rows from PostgreSQL, Kafka or your own programs, keeps materialized \
+            views of them up to date, and delivers the results. You define the tables, views, \
+            sources and sinks in SQL, with 'marble sql' or with psql.
+
+            To try it, run 'marble demo', which starts a cluster on this machine.
+            """,
         version: "marble \(MarbleVersion.current)",
         // Hidden commands are in groups too: an empty ungrouped section removes the help's last line.
         groupedSubcommands: [

@@ -9,6 +9,16 @@ struct DemoCluster: Service {
     private static let startTimeLimit = Duration.seconds(30)
     private static let stopTimeLimit = Duration.seconds(15)
     private static let pollInterval = Duration.milliseconds(50)
+    private static let example: String = """
+        Create a materialized view. It follows each change of its table within about a second:
+
+            CREATE TABLE visits (page text);
+            INSERT INTO visits VALUES ('/'), ('/docs'), ('/docs');
+            CREATE MATERIALIZED VIEW popular AS SELECT page, count(*) FROM visits GROUP BY page;
+            SELECT * FROM popular ORDER BY page;
+
+        For a generated stream of rows, start the demo with --stream (make demo ARGS=--stream).
+        """
 
     private let directory: String
     private let isTemporary: Bool
@@ -137,46 +147,25 @@ struct DemoCluster: Service {
         let list = nodes.map { node in
             node.endpoint == leader ? "\(node.endpoint) (leader)" : node.endpoint
         }.joined(separator: ", ")
-        let streamNote: String =
-            stream == nil
-            ? "For a generated stream with a live view, add --stream (make demo ARGS=--stream)."
-            : "The table readings receives 1,000 rows a second. To plot them live, select per_second"
-                + " under \"Materialized views\"."
+        let first: NodeProcess = nodes[0]
         try StandardOutput.line(
             """
             cluster \(Self.clusterID) is up: \(list)
             data and logs: \(directory)\(isTemporary ? " (removed on exit)" : "")
 
-            Write to it from Python (pip install pyarrow):
+            In a second terminal, connect with either of these:
 
-                import pyarrow as pa, pyarrow.flight as flight
-                client = flight.connect("grpc://\(nodes[0].endpoint)")
-                rows = pa.table({"id": [1, 2], "price": [9.5, 7.25]})
-                writer, results = client.do_put(flight.FlightDescriptor.for_path("trades"), rows.schema)
-                writer.write_table(rows)
-                print(results.read().to_pybytes())
-                writer.close()
-                print(client.do_get(flight.Ticket('{"table": "trades"}')).read_all())
+              psql postgresql://\(first.endpoint)/marble
+              \(first.commandLine(["sql", "--endpoint", first.endpoint]))
 
-            Then partition a table over several Raft groups, and list each shard's leader and rows:
+            \(stream == nil ? Self.example : DemoStream.example)
 
-                keys = {"marble.primary_key": "id", "marble.partition_by": "id"}
-                rows = pa.table({"id": range(100_000)}, metadata=keys)
-                writer, results = client.do_put(flight.FlightDescriptor.for_path("orders"), rows.schema)
-                writer.write_table(rows)
-                writer.close()
-                print(client.do_get(flight.Ticket('{"table": "orders", "limit": 3}')).read_all())
-                shards = client.do_get(flight.Ticket('{"system": "shards"}')).read_all()
-                print(*shards.select(["shard", "leader", "rows"]).to_pylist(), sep="\\n")
-
-            Run SQL with: psql postgresql://\(nodes[0].endpoint)/marble
-            The page at http://\(nodes[0].endpoint) shows the tables and the shards.
-            \(streamNote)
+            http://\(first.endpoint) draws the pipeline, and plots the views.
             Press Ctrl-C to stop.
             """)
     }
 
-    /// Says of each node that ends how to start it again, until none is left.
+    /// Prints how to restart each node that exits, until none is left.
     private func supervise() async throws {
         var ended: Set<Int> = []
         while true {
@@ -185,7 +174,8 @@ struct DemoCluster: Service {
                 ended.insert(node.number)
                 StandardOutput.error(
                     "marble: node \(node.number) (\(node.endpoint)) exited with \(ending); its log"
-                        + " is \(node.logPath). Start it again with:\n  \(node.commandLine)")
+                        + " is \(node.logPath). Start it again with:\n  \(node.commandLine(node.arguments))"
+                )
             }
             guard ended.count < nodes.count else {
                 throw ServerError(.process, "all nodes have exited; see the logs in \(directory)")

@@ -5,6 +5,12 @@ import NIOCore
 
 /// Generated sensor readings, and a materialized view that rolls them up.
 struct DemoStream: Sendable {
+    /// What the demo suggests to a person who has connected.
+    static let example: String = """
+        The table readings receives 1,000 rows per second. A materialized view follows it:
+
+            SELECT * FROM per_second ORDER BY second DESC, sensor LIMIT 4;
+        """
     private static let interval: Duration = .milliseconds(250)
     private static let definitions: [String] = [
         """

@@ -21,8 +21,8 @@ struct NodeProcess: Sendable {
     let logPath: String
     private let state = NIOLockedValueBox(State())
 
-    /// What a person types to start this node again.
-    var commandLine: String {
+    /// What a person types to run this node's program with those arguments.
+    func commandLine(_ arguments: [String]) -> String {
         ([executable] + arguments).map { argument in
             argument.contains(where: { $0 == " " || $0 == "'" })
                 ? "'" + argument.replacingOccurrences(of: "'", with: "'\\''") + "'" : argument
