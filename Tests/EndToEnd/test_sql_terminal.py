@@ -11,6 +11,7 @@ import termios
 import time
 
 import pytest
+from rig.commands import at, marble
 from rig.processes import binary
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -76,6 +77,18 @@ def test_a_person_types_statements(terminal, table):
     assert all(len(line) <= 80 for line in lines)
     shell.type("select nothing;\n")
     shell.expect("error: .*nothing.*sql> ")
+
+
+def test_a_statement_without_a_count_prints_its_name_except_for_programs(cluster):
+    def printed(statement, *options):
+        return marble("sql", *at(cluster.nodes[0]), *options, statement).stdout
+
+    assert printed("create table named as select 1 as n").split()[-1] == "1"
+    assert printed("create materialized view named_view as from named") == "CREATE MATERIALIZED VIEW\n"
+    for counted in ("delete from named where n = 2", "select 0::bigint as rows"):
+        assert printed(counted).split() == ["rows", "int64", "-----", "0"]
+    assert printed("drop materialized view named_view", "--format", "csv") == "rows\n0\n"
+    assert printed("drop table named") == "DROP TABLE\n"
 
 
 def test_ctrl_c_ends_a_statement_and_not_the_shell(terminal):

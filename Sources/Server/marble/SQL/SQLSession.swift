@@ -53,12 +53,28 @@ final class SQLSession {
             return transaction = name
         }
         for notice in ResultNotices.all(in: schema) { StandardOutput.error("notice: \(notice)") }
+        if format == .table, let tag = Self.tag(of: statement, replacing: next) {
+            while try await batches.next() != nil {}
+            return try StandardOutput.line(tag)
+        }
         var output = SQLOutput(schema: schema, format: format, guardsFormulas: guardsFormulas)
         while let batch = next {
             try output.write(batch)
             next = try await batches.next()
         }
         try output.finish()
+    }
+
+    /// A node answers a statement such as `CREATE` with a count of zero rows, which a person would take for the size of the
+    /// new object. Returns the statement's name for such a result, as psql prints it, and otherwise nil.
+    private static func tag(of statement: String, replacing result: ArrowRecordBatch?) -> String? {
+        let path = SQLSearchPath()
+        guard let result, result.schema.fields.map(\.name) == ["rows"], result.rowCount == 1,
+            case .int(0) = result.columns[0].value(at: 0),
+            let text = try? SQLResolvedText(SQLText(statement), path: path),
+            let traits = try? StatementTree(text, path: path).kind.traits
+        else { return nil }
+        return traits.tag.isCounted ? nil : traits.tag.words
     }
 
     /// Rolls back what wasn't committed, and closes the session. Returns what to say of the rollback; nil if there was none.
