@@ -5,6 +5,7 @@ import re
 import shlex
 import signal
 import sys
+from collections import Counter
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
@@ -123,14 +124,14 @@ def test_the_statements_about_connectors_run_from_top_to_bottom(reader, postgres
 
 def test_the_dashboard_follows_both_tables(reader, postgres):
     page = reader.page("docs/recipes/dashboard.md")
-    shop = postgres.create_database("shop")
+    store = postgres.create_database("store")
     reader.run(commands(steps_of(page)))
 
     (panel,) = blocks(page, "sql")
-    minute = shop.value("select distinct date_trunc('minute', placed) from orders")
+    minute = store.value("select distinct date_trunc('minute', placed) from purchases")
     panel = panel.replace("$__timeFilter(minute)", f"minute BETWEEN '2000-01-01T00:00:00Z' AND '{minute:%FT%TZ}'")
-    shop.sql("insert into orders (customer, amount, placed) values (1, 5, now() - interval '25 hours')")
-    shop.sql("update customers set country = 'Peru'")
+    store.sql("insert into purchases (customer, amount, placed) values (1, 5, now() - interval '25 hours')")
+    store.sql("update customers set country = 'Peru'")
     converges(lambda: reader.sql(panel), [(minute, "Peru", Decimal(48))])
 
 
@@ -159,14 +160,24 @@ def test_kafka_receives_an_alert_and_its_corrections(reader):
     converges(compacted, [(key, None)])
 
 
-def test_the_candles_are_those_of_the_recipe_until_they_expire(reader):
+def test_the_candles_are_those_of_the_recipe_and_outlast_its_retention(reader):
     page = reader.page("docs/recipes/candles.md")
     define, _, expire, _ = commands(steps_of(page))
     reader.run([define])
-    (shown,) = blocks(page, "text")
-    converges(lambda: [" ".join(map(str, row)) for row in reader.sql("from final_candles order by minute")], shown.splitlines())
+    reader.sql("insert into trades values (now() - interval 8 days, 'OLD', 1, 1)")
     reader.run([expire])
-    converges(lambda: reader.sql("from trades") + reader.sql("from final_candles"), [])
+    converges(lambda: reader.sql("select symbol, count(*) from trades group by all"), [("ACME", 4)])
+    (shown,) = blocks(page, "text")
+    candles = "select strftime(minute, '%H:%M'), * exclude (minute) from final_candles order by minute"
+    converges(lambda: [" ".join(map(str, row)) for row in reader.sql(candles)], shown.splitlines())
+
+
+def test_a_reader_can_follow_all_introductory_pages_on_one_demo():
+    pages = [ROOT / "README.md", ROOT / "docs/usage/first-steps.md", *ROOT.glob("docs/recipes/*.md"), *ROOT.glob("Sources/**/Demo*.swift")]
+    creation = re.compile(r"CREATE (?:TABLE|MATERIALIZED VIEW|SOURCE|SINK) (?:IF NOT EXISTS )?(\w+)")
+    names = Counter(name for page in pages for name in set(creation.findall(page.read_text())))
+    assert {"orders", "trades", "visits", "readings"} <= set(names)
+    assert [name for name, count in names.items() if count > 1] == []
 
 
 @pytest.mark.slow
@@ -174,8 +185,8 @@ def test_the_history_outlives_the_trades_and_candles(reader, tmp_path):
     define, deliver, expire, read = commands(steps_of(reader.page("docs/recipes/candles.md")))
     reader.run([define, deliver])
     # The first trade expires before the sink runs again. The second one's candle stays open however long the test takes.
-    reader.sql("insert into trades values ('2026-05-04 09:00:30', 'ACME', 500, 1), (now() + interval 1 hour, 'ACME', 98, 2)")
-    reader.run([expire])
+    reader.sql("insert into trades values (now() - interval 1 day, 'ACME', 500, 1), (now() + interval 1 hour, 'ACME', 98, 2)")
+    reader.run([re.sub(r"(\d+) days", r"\1 minutes", expire)])
     converges(lambda: reader.sql("select size from trades"), [(2,)])
     converges(lambda: reader.sql("select volume from candles order by minute"), [(2,)])
     converges(lambda: reader.sql("from final_candles"), [])
