@@ -239,7 +239,7 @@ def test_a_rejected_event_affects_no_other_event_and_no_column(node, table, exis
 def test_names_that_differ_only_in_case_are_reported_and_keep_their_values(node, table):
     events = [{"id": 1, "Host": "a", "host": "b", "o": {"A": 1, "a": 2}}, {"id": 2, "host": "c", "o": {"a": 2.5, "b": 3}}]
     assert "differ only in case" in str(send(node, table, events[0])["notes"])
-    assert 'column "o" has got another type' in " ".join(send(node, table, events[1], error_table=f"{table}_errors")["notes"])
+    assert 'column "o" changed its type' in " ".join(send(node, table, events[1], error_table=f"{table}_errors")["notes"])
     assert events_of(node, table) == events
 
 

@@ -58,7 +58,7 @@ struct Upload: Sendable {
                     && known?.schema.fields.contains(field) == false
                 {
                     wideningNotes.append(
-                        "column \(JSONValue.quoted(field.name)) has got another type for the new values"
+                        "column \(JSONValue.quoted(field.name)) changed its type to hold the new values"
                     )
                 }
                 mayWiden = hasChanged && attemptCount < Self.attemptCountMax
