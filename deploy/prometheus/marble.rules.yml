@@ -228,7 +228,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The materialized view {{ $labels.view }} has ignored rows whose bucket was frozen"
-          description: "Run REFRESH MATERIALIZED VIEW with FROM and TO, as in late_from and late_to of the system flight materialized_views."
+          description: "Run REFRESH MATERIALIZED VIEW with FROM and TO, as in late_from and late_to of the system flight materialized_views. If the view does not return the bounds of its windows, look that range up in its source instead."
       - alert: MarbleWatermarkStalled
         expr: min by (job, view) (view_watermark_stall_seconds and on (job, instance) raft_has_leader{group="1"} == 1) > 300
         for: 1m

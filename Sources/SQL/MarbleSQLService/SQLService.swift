@@ -89,9 +89,19 @@ package struct SQLService: Sendable {
             if let excerpt = names.excerpt(for: named, in: clientText) {
                 named = named.quoting(excerpt)
             }
+            if named.reason == .tableNotFound, let unbuilt = unbuiltViewError {
+                named.message = unbuilt.message
+            }
             guard session != nil || named.message != original else { throw error }
             throw named
         }
+    }
+
+    /// Nil unless the statement reads a materialized view that has not been published yet.
+    private var unbuiltViewError: DatabaseError? {
+        let views: MaterializedViews = database.catalog.views
+        return names.tables.compactMap { views.named($0).first?.name }
+            .filter { host.access.allows(.reader, table: $0) }.compactMap(views.unbuiltError).first
     }
 
     /// Runs a check of the caller's permissions against the current catalog.

@@ -190,3 +190,25 @@ def test_a_table_s_administrator_needs_no_role_for_the_views_that_follow(callers
             guest.sql(f"alter materialized view sales.own {action}")
     guest.sql("alter materialized view guest.shifted set (refresh = 'full')")
     assert states(guest)["guest.shifted"] == "current"
+
+
+@pytest.mark.quick_cases("sum-closed")
+@pytest.mark.parametrize("is_open", [False, True], ids=["closed", "open"])
+@pytest.mark.parametrize("function", ["sum", "median"])
+def test_expiry_is_reported_only_for_sessions_that_may_need_the_rows(callers, function, is_open):
+    sales, guest = callers
+    sales.sql("alter table sales.visits add watermark for taken as taken")
+    source = "session(sales.visits, taken, interval 10 second)"
+    guest.sql(f"create materialized view guest.v as select window_start, window_end, {function}(amount::int) from {source} group by all emit on window close")
+    guest.sql("alter materialized view guest.v pause")
+    sales.sql(f"insert into sales.visits values (to_timestamp(100), '1'), ({'to_timestamp(200)' if is_open else 'now()'}, '2')")
+    sales.sql("alter table sales.visits set (retention = '1 hour', retention_column = 'taken')")
+    wait_until(lambda: len(sales.sql("from sales.visits")) == (not is_open), 60, "the rows expire")
+    guest.sql("alter materialized view guest.v resume")
+    guest.sql("refresh materialized view guest.v")
+    ((start,),) = guest.sql("select epoch(late_from) from marble.materialized_views")
+    if function == "median":
+        assert start <= 100
+    else:
+        assert [row[2] for row in guest.sql("from guest.v")] == [1]
+        assert 100 < start <= 200 if is_open else start is None

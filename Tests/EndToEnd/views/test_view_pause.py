@@ -3,6 +3,7 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import act, read_system
@@ -93,6 +94,10 @@ def test_a_pause_stops_running_work_and_answers_its_client(db, work):
         waiting.result()
     wait_until(lambda: not refreshes(db), 60, "the work stops")
     assert {each["state"] for each in db.statuses()} == {"paused"}
+    if work == "create":
+        db.refuses("select * from v", "paused during its first build")
+        with pytest.raises(pa.ArrowKeyError, match="paused during its first build"):
+            db.client.do_get(flight.Ticket(json.dumps({"table": db.stored("v")})), db.options).read_all()
     db.run("update t set n = 1", RESUME)
     assert len(db.refreshed()) == 4
     wait_until(lambda: db.sql("from v") == db.sql(ENDLESS), 60, "the view has its rows")
@@ -174,3 +179,20 @@ def test_a_view_whose_backlog_exceeds_its_memory_is_rebuilt_unless_a_rollup_read
         else:
             db.check()
         assert db.status()["builds"] == (1 if has_rollup else 2)
+
+
+@pytest.mark.slow
+def test_a_small_refresh_that_lacks_memory_is_reported_and_recovers_with_more(make_cluster):
+    cluster = make_cluster(size=1, flags=["--sql-memory-bytes", 128 << 20])
+    (node,) = cluster.nodes
+    with session(node) as db:
+        db.run("create table t (n bigint)")
+        db.create("v", "select n, len(list_sort(range(n))) as size from t")
+        db.run("insert into t values (30000000)")
+        db.wait_state("failed")
+        assert "memory" in db.status()["error"] and "can't be refreshed" in warning(db, "v")
+    cluster.flags[-1] = 2 << 30
+    restart(cluster)
+    with db.on(node) as other:
+        other.wait_state("current")
+        assert other.sql("from v") == [(30000000, 30000000)]

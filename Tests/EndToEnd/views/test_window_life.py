@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from rig.commits import last_index
+from rig.monitoring import lines
 from rig.processes import wait_until
 from view_session import RARELY, in_new_schema
 from window_model import moment
@@ -200,6 +201,53 @@ def test_a_copy_of_a_table_reports_the_windows_that_a_paused_view_lacks(db):
     add(db, 120)
     db.run("delete from t where taken < to_timestamp(120)", REBUILDS["constraint"], "alter materialized view v resume")
     assert (results(db), db.status()["late_from"]) == ([], moment(100))
+
+
+@pytest.mark.quick_cases("tumble-once")
+@pytest.mark.parametrize("later", [[], ["alter table t add check (k > 0)"], [CHANGES["replacement"]]], ids=["once", "twice", "replaced"])
+@each_window
+def test_a_copy_of_a_table_reports_the_late_rows_that_a_paused_view_lacks(db, kind, later):
+    add(db, 50, 200)
+    create(db, kind)
+    expected = results(db)
+    db.run("alter materialized view v pause")
+    add(db, 53, 201)
+    db.run(REBUILDS["constraint"])
+    add(db, 73)
+    db.run(*(each.format(query(kind)) for each in later), "alter materialized view v resume")
+    assert results(db) == expected
+    assert db.status()["late_from"] == moment(53) and db.status()["late_to"] > moment(73)
+
+
+def test_a_copy_of_a_table_reports_no_punctual_rows_of_a_paused_view(db):
+    add(db, 50, 200)
+    create(db, "tumble")
+    db.run("alter materialized view v pause")
+    add(db, 201)
+    db.run(REBUILDS["constraint"], "alter materialized view v resume", "refresh materialized view v")
+    assert db.status()["late_from"] is None
+
+
+@pytest.mark.slow
+def test_a_range_whose_start_is_unknown_can_be_recomputed(db):
+    create(db, "tumble")
+    db.run("alter materialized view v pause")
+    add(db, 100, 120)
+    db.run(REBUILDS["constraint"], "alter materialized view v resume", "refresh materialized view v")
+    ((start, end),) = db.sql(f"select late_from::text, late_to::text from marble.materialized_views where view = '{db.stored('v')}'")
+    assert start.startswith("0001-01-01")
+    db.run(f"refresh materialized view v from '{start}' to '{end}' force")
+    assert (results(db), db.status()["late_from"]) == (closed(db, "tumble", 120), None)
+
+
+@pytest.mark.parametrize("columns", ["window_start, count(*)", "count(*)"])
+def test_the_log_advises_a_recomputation_only_if_the_view_has_bounds(db, cluster, columns):
+    db.create("v", f"select {columns} from {SOURCES['tumble']} group by window_start emit on window close")
+    add(db, 200)
+    add(db, 100)
+    db.refreshed()
+    (line,) = wait_until(lambda: lines(cluster, "node", "has ignored rows", db.stored("v")), 30, "the late row is logged")
+    assert ("run REFRESH" in line) == ("window_start" in columns)
 
 
 @pytest.mark.parametrize("change", ["conversion", "replacement"])

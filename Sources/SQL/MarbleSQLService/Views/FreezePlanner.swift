@@ -84,6 +84,8 @@ struct FreezePlanner {
         own.watermarkDelayMicroseconds = freeze.microseconds
         own.followsExpiry = windowed.followsExpiry ? true : nil
         own.isFinal = draft.options.isFinal ? true : nil
+        own.mergesInserts = windowed.plan.mergesInserts ? true : nil
+        own.lacksBounds = freeze.hasRanges(in: windowed.plan) ? nil : true
         return own
     }
 

@@ -176,6 +176,17 @@ package struct ViewPlan: Codable, Sendable {
         }
     }
 
+    /// Whether a refresh that only inserts rows needs none of the earlier rows of the sources.
+    package var mergesInserts: Bool {
+        operators.allSatisfy { own in
+            switch own.kind {
+            case .source, .constant, .project, .union: true
+            case .aggregate(_, _, let states): !states.areRecomputed
+            case .join, .window, .clock: false
+            }
+        }
+    }
+
     /// Gives the sources and their columns other names.
     package mutating func rename(
         tables: (String) -> String, columns: (_ table: String, _ column: String) -> String

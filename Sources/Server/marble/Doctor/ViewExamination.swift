@@ -35,7 +35,9 @@ struct ViewExamination {
             } else if let lag = Self.lag(of: name, seconds: lags[name] ?? 0, interval: interval) {
                 found.append(lag)
             }
-            if late[name, default: 0] > 0 { found.append(Self.lateRows(of: name)) }
+            if late[name, default: 0] > 0 {
+                found.append(Self.lateRows(of: name, hasWindows: stalls[name] != nil))
+            }
             if let seconds = stalls[name], seconds > ViewObservations.stallSecondsMax {
                 found.append(Self.stall(of: name, seconds: seconds))
             }
@@ -78,11 +80,14 @@ struct ViewExamination {
         )
     }
 
-    private static func lateRows(of name: String) -> Finding {
+    private static func lateRows(of name: String, hasWindows: Bool) -> Finding {
         .warning(
             subject,
             "materialized view \"\(name)\" has ignored rows in the last 24 hours because their bucket was frozen, or could not verify a frozen bucket",
             "to include those in buckets that retention has not reached, run REFRESH MATERIALIZED VIEW … FROM '…' TO '…' with late_from and late_to of the system flight materialized_views; if rows of that range were deleted from the source, restore them first, or leave the range as it is"
+                + (hasWindows
+                    ? ". A view that doesn't return the bounds of its windows can't recompute a range, so look those rows up in its source"
+                    : "")
         )
     }
 

@@ -78,12 +78,19 @@ struct PendingChanges: Sendable {
     func doubts(
         besides replay: Replay?, by timeline: WatermarkTimeline?, _ evaluator: any ViewEvaluator
     ) async throws -> Doubts {
-
         var doubts = Doubts()
+        let hasLostJournal = former.streams.contains {
+            node.database.catalog.journalBegin(of: $0.table) ?? .max > position.index(in: $0.table)
+        }
+        if hasLostJournal, let times = position.windows?.pendingLateTimes {
+            doubts.lateTimes.append(times)
+        }
         for source in former.sources {
             let end = replay.map { $0.starts[source.table] ?? 0 } ?? snapshot.index
             guard end > position.index(in: source.table) else { continue }
-            guard let timeline else { return Doubts(watermark: Self.unbounded) }
+            guard let timeline else {
+                return Doubts(lateTimes: doubts.lateTimes, watermark: Self.unbounded)
+            }
             do {
                 try await examine(source, through: end, by: timeline, evaluator, adding: &doubts)
             } catch {

@@ -35,8 +35,12 @@ final class RollupTracker: Sendable {
     func noteCommit() {
         recomputation?.finish(with: .success(()))
         guard let rows = lateRows.withLockedValue({ $0 }) else { return }
+        let remedy: String =
+            view.freeze?.lacksBounds == true
+            ? "the view can't recompute them, because it doesn't return the bounds of its windows, so look the range up in its source"
+            : "if the source has all rows of the range, run REFRESH MATERIALIZED VIEW with that range"
         node.logger.warning(
-            "a materialized view has ignored rows whose bucket is frozen, or could not verify a frozen bucket; if the source has all rows of the range, run REFRESH MATERIALIZED VIEW with that range",
+            "a materialized view has ignored rows whose bucket is frozen, or could not verify a frozen bucket; \(remedy)",
             metadata: ["view": "\(view.name)", "range": "\(rows.rangeText)"])
     }
 

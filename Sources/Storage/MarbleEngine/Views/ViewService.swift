@@ -176,7 +176,8 @@ package final class ViewService: Sendable {
 
     /// Refreshes the views whose windows depend on a table or view, before a change that makes them skip their pending changes.
     ///
-    /// It doesn't wait long, and ignores failures, because a rebuild reports what it has skipped.
+    /// It doesn't wait long, and ignores failures, because a rebuild reports what it has skipped. The change can discard the table's
+    /// journal, so the views that still lag record their late rows first.
     package func closeWindows(dependingOn relation: String) async {
         let all = catalog.views
         let views = all.withDownstream(
@@ -189,6 +190,10 @@ package final class ViewService: Sendable {
             await tasks.next()
             tasks.cancelAll()
         }
+        guard let evaluator = state.withLock({ $0.evaluator }) else { return }
+        let pending = PendingLateRows(
+            table: relation, node: node, evaluator: evaluator, router: transactions.router)
+        try? await evaluator.blocking { await pending.record() }
     }
 
     /// Plans an outdated view again, or else builds its replacement. Returns the error of that step.

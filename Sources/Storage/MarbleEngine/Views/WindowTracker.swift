@@ -148,13 +148,28 @@ struct WindowTracker: Sendable {
         }
     }
 
-    /// The event times that an expiry has taken from open windows, because it doesn't wait for this view; nil if there are none.
-    func expiredTimes(before cutoff: CommitTime, of table: String) -> ClosedRange<Int64>? {
-        guard let stream = view.streams.first(where: { $0.table == table }),
-            view.freeze?.yields(to: table) == true
-        else { return nil }
-        let start = view.openTime(of: stream, at: position.windows)
-        return cutoff > start ? start.microseconds...cutoff.microseconds - 1 : nil
+    /// The event times that expiries have taken from windows that may need them, because expiry doesn't wait for this view.
+    ///
+    /// - Parameters:
+    ///   - cutoffs: those among the changes of an evaluated refresh, by source.
+    ///   - reached: the progress after that refresh.
+    func expiredTimes(
+        before cutoffs: [String: CommitTime], in refresh: ViewRefresh, _ reached: WindowProgress?
+    ) -> [ClosedRange<Int64>] {
+        guard let freeze = view.freeze, freeze.isAdditive != true || refresh.changes == nil else {
+            return []
+        }
+        // Unless the refresh has read the sources, the windows that it has closed have all their rows.
+        let isMerged =
+            freeze.mergesInserts == true
+            && refresh.changes?.values.allSatisfy { $0.removedCount == 0 } == true
+        return view.streams.compactMap { stream in
+            guard let cutoff = cutoffs[stream.table], freeze.yields(to: stream.table) else {
+                return nil
+            }
+            let start = view.openTime(of: stream, at: isMerged ? reached : position.windows)
+            return cutoff > start ? start.microseconds...cutoff.microseconds - 1 : nil
+        }
     }
 
     /// The watermark at which this view would have closed the same windows.

@@ -212,6 +212,13 @@ package final class ViewRefresh: Sendable {
         set { lateRange.withLock { $0 = newValue } }
     }
 
+    /// Widens `lateTimes` to include a range.
+    package func addLateTimes(_ times: ClosedRange<Int64>) {
+        let known: ClosedRange<Int64> = lateTimes ?? times
+        lateTimes =
+            min(known.lowerBound, times.lowerBound)...max(known.upperBound, times.upperBound)
+    }
+
     /// The next `RollupProgress.census`. The evaluator sets it in a build.
     package var census: [[Int64]]? {
         get { censusRanges.withLock { $0 } }

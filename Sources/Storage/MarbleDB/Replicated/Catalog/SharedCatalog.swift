@@ -138,8 +138,8 @@ package final class SharedCatalog: Sendable {
 extension Catalog {
     /// Throws `notFound`.
     func find(_ name: String) throws(DatabaseError) -> Table {
-        guard let table = try table(named: name) else { throw Self.noTable(JSONValue.quoted(name)) }
-        return table
+        if let table = try table(named: name) { return table }
+        throw views.unbuiltError(of: name) ?? Self.noTable(JSONValue.quoted(name))
     }
 
     static func noTable(_ name: String) -> DatabaseError {

@@ -66,6 +66,8 @@ package struct MaterializedView: Codable, Sendable, Equatable {
             case watermarkDelayMicroseconds = "watermarkDelayMicroseconds"
             case followsExpiry = "followsExpiry"
             case isFinal = "isFinal"
+            case mergesInserts = "mergesInserts"
+            case lacksBounds = "lacksBounds"
         }
 
         package var timeColumn: String
@@ -85,6 +87,10 @@ package struct MaterializedView: Codable, Sendable, Equatable {
         package var followsExpiry: Bool?
         /// True for `EMIT ON WINDOW CLOSE`.
         package var isFinal: Bool?
+        /// True if it follows watermarks, and reads the rows of its sources only after a removal.
+        package var mergesInserts: Bool?
+        /// True if its columns lack the bounds of its windows, so that no range can be recomputed.
+        package var lacksBounds: Bool?
 
         package init(timeColumn: String, retentionSecondsMin: Double) {
             (self.timeColumn, self.retentionSecondsMin) = (timeColumn, retentionSecondsMin)
@@ -202,6 +208,18 @@ package struct MaterializedViews: Sendable {
         byID.values.filter {
             $0.name.utf8.count == name.utf8.count && $0.name.caseFolded == name.caseFolded
         }.sorted { $0.isPublished && !$1.isPublished }
+    }
+
+    /// The error for a read of a view that has no table yet; nil for any other name.
+    package func unbuiltError(of name: String) -> DatabaseError? {
+        guard let view = named(name).first, !view.isPublished else { return nil }
+        let cause: String =
+            view.isPaused == true
+            ? "it was paused during its first build; run ALTER MATERIALIZED VIEW … RESUME"
+            : "its first build has not finished; run REFRESH MATERIALIZED VIEW to wait for it"
+        return DatabaseError(
+            .notFound, "materialized view \"\(view.name)\" has no rows yet, because \(cause)",
+            reason: .tableNotFound)
     }
 
     /// The view whose rows or intermediate results a table has.

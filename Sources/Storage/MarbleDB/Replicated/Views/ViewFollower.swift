@@ -167,6 +167,7 @@ struct ViewFollower {
                 (own.watermarks, own.missedMicroseconds) = (
                     reached.watermarks(of: old, for: view) ?? [], reached.missedMicroseconds
                 )
+                own.pendingLateTimes = reached.pendingLateTimes
             }
             position.windows = own
         }

@@ -9,6 +9,7 @@ package struct WindowProgress: Codable, Sendable, Equatable {
         case stageMicroseconds = "stageMicroseconds"
         case missedMicroseconds = "missedMicroseconds"
         case recordedIndex = "recordedIndex"
+        case pendingLateTimes = "pendingLateTimes"
     }
 
     /// The windows that end by this time are closed.
@@ -23,6 +24,8 @@ package struct WindowProgress: Codable, Sendable, Equatable {
     package var missedMicroseconds: Int64?
     /// For a replacement that has yet to replay its predecessor's pending changes: the entry after which the journals have all its columns.
     package var recordedIndex: UInt64?
+    /// The event times of the late rows that the view lacked before a change of a stream, in case that has discarded its journal.
+    package var pendingLateTimes: ClosedRange<Int64>?
 
     /// False while a stream has no watermark yet.
     package var hasClosed: Bool { closedMicroseconds > CommitTime.beginning.microseconds }
@@ -32,6 +35,12 @@ package struct WindowProgress: Codable, Sendable, Equatable {
         let known = Dictionary(zip(view.streams.map(\.table), watermarks)) { first, _ in first }
         let found = other.streams.compactMap { known[$0.table] }
         return found.count == other.streams.count && found.count == view.streams.count ? found : nil
+    }
+
+    package mutating func notePendingLateRows(_ times: ClosedRange<Int64>) {
+        let known: ClosedRange<Int64> = pendingLateTimes ?? times
+        pendingLateTimes =
+            min(known.lowerBound, times.lowerBound)...max(known.upperBound, times.upperBound)
     }
 
     package init(closed: CommitTime, watermarks: [CommitTime]) {
