@@ -158,6 +158,18 @@ def test_a_bound_holds_the_watermark_back_until_it_is_removed(db, layout):
     assert watermark(db) == 195
 
 
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [("17", 95), ('{"table": "t"}', 95), ('{"topic": "events", "table": "t", "partitions": []}', None)],
+    ids=["number", "object", "checkpoint"],
+)
+def test_only_a_checkpoint_holds_the_watermark_back_by_its_name(db, value, expected):
+    create(db)
+    with marbledb.connect(db.node.endpoint) as client:
+        client.write_tables({db.stored("t"): {"taken": [moment(100)]}}, positions={db.stored("feed.source"): (None, value)})
+    assert watermark(db) == expected
+
+
 def test_the_clock_advances_an_idle_table_up_to_its_bound(db):
     create(db, "with (idle_after = '100 ms')")
     db.create("v", COUNTS + " emit on window close")

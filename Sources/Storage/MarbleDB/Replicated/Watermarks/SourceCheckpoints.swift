@@ -34,18 +34,27 @@ struct SourceCheckpoints {
         positions[name + Self.suffix].map(targets(of:)) ?? []
     }
 
-    private func targets(of checkpoint: NamedPositions.Position) -> [String] {
-        func json(_ text: String) -> JSONValue? {
-            try? JSONValue(parsing: ByteBuffer(string: text), subject: "a checkpoint")
+    /// Whether a value has the members of PostgreSQL's or Kafka's checkpoint. Any client can choose a checkpoint's name.
+    fileprivate static func isCheckpoint(_ value: String) -> Bool {
+        guard let members = json(value) else { return false }
+        return [["upstream", "publication", "slot"], ["topic", "table", "partitions"]].contains {
+            $0.allSatisfy { members[$0] != nil }
         }
-        if let table = json(checkpoint.value)?["table"]?.stringValue { return [table] }
+    }
+
+    private static func json(_ text: String) -> JSONValue? {
+        try? JSONValue(parsing: ByteBuffer(string: text), subject: "a checkpoint")
+    }
+
+    private func targets(of checkpoint: NamedPositions.Position) -> [String] {
+        if let table = Self.json(checkpoint.value)?["table"]?.stringValue { return [table] }
         var (text, count) = ("", 0)
         while let page = positions[
             checkpoint.name + "_tables" + (count == 0 ? "" : "_\(count + 1)")]
         {
             (text, count) = (text + page.value, count + 1)
         }
-        return (json(text)?.arrayValue ?? []).compactMap { record in
+        return (Self.json(text)?.arrayValue ?? []).compactMap { record in
             guard record["leftIndex"] == nil, let schema = record["name"]?["schema"]?.stringValue,
                 let table = record["name"]?["table"]?.stringValue
             else { return nil }
@@ -60,7 +69,8 @@ extension NamedPositions {
         if let own = self[name].flatMap({ WatermarkBound(value: $0.value) }) { return own }
         let checkpoint = String(
             decoding: name.utf8.dropLast(SourceCheckpoints.boundSuffix.utf8.count), as: UTF8.self)
-        guard SourceCheckpoints.boundName(ofCheckpoint: checkpoint) == name, self[checkpoint] != nil
+        guard SourceCheckpoints.boundName(ofCheckpoint: checkpoint) == name,
+            let stored = self[checkpoint], SourceCheckpoints.isCheckpoint(stored.value)
         else { return nil }
         return WatermarkBound(
             CommitTime(microseconds: .min), detail: "its source has yet to report")
