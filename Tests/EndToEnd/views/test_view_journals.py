@@ -1,7 +1,12 @@
 """A journal that only views read records only the columns that they need, and every later reader still gets its own."""
 
+import json
+
 import pytest
+from pyarrow import flight
+from rig.commits import last_index
 from rig.processes import wait_until
+from rig.sql import REFUSED
 from view_session import RARELY, files, in_new_schema
 
 pytestmark = pytest.mark.cluster(size=1)
@@ -48,6 +53,32 @@ def test_later_readers_get_their_columns(db, layout):
     after = db.status()["position"]
     db.run("update t set note = 'shown' where id = 1")
     assert db.changes("t", after) == [(1, 1, 2, "shown", "upsert")]
+
+
+def test_a_subscription_continues_when_the_source_of_a_view_keeps_its_changes(db):
+    db.fill(1)
+    db.create("v", TOTALS)
+    start = last_index(db.node)
+    live = db.client.do_get(flight.Ticket(json.dumps({"changes": db.stored("t"), "after": start})), db.options)
+    db.run("update t set note = 'before'", "alter table t set (keep_changes = '1 hour')", "update t set note = 'after'")
+    notes = []
+    while len(notes) < 2:
+        notes += live.read_chunk().data["note"].to_pylist()
+    live.cancel()
+    assert notes == [row[3] for row in db.changes("t", start)] == ["before", "after"]
+
+
+def test_a_rename_shows_no_subscriber_the_changes_that_lack_columns(db):
+    db.fill(1)
+    db.create("v", TOTALS)
+    db.run("alter materialized view v pause")
+    start = last_index(db.node)
+    db.run("update t set note = 'hidden'", "alter table t set (keep_changes = '1 hour')")
+    kept = last_index(db.node)
+    db.run("update t set note = 'kept'", "alter table t rename to u")
+    assert [row[3] for row in db.changes("u", kept)] == ["kept"]
+    with pytest.raises(REFUSED, match="changes"):
+        print(db.changes("u", start))
 
 
 def test_an_error_names_the_key_of_a_bad_row_although_the_view_does_not_use_it(db):

@@ -113,16 +113,17 @@ package final class ChangeSubscription: Sendable {
         throw .shardsRecovered(recovery)
     }
 
-    /// The changes from before a journal began, if memory still has them.
+    /// The changes from before a journal began to serve subscribers, if memory still has them.
     private func window(
         after index: RaftIndex, before journal: ChangeJournal, published: RaftIndex
     ) throws(ChangeFeedError) -> ChangeWindow {
-        let expired = ChangeFeedError.expired(begin: journal.resumeIndexMin)
-        guard journal.resumeIndexMin == journal.begin, selection.journalOption == nil else {
+        let start = journal.resumeIndexMin
+        let expired = ChangeFeedError.expired(begin: start)
+        guard journal.isComplete(forSubscribersOf: table), selection.journalOption == nil else {
             try feed.skip(id, through: published)
             throw expired
         }
-        do { return try window(after: index, through: min(journal.begin, published)) } catch {
+        do { return try window(after: index, through: min(start, published)) } catch {
             if case .forgotten = error { throw expired }
             throw error
         }

@@ -92,7 +92,12 @@ struct ChangeJournal: Sendable, Equatable {
         index >= resumeIndexMin || (index == 0 && isWhole && expiredIndex == 0)
     }
 
-    /// The same for a view's position.
+    /// Whether `resumeIndexMin` is the entry that gave its table `keep_changes`, or created it. Views may have read it earlier.
+    func isComplete(forSubscribersOf name: String) -> Bool {
+        resumeIndexMin == begin || nameIndex > vacancyIndex(of: name) && nameIndex > expiredIndex
+    }
+
+    /// Like `reachesBack(to:)`, for a view's position.
     func reachesBack(toView index: RaftIndex) -> Bool { index >= max(begin, expiredIndex) }
 
     /// The size of the spans that have changes after an entry.
@@ -196,6 +201,9 @@ struct ChangeJournal: Sendable, Equatable {
         vacancies.first { $0.name == name }?.index ?? unlistedVacancyIndex
     }
 
-    /// Records the table's new name.
-    mutating func noteName(_ name: String) { nameIndex = vacancyIndex(of: name) }
+    /// Records the table's new name. The changes that only views have read stay hidden, because they can lack columns.
+    mutating func noteRename(from old: String, to new: String) {
+        let hiddenIndex: RaftIndex = nameIndex > vacancyIndex(of: old) ? nameIndex : 0
+        nameIndex = max(hiddenIndex, vacancyIndex(of: new))
+    }
 }

@@ -65,7 +65,7 @@ struct JournalStateMachine: Sendable {
                 if changesColumns || (old.partitioned == nil) != (new.partitioned == nil) {
                     journal?.segments.append(.init(begin: index, changesColumns: changesColumns))
                 }
-                if old.name != new.name { journal?.noteName(new.name) }
+                if old.name != new.name { journal?.noteRename(from: old.name, to: new.name) }
                 if old.options.keepChanges == nil, new.options.keepChanges != nil {
                     journal?.nameIndex = index
                 }
