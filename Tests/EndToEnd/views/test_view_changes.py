@@ -2,13 +2,16 @@
 
 import base64
 import json
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import psycopg
 import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, act
+from rig.commits import last_index, logged
 from rig.processes import wait_until
 from rig.sql import REFUSED
 from view_session import OFTEN, RARELY, TOTALS, in_new_schema, session
@@ -164,6 +167,31 @@ def test_a_change_that_a_view_cannot_follow_is_refused(db):
     ):
         db.refuses(statement, IN_USE)
     db.check()
+
+
+@pytest.mark.quick_cases("to bytea-materialized view-incremental", "from bytea-view-incremental")
+@each_refresh
+@pytest.mark.parametrize("kind", ["materialized view", "view"])
+@pytest.mark.parametrize(
+    ("literal", "old", "new"),
+    [(r"\x00ff", "text", "bytea"), (r"\x00ff", "bytea", "text"), ("2020-01-02 BC", "text", "date")],
+    ids=["to bytea", "from bytea", "to date"],
+)
+def test_a_type_that_gives_a_literal_another_meaning_is_refused(db, clauses, kind, literal, old, new):
+    def define(value_type, number_type):
+        connection.execute(f"create or replace {kind} s as select '{literal}'::{value_type} as b, 1::{number_type} as n")
+
+    with psycopg.connect(f"postgresql://{db.node.endpoint}/marble", autocommit=True) as connection:
+        connection.execute(f"use {db.schema}")
+        define(old, "int")
+        connection.execute(f"create materialized view v {clauses} as select n from s where b = '{literal}'")
+        connection.execute(f"create materialized view plain {clauses} as select b, 'x' as label from s")
+        with pytest.raises(psycopg.Error, match="another meaning"):
+            define(new, "int")
+        define(old, "bigint")
+        assert db.refreshed() == [(1,)]
+        db.run("drop materialized view v")
+        define(new, "bigint")
 
 
 def test_a_rollup_follows_its_time_column_and_a_replaced_table(db):
@@ -328,6 +356,30 @@ def test_other_nodes_finish_after_the_leader_dies(make_cluster):
         wait_until(lambda: columns(other, "far") == [("n", "BIGINT")], 90, "the chain is rebuilt")
         other.run("insert into t values (5000000000)")
         other.check()
+
+
+@pytest.mark.slow
+def test_a_replacement_that_loses_the_leader_names_none_of_its_steps(make_cluster):
+    cluster, errors = make_cluster(size=3), []
+    query = " union all ".join(f"select k + {number}, max(n) from t group by 1" for number in range(12))
+    with session(cluster.nodes[0]) as db:
+        db.fill(3)
+        db.create("v", query)
+    # The leader can also stop between two steps, and the statement then continues.
+    for _ in range(10):
+        leader = cluster.leader()
+        start = last_index(leader)
+        with db.on(cluster.followers()[0]) as other, ThreadPoolExecutor() as pool:
+            replacement = pool.submit(other.replace, "v", query)
+            while not logged(leader, "create_table", start) and not replacement.done():
+                pass
+            leader.kill()
+            errors += filter(None, [replacement.exception()])
+            leader.start()
+            other.check()
+        if errors:
+            break
+    assert re.search('materialized view "v", so nothing has changed; repeat', str(errors[0])), errors[0]
 
 
 @pytest.mark.slow

@@ -146,6 +146,17 @@ struct LiteralTyping {
 
     // MARK: Strings
 
+    /// Whether a string in a stored definition may need another spelling once a column has another type.
+    static func mayChangeMeaning(of text: String, from old: ArrowField, to new: ArrowField) -> Bool
+    {
+        guard !TypeWidening.allows(old, new) else { return false }
+        if ValueKind(old.leaf) == .bytes || ValueKind(new.leaf) == .bytes {
+            if text.utf8.contains(0x5C) { return true }
+        }
+        return dependsOnType(text)
+            && (respelled(text, as: new) ?? respelled(text, as: new.leaf)) != nil
+    }
+
     /// Whether `respelled` may change it. This keeps ordinary strings from costing a description.
     private static func dependsOnType(_ text: String) -> Bool {
         let bytes = text.utf8

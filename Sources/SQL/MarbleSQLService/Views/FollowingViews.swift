@@ -56,6 +56,8 @@ struct FollowingViews {
                         throw FlightError(.failedPrecondition, "it uses the column \"\(column)\"")
                     }
                 }
+                try await LiteralCheck(view: view, sql: sql).run(
+                    schemas: schemas, definition: inlines ? definition : nil)
                 var replanner = try ViewReplanner(view, sql: sql)
                 (replanner.schemas, replanner.pending) = (schemas, inlines ? definition : nil)
                 let columns = try await replanner.trial().draft.schema

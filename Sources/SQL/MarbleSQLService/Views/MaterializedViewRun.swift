@@ -260,6 +260,7 @@ struct MaterializedViewRun: Sendable {
             // Only a refresh counts the late rows that are pending. A view that fails can still be replaced.
             try? await sql.host.refresh(old)
         }
+        var isProposed: Bool = false
         do {
             try await tables.create(compiled)
             try await fill()
@@ -267,6 +268,7 @@ struct MaterializedViewRun: Sendable {
             let slots: Set<UInt16> = Set(
                 catalog.views.all.filter { $0.name != view.name }.map(\.slot))
             view.slot = (0 ... .max).first { !slots.contains($0) } ?? 0
+            isProposed = true
             try await objects.apply(view.creation, ignoring: nil)
             try await tables.reconcileIndexes(of: view.sources)
             try checkSources(of: compiled)
@@ -300,7 +302,17 @@ struct MaterializedViewRun: Sendable {
                 return
             }
             named.message.replace(view.stagingTable, with: view.name)
-            guard !isGone else { throw named }
+            let isUndone: Bool = isGone || !isProposed
+            // Such an error names one of the statement's steps, and its advice is for that step alone.
+            if named.reason == .outcomeUnknown {
+                let cause =
+                    "the leader did not answer during the creation of materialized view \"\(view.name)\""
+                named = FlightError(
+                    .unavailable,
+                    isUndone ? "\(cause), so nothing has changed; repeat the statement" : cause,
+                    reason: .noLeader, cause: named)
+            }
+            guard !isUndone else { throw named }
             throw FlightError(
                 .unavailable,
                 "\(named.message). The view may still be created in the background; check the system flight materialized_views",

@@ -14,6 +14,13 @@ package struct SQLTableUse {
         return tokens.tokens.indices.contains { tokens.name($0)?.sqlKey == key }
     }
 
+    /// The contents of its string literals. One with escapes is returned as it is written.
+    package var strings: [String] {
+        tokens.tokens.indices.filter(tokens.isText).map {
+            tokens.anyString($0..<$0 + 1) ?? tokens.text($0..<$0 + 1)
+        }
+    }
+
     /// Whether the result may depend on columns that the query doesn't mention.
     package var readsUnnamedColumns: Bool {
         let hasStar = tokens.tokens.indices.contains {
