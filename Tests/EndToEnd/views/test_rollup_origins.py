@@ -433,6 +433,26 @@ def test_a_late_row_is_reported_before_it_expires(db, clock, chain):
     assert is_reported(db, START)
 
 
+@pytest.mark.slow
+def test_a_late_row_that_has_left_the_history_is_reported_behind_a_full_refresh(make_cluster, clock):
+    launcher = ["env", f"LD_PRELOAD={clock.library}"]
+    with session(make_cluster(size=1, launcher=launcher, flags=["--changes-memory-bytes", 1 << 20]).nodes[0]) as db:
+        db.run("create table t (taken timestamptz)", "set TimeZone = 'UTC'")
+        db.create("copied", "from t", FULL)
+        count_two_rows(db, "copied")
+        clock.set(LATER)
+        db.run("insert into t values (now())", "refresh materialized view v", RETENTION)
+        db.wait_count("t", 1)
+        db.run("refresh materialized view v", "alter table t reset (retention, retention_column)", LATE_ROW)
+        for _ in range(8):
+            db.run("insert into t select now() from range(50000)")
+        assert not is_reported(db, START)
+        db.run(RETENTION.replace("4 hours", "230 minutes"))
+        db.wait_count("t", 400_001)
+        assert COUNTS[0] in db.refreshed("v")
+        assert is_reported(db, START)
+
+
 def test_expiry_waits_for_a_paused_view_that_lacks_a_late_row(db, clock):
     db.create("copied", "from t")
     count_two_rows(db, "copied")

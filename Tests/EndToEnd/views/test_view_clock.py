@@ -127,6 +127,19 @@ def test_a_volatile_full_refresh_waits_for_its_rollup(db):
     db.wait_count("v where n = 3", 1)
 
 
+def test_the_clock_of_a_full_refresh_precedes_the_snapshot_of_its_rollup(db):
+    db.run("create table raw as select now() as taken")
+    db.create("counts", "select date_trunc('day', taken) as day, count(*) as n from raw group by all", "with (freeze_after = '1 day')")
+    clocks = "now(), current_timestamp as keyword, ago(interval 1 hour) + interval 1 hour as earlier, localtimestamp::timestamptz as plain"
+    query = f"select {clocks}, current_date = today() as same, named.current_date from counts, (select current_date) named"
+    db.create("v", query, "with (refresh = 'full', refresh_interval = '30 days')")
+    db.run("insert into raw values (now())")
+    ((before,),) = db.sql("select now()")
+    ((*times, is_same, _),) = db.refreshed()
+    assert is_same and len(set(times)) == 1
+    assert before <= times[0] <= db.status()["refreshed_at"]
+
+
 def test_an_idle_view_does_not_hold_back_expiry_for_its_rollup(db):
     db.run("create table raw (taken timestamptz) with (retention = '200 ms', retention_column = 'taken')")
     db.create("v", "select taken from raw where taken > now() - interval 1 hour")

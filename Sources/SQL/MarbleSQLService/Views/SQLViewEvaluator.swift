@@ -179,11 +179,7 @@ package final class SQLViewEvaluator: ViewEvaluator {
             refresh.view, try ViewProgram(refresh.view)
         )
         var names = StatementNames()
-        if !view.isIncremental {
-            names.views = try StoredQuery(view, program, objects: refresh.state.objects) {
-                try refresh.state.outline(of: $0).schema
-            }.current
-        }
+        if !view.isIncremental { names.views = try queries(ofFull: refresh, program) }
         let workspace = ViewBuildWorkspace(
             refresh, sql: try sql.bound(to: names), timeZone: program.timeZone)
         guard let plan = program.plan else {
@@ -200,6 +196,29 @@ package final class SQLViewEvaluator: ViewEvaluator {
             pruningMicroseconds: refresh.rollup?.pruningTime?.microseconds)
         refresh.lateTimes = findings?.lateTimes
         refresh.census = findings?.census
+    }
+
+    /// The queries of a full refresh. Behind a rollup, their clock precedes the snapshot, which then has the buckets that it calls final.
+    private func queries(ofFull refresh: ViewRefresh, _ program: ViewProgram) throws -> [SQLView] {
+        let view: MaterializedView = refresh.view
+        let stored = try StoredQuery(view, program, objects: refresh.state.objects) {
+            try refresh.state.outline(of: $0).schema
+        }
+        var queries: [SQLView] = stored.current
+        guard view.isVolatile, !queries.isEmpty,
+            sql.host.database.catalog.views.withUpstream([view]).contains(where: {
+                $0.freeze != nil
+            })
+        else { return queries }
+        let clock = FixedClock(
+            microseconds: refresh.times.new.microseconds, for: queries.map(\.query),
+            columns: stored.tables.flatMap { $0.columns.map(\.name) } + queries.flatMap(\.aliases))
+        for number in queries.indices {
+            queries[number].query = clock.applied(to: queries[number].query)
+        }
+        queries[queries.count - 1].aliases = try refresh.state.outline(of: view.table).schema.fields
+            .map(\.name)
+        return queries
     }
 
     private func build(

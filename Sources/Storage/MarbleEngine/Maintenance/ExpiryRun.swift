@@ -48,6 +48,7 @@ struct ExpiryRun: Sendable {
 
     mutating func perform() async throws -> Outcome {
         guard await hasDueRows() else { return Outcome() }
+        views += await rollupsLackingOverdueRows()
         do { return try await attempt() } catch {
             let rollups = plan.views.filter { $0.isRollup && !overtaken.contains($0) }
             guard EngineError(answering: error).reason == .shardUnavailable, !rollups.isEmpty else {
@@ -64,12 +65,14 @@ struct ExpiryRun: Sendable {
     private mutating func attempt() async throws -> Outcome {
         let hasTwins = views.contains { exposure(of: $0).twins != .never }
         let lagging = views.filter { plan.requiresRefresh(of: $0, exposure: exposure(of: $0)) }
-        if lagging.isEmpty, !hasTwins {
+        let hasRollups = views.contains { $0.isRollup && !overtaken.contains($0) }
+        if lagging.isEmpty, !hasTwins, !hasRollups {
             let behind = try await commit()
             if behind.isEmpty { return Outcome() }
             include(rollupsAmong: behind)
         } else {
-            for own in plan.views where own.isRollup && !overtaken.contains(own) {
+            for own in plan.views
+            where own.isRollup && !overtaken.contains(own) && !views.contains(own) {
                 if try await checkedIndex(of: own) == nil { views.append(own) }
             }
         }
@@ -212,13 +215,23 @@ struct ExpiryRun: Sendable {
     /// A shard that doesn't answer must not delay the expiry of the others, so its rows count as due.
     private func hasDueRows() async -> Bool {
         if plan.hasLocalRows { return true }
-        let isEmpty = try? await holds(within: Self.scanTimeMax) {
-            var (request, rowCount) = (plan.scan, 0)
-            request.limit = 1
-            try await ReadView(node).scan(request) { rowCount += $0.rowCount }
-            return rowCount == 0
-        }
+        let isEmpty = try? await holds(within: Self.scanTimeMax) { try await !hasRows(plan.scan) }
         return isEmpty != true
+    }
+
+    /// The rollups behind a full refresh, if the table has a late row that their change history may not show.
+    private func rollupsLackingOverdueRows() async -> [AwaitedView] {
+        let rollups = plan.laggingRollupsOfFullRefreshes
+        guard !rollups.isEmpty, let scan = plan.scanOfOverdueRows else { return [] }
+        let isFound = try? await holds(within: Self.scanTimeMax) { try await hasRows(scan) }
+        return isFound == true ? rollups : []
+    }
+
+    private func hasRows(_ scan: ScanRequest) async throws -> Bool {
+        var (request, rowCount) = (scan, 0)
+        request.limit = 1
+        try await ReadView(node).scan(request) { rowCount += $0.rowCount }
+        return rowCount > 0
     }
 
     /// Like `commit`, but overtakes the views in its way if all of them allow that.

@@ -44,7 +44,23 @@ package struct PlannedExpiry: Sendable {
     /// Reads the rows that are due.
     package var scan: ScanRequest { ScanRequest(expiry, of: table) }
 
-    /// The views that must have seen those rows, as the catalog has them now.
+    /// Reads the rows that the previous expiry would have removed, and that were therefore written since; nil if that is unknown.
+    package var scanOfOverdueRows: ScanRequest? {
+        database.changeFeed.cutoffs(of: table.writeID).expiries(after: 0).last {
+            $0.column == expiry.column && $0.type == expiry.type
+        }.map { ScanRequest($0.cutoff < expiry.cutoff ? $0 : expiry, of: table) }
+    }
+
+    /// The rollups that may lack a write, and for which `checkedIndex` disregards remote shards and gaps of the history.
+    package var laggingRollupsOfFullRefreshes: [AwaitedView] {
+        let catalog = database.catalog.current
+        return views.filter {
+            $0.isRollup && !catalog.views.withUpstream([$0.view]).allSatisfy(\.isIncremental)
+                && catalog.seenIndex(of: table.name, by: $0.view) != .max
+        }
+    }
+
+    /// The views that must have seen the due rows, as the catalog has them now.
     package var views: [AwaitedView] { database.catalog.current.awaitedViews(of: table.name) }
 
     /// Conflicts with each write after an entry that has a row which is due.
