@@ -132,7 +132,8 @@ final class ChunkRows: Sendable {
     private let memoryStatistics = Mutex<[ColumnStatistics?]>([])
     /// By column, once a statement has needed them. The first chunk of a file has those of the whole file.
     let outlines: Mutex<[Int: ColumnOutline?]> = Mutex([:])
-    let indexes: ChunkIndexes = ChunkIndexes()
+    /// Nil until a reader needs it, because most chunks are merged before that.
+    private let storedIndexes: AtomicLazyReference<ChunkIndexes> = AtomicLazyReference()
     /// The most that one row has in the columns without a fixed width; negative until `StoredRowSizes` has measured it.
     let widestByteCount: Atomic<Int> = Atomic(-1)
 
@@ -150,8 +151,7 @@ final class ChunkRows: Sendable {
         byteCount = batch.byteCount
         columnMap = nil
         if byteCount >= MemtableChunks.byteCountMin, let directory = directory() {
-            let rows = MemtableRows(
-                batch, byteCount: byteCount, keyColumns: keyColumns, keys: keys, indexes: indexes)
+            let rows = MemtableRows(batch, byteCount: byteCount, keyColumns: keyColumns, keys: keys)
             directory.memtableChunks.add(rows)
             source = .memtable(rows)
             ownKeys = nil
@@ -179,12 +179,13 @@ final class ChunkRows: Sendable {
         ownKeys = rows.ownKeys
         byteCount = rows.byteCount
         columnMap = map
-        memtableRows?.register(indexes)
     }
 
-    deinit {
-        // The rows outlive this object if the table's columns have changed.
-        if columnMap == nil, memtableRows != nil { indexes.release(includesFilter: true) }
+    var indexes: ChunkIndexes {
+        if let known = storedIndexes.load() { return known }
+        let created: ChunkIndexes = ChunkIndexes()
+        memtableRows?.register(created)
+        return storedIndexes.storeIfNil(created)
     }
 
     /// Kept for rows in memory only.

@@ -17,16 +17,10 @@ final class MemtableRows: Sendable {
     let byteCount: Int
     private let keyColumns: [Int]
     private let state: Mutex<State>
-    /// Those of the chunk as it was written.
-    private let firstIndexes: ChunkIndexes
-    /// One for each later version of the table's columns in which the rows are read.
+    /// One for each version of the table's columns in which the rows are read.
     private let references: Mutex<[Reference]> = Mutex([])
 
-    init(
-        _ batch: ArrowRecordBatch, byteCount: Int, keyColumns: [Int], keys: ChunkKeys?,
-        indexes: ChunkIndexes
-    ) {
-        firstIndexes = indexes
+    init(_ batch: ArrowRecordBatch, byteCount: Int, keyColumns: [Int], keys: ChunkKeys?) {
         self.byteCount = byteCount + (keys?.byteCount ?? 0)
         self.keyColumns = keyColumns
         state = Mutex(State(batch: batch, keys: keys))
@@ -64,9 +58,7 @@ final class MemtableRows: Sendable {
 
     // MARK: Indexes
 
-    private var indexes: [ChunkIndexes] {
-        [firstIndexes] + references.withLock { $0.compactMap(\.indexes) }
-    }
+    private var indexes: [ChunkIndexes] { references.withLock { $0.compactMap(\.indexes) } }
 
     /// What the keys and the registered indexes take now.
     var indexByteCount: Int {

@@ -37,33 +37,28 @@ final class LogApplier: Sendable {
     private func applyAlone(_ entries: [RaftEntry]) -> [ByteBuffer] {
         storage.placeFiles()
         standIns.install()
-        // All outcomes lie in one buffer: slices cost no allocation.
-        var buffer = ByteBufferAllocator().buffer(
-            capacity: entries.count * AppliedOutcome.fixedByteCount)
-        var ends: [Int] = []
-        ends.reserveCapacity(entries.count)
+        var outcomes = OutcomeBuffer(expectedCount: entries.count)
         var unknown: RaftError? = progress.unknownEntry
-        while unknown == nil, ends.count < entries.count {
-            let entry: RaftEntry = entries[ends.count]
+        while unknown == nil, outcomes.count < entries.count {
+            let entry: RaftEntry = entries[outcomes.count]
             precondition(
                 entry.index > progress.lastApplied,
                 "entry \(entry.index) was applied before; the last one was \(progress.lastApplied)")
             // A watch needs the state before each entry.
             let joined: [JoinedChanges.Entry] =
-                watches.isEmpty ? joiner.apply(entries[ends.count...]) : []
+                watches.isEmpty ? joiner.apply(entries[outcomes.count...]) : []
             let damage: DatabaseError? =
                 joined.isEmpty || storage.failedTables.isEmpty
-                ? nil : joiner.revoke(entries[ends.count..<ends.count + joined.count])
+                ? nil : joiner.revoke(entries[outcomes.count..<outcomes.count + joined.count])
             for change in joined {
                 if let damage {
-                    AppliedOutcome(index: change.index, term: entry.term, error: damage)
-                        .write(to: &buffer)
+                    outcomes.append(
+                        AppliedOutcome(index: change.index, term: entry.term, error: damage))
                 } else {
-                    AppliedOutcome(
-                        index: change.index, term: entry.term, rowCount: change.rows.count
-                    ).write(to: &buffer)
+                    outcomes.append(
+                        AppliedOutcome(
+                            index: change.index, term: entry.term, rowCount: change.rows.count))
                 }
-                ends.append(buffer.writerIndex)
             }
             if joined.isEmpty {
                 watches.willApply(entry, after: progress.lastApplied, catalog: joiner.catalog)
@@ -74,25 +69,24 @@ final class LogApplier: Sendable {
                         unknown = error
                         break
                     }
-                    outcome.write(to: &buffer)
+                    outcomes.append(outcome)
+                } else {
+                    outcomes.appendEmpty()
                 }
-                ends.append(buffer.writerIndex)
             }
             standIns.install()
             progress.advance(to: joined.last?.index ?? entry.index)
         }
         if let unknown {
             let error = DatabaseError(.dataLoss, unknown.message)
-            for entry in entries[ends.count...] {
-                AppliedOutcome(index: entry.index, term: entry.term, error: error).write(
-                    to: &buffer)
-                ends.append(buffer.writerIndex)
+            for entry in entries[outcomes.count...] {
+                outcomes.append(AppliedOutcome(index: entry.index, term: entry.term, error: error))
             }
         }
         if failure == nil { joiner.changeFeed.publish(through: progress.lastApplied) }
         pins.releaseExpired()
         storage.files?.jobs.noteUnsealed(byteCount: storage.memtableByteCount)
-        return ends.map { buffer.readSlice(length: $0 - buffer.readerIndex) ?? ByteBuffer() }
+        return outcomes.slices()
     }
 
     /// Returns why the database has stopped; nil if the entry's rejection is one that all replicas share.

@@ -430,14 +430,19 @@ final class RowStateMachine: Sendable {
         guard storage.files?.jobs.backlog ?? 0 <= 1 else { return false }
         var byteCount = 0
         var (batchCount, rowCount) = (0, 0)
-        var tableIDs: [UInt64] = []
+        // Most rounds write one table, and then need no array.
+        var firstTableID: UInt64?
+        var otherTableIDs: [UInt64] = []
         // Upserts that are applied together cost little more than one. Other writes take microseconds each.
         var separateCount: Int = 0
         var joinedTableID: UInt64?
         func count(_ batchRowCount: Int, for tableID: UInt64) {
             batchCount += 1
             rowCount += batchRowCount
-            if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
+            if firstTableID == nil { firstTableID = tableID }
+            if tableID != firstTableID, !otherTableIDs.contains(tableID) {
+                otherTableIDs.append(tableID)
+            }
         }
         for entry in entries {
             byteCount += entry.appliedByteCount
@@ -470,12 +475,14 @@ final class RowStateMachine: Sendable {
                 count(write.rowCount, for: write.tableID)
             }
         }
-        return tableIDs.allSatisfy { id in
+        func takesPromptly(_ id: UInt64) -> Bool {
             guard let table = catalog.withLock({ $0.byID[id] }) else { return true }
             // Checking for duplicates may have to build an index.
             return table.indexes.unique.isEmpty && table.options.versionColumn == nil
                 && table.store.takesPromptly(
                     batchCount: batchCount, rowCount: rowCount, byteCount: byteCount)
         }
+        guard let first = firstTableID else { return true }
+        return takesPromptly(first) && otherTableIDs.allSatisfy { takesPromptly($0) }
     }
 }

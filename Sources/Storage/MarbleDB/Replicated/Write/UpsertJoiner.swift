@@ -72,11 +72,23 @@ struct UpsertJoiner {
 
 /// The upserts that have been accepted so far.
 private struct JoinedUpserts {
-    private final class Shard {
+    private struct Shard {
         var joiner: ArrowMessageJoiner
         var version: RaftIndex = 0
 
-        init(joiner: ArrowMessageJoiner) { self.joiner = joiner }
+        /// Returns the position of the upsert's first row, and its size; nil if it was not added.
+        @inline(__always)
+        mutating func add(
+            _ upsert: borrowing SmallUpsert, if fits: (ArrowMessageJoiner.Size) -> Bool
+        ) -> (firstRow: Int, size: ArrowMessageJoiner.Size)? {
+            let firstRow: Int = joiner.total.rowCount
+            guard
+                let size = joiner.add(
+                    upsert.bytes, header: upsert.header, body: upsert.body, if: fits)
+            else { return nil }
+            version = upsert.index
+            return (firstRow, size)
+        }
     }
 
     private let table: Table
@@ -115,11 +127,10 @@ private struct JoinedUpserts {
         }
         var (firstRow, size): (Int, ArrowMessageJoiner.Size?) = (0, nil)
         if upsert.bytes.count > 0 {
-            guard let shard = shards[upsert.shard] ?? openShard(upsert.shard) else { return nil }
-            size = shard.joiner.add(
-                upsert.bytes, header: upsert.header, body: upsert.body, if: fits)
-            guard let size else { return nil }
-            (firstRow, shard.version) = (shard.joiner.total.rowCount - size.rowCount, upsert.index)
+            let number: Int = upsert.shard
+            if shards[number]?.version == nil { openShard(number) }
+            guard let added = shards[number]?.add(upsert, if: fits) else { return nil }
+            (firstRow, size) = (added.firstRow, added.size)
         }
         guard let counted = ledgerSize ?? size, size != nil || fits(counted) else { return nil }
         self.total.rowCount += counted.rowCount
@@ -131,12 +142,11 @@ private struct JoinedUpserts {
         return entry
     }
 
-    private mutating func openShard(_ number: Int) -> Shard? {
+    private mutating func openShard(_ number: Int) {
         shards[number] = ArrowMessageJoiner(
             schema: table.schema, keyColumns: table.keyPositions,
             expectedMessageCount: table.isKeyed ? expectedCount / shards.count : expectedCount
-        ).map(Shard.init)
-        return shards[number]
+        ).map { Shard(joiner: $0) }
     }
 
     /// Writes the rows to the table; nil if there are none.
