@@ -26,6 +26,8 @@ package protocol SQLHost: Sendable {
     var statementByteCountMax: Int { get }
     /// How many rows one `UPDATE` or `DELETE` may change, however small they are.
     var statementRowCountMax: Int { get }
+    /// `sql_statement_timeout_ms`; nil if there is no timeout.
+    var statementTimeout: Duration? { get }
 
     /// Reserves what conversions and defaults add to one write of a statement.
     ///
@@ -145,7 +147,25 @@ package func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) thro
 extension SQLHost {
     /// Like `linearize`, but a cancellation or the timeout ends the wait. The statement must have had no effect yet.
     func linearizeInterruptibly() async throws {
-        try await RunningStatements.interruptibly { try await linearize() }
+        try await RunningStatements.interruptibly {
+            guard RunningStatements.own?.timeout == nil, caller != nil,
+                let timeout = statementTimeout
+            else { return try await linearize() }
+            try await linearize(within: timeout)
+        }
+    }
+
+    /// A preparation or an ingestion has no timeout as a whole, so its wait gets one of its own.
+    private func linearize(within timeout: Duration) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { try await self.linearize() }
+            group.addTask {
+                try await Task.sleep(for: timeout)
+                throw StatementInterruption.timeout(timeout).error(after: nil)
+            }
+            _ = try await group.next()
+        }
     }
 
     /// Runs a statement outside a transaction until it commits, with a new scope for each attempt.

@@ -319,13 +319,34 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     operator = login(own)
     found = rows(operator, "select node, kind, state from marble.activity where node > %s", 0)
     assert found == [(1, "statement", "active"), (2, "node", "unreachable"), (3, "node", "unreachable")]
-    assert [each.split(":")[0] for each in operator.warnings] == [f"marble.activity lacks the work of node {node}" for node in (2, 3)]
+    advice = "the node has not answered; check that it is running and reachable"
+    assert operator.warnings == [f"marble.activity lacks the work of node {node}: {advice}" for node in (2, 3)]
     hung.kill()
     assert b"node 3" in query(own, "from marble.activity where false").schema.metadata[b"marble.notices"]
     assert rows(operator, "select pg_cancel_backend(%s)", pid) == [(False,)]
     assert "could not signal" in operator.warnings[-1]
     assert rows(operator, "select pid from pg_stat_activity where datname = current_database()") == [(operator.info.backend_pid,)]
     terminate(operator, login(own).info.backend_pid)
+
+
+@pytest.mark.slow
+def test_preparing_and_ingesting_time_out_without_a_quorum(make_cluster, login):
+    own, other = make_cluster(size=2).nodes
+    sql(own, "create table known (id bigint primary key)")
+    session = login(own)
+    with adbc.connect(f"grpc://{own.endpoint}", autocommit=True) as connection, connection.cursor() as cursor:
+        act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 200})
+        other.kill()
+        wait_until(lambda: not status_of(own)["groups"][0]["leader"], 30, "the node knows no leader")
+        for statement in "select * from known", "insert into unknown values ($1)":
+            with pytest.raises(adbc.Error, match="sql_statement_timeout_ms"):
+                cursor.adbc_prepare(statement)
+            assert b"sql_statement_timeout_ms" in session.pgconn.prepare(b"", statement.encode()).error_message
+        with pytest.raises(adbc.Error, match="sql_statement_timeout_ms.*changed nothing"):
+            cursor.adbc_ingest("known", ROW, mode="append")
+    other.start()
+    act(own, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 0})
+    assert rows(session, "select count(*) from known where id > %s", 0) == [(0,)]
 
 
 @pytest.mark.slow

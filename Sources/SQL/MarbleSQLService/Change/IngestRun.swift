@@ -22,7 +22,7 @@ package struct IngestRun: Sendable {
         _ session: SQLSession, ingest: IngestRequest, driverTransaction: String?
     ) async throws {
         try session.caller.checkSession(isSettingUp: ingest.isTemporary, isQualified: false)
-        try await session.sql.host.linearize()
+        try await session.sql.host.linearizeInterruptibly()
         let sql = ingest.isTemporary ? try session.sql.withSession() : session.sql
         let path: SQLSearchPath = sql.resolver.path
         let parts: [String] = ingest.qualifiers + [ingest.table]

@@ -81,11 +81,19 @@ final class ClusterActivity: ActivitySource {
             let isOutdated = failure.code == .unimplemented
             var row = Activity(.node, isOutdated ? .outdated : .unreachable, for: nil)
             row.node = node
-            row.error =
-                isOutdated
-                ? "the node runs an earlier release; upgrade it, or read its own marble.statements"
-                : "the node has not answered (\(failure.message))"
+            row.error = Self.explanation(of: failure)
             return [row]
+        }
+    }
+
+    /// The error of a call without an answer has advice for its caller, which the client of a query cannot follow.
+    private static func explanation(of failure: FlightError) -> String {
+        switch failure.code {
+        case .unimplemented:
+            "the node runs an earlier release; upgrade it, or read its own marble.statements"
+        case .unavailable, .deadlineExceeded:
+            "the node has not answered; check that it is running and reachable"
+        default: "the node has refused the request (\(failure.message))"
         }
     }
 

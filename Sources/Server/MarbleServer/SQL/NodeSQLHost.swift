@@ -40,6 +40,8 @@ struct NodeSQLHost: SQLHost {
     /// Until a statement is applied, each replica needs about 70 bytes for each of its keys.
     var statementRowCountMax: Int { database.storage.memoryLimit / 128 }
 
+    var statementTimeout: Duration? { settings.read { $0.sql.timeout } }
+
     func makeWriteMemory(besides heldByteCount: Int, coveredByteCount: Int) -> StreamMemory {
         StreamMemory(of: memory, besides: heldByteCount, coveredByteCount: coveredByteCount)
     }
