@@ -207,13 +207,18 @@ final class SQLQuery: @unchecked Sendable {
     }
 
     /// Some of the next rows, so that threads don't change for each batch.
-    func nextBatches(byteCountMax: Int) throws(FlightError) -> (
+    ///
+    /// - Parameter rowCountMin: small batches are collected until they have so many rows.
+    func nextBatches(byteCountMax: Int, rowCountMin: Int = 0) throws(FlightError) -> (
         batches: [ArrowRecordBatch], isAtEnd: Bool
     ) {
         var batches: [ArrowRecordBatch] = []
-        var byteCount = 0
-        while batches.count < Self.batchCountAtOnce, byteCount < byteCountMax {
+        var (rowCount, byteCount): (Int, Int) = (0, 0)
+        while batches.count < Self.batchCountAtOnce || rowCount < rowCountMin,
+            byteCount < byteCountMax
+        {
             guard let batch = try next() else { return (batches, true) }
+            rowCount += batch.rowCount
             byteCount += batch.byteCount
             batches.append(batch)
         }

@@ -106,9 +106,11 @@ final class StatementRun {
         _ start: @escaping @Sendable () throws -> Void
     ) async throws {
         let byteCountMax = service.memory.bufferByteCount
+        // A change can be postponed only before its first row, so its first step decides whether it is large.
+        let rowCountMin: Int = isWritten ? Self.largeResultRowCountMin : 0
         var next = try await run(query) {
             try start()
-            return try query.nextBatches(byteCountMax: byteCountMax)
+            return try query.nextBatches(byteCountMax: byteCountMax, rowCountMin: rowCountMin)
         }
         while true {
             try await admit(next.batches, isAtEnd: next.isAtEnd, of: query)
@@ -139,9 +141,10 @@ final class StatementRun {
         }
         guard !isResultOpen else { return }
         guard isWritten else { throw OpenResults.refusal }
-        // A result that has begun with small batches continues, because the node can't take back its rows.
-        guard earlierByteCount == nil else { return }
-        guard !query.usesSequences else { return try await waitForRoom(byteCount: retained) }
+        // A second run would repeat the rows that the node has received, and use further values of a sequence.
+        guard earlierByteCount == nil, !query.usesSequences else {
+            return try await waitForRoom(byteCount: retained)
+        }
         sentByteCount = nil
         throw Postponement(byteCount: retained)
     }
