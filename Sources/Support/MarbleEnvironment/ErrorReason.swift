@@ -101,7 +101,7 @@ extension ErrorReason {
     public static let statementTimeout = ErrorReason("statement_timeout")
     /// The statement was cancelled with the action `cancel_statement`.
     public static let statementCancelled = ErrorReason("statement_cancelled")
-    /// The statement needs more memory or spill space than SQL may use.
+    /// The request needs more memory or spill space than the node or SQL may use.
     public static let outOfMemory = ErrorReason("out_of_memory")
     /// The SQL engine failed with an internal error, and is restarted.
     public static let sqlEngineFailed = ErrorReason("sql_engine_failed")
@@ -227,7 +227,7 @@ extension ErrorReason {
         ),
         (
             .outOfMemory, "RESOURCE_EXHAUSTED",
-            "SQL ran out of memory or spill space. Query less data, or raise `sql_memory_bytes` or `sql_spill_bytes`."
+            "The request needs more memory or spill space than it may use. Process less data at a time, or raise the setting that the message names: `memory_budget_bytes`, `sql_memory_bytes` or `sql_spill_bytes`."
         ),
         (
             .sqlEngineFailed, "INTERNAL",
