@@ -6,6 +6,9 @@ package enum ProgressNames {
     /// The position with a source's checkpoint.
     package static func checkpoint(ofSource name: String) -> String { name + ".source" }
 
+    /// The default table for the messages that a source from Kafka rejects.
+    package static func errorTable(of table: String) -> String { table + "_errors" }
+
     /// The default progress topic of a sink that writes to Kafka.
     package static func topic(ofSink name: String, writing topic: String) -> String {
         "marble-sink.\(topic).\(name)"

@@ -52,7 +52,8 @@ package struct KafkaOptions: Sendable {
         ignoresUnknownFields: Bool
     ) {
         (self.name, self.brokers, self.topic, self.table) = (name, brokers, topic, table)
-        (errorTable, self.ignoresUnknownFields) = (table + "_errors", ignoresUnknownFields)
+        errorTable = ProgressNames.errorTable(of: table)
+        self.ignoresUnknownFields = ignoresUnknownFields
         keyConverter = JSONRowConverter(options: values, ignoresUnknownFields: true)
         converter = JSONRowConverter(options: values, ignoresUnknownFields: ignoresUnknownFields)
     }

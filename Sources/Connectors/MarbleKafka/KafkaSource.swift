@@ -80,6 +80,10 @@ package final class KafkaSource: Connector {
                 "topic \"\(options.topic)\" doesn't exist; check --topic, or create it",
                 isTransient: stored != nil)
         }
+        // A statement waits to learn whether the options work, and a quiet topic wouldn't try the registry.
+        if let url = options.registry, Confinement.current != nil, !progress.isEstablished {
+            try await blocking { try SchemaRegistry(url: url, properties: properties).probe() }
+        }
         let conflicts = ConnectorConflicts(
             options: options, cluster: topic.cluster, isNew: stored == nil)
         try await conflicts.check(in: target, progress: progress)

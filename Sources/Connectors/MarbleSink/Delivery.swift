@@ -22,6 +22,8 @@ final class Delivery: @unchecked Sendable {
     private(set) var offeredCopy: SinkCheckpoint?
     /// Called once a snapshot has committed.
     var onCopy: () -> Void = {}
+    /// See `SinkCheckpoint.recopyID`.
+    var recopyID: String?
     /// The number of rows in the open transaction, if there is one.
     private var openRowCount: Int?
     /// The commit of which the open transaction has a part.
@@ -215,7 +217,7 @@ final class Delivery: @unchecked Sendable {
         if let after = start.index, openRowCount ?? 0 == 0 {
             try await holds.recordQuiet(QuietRange(id: hold.id, after: after, through: index))
         }
-        let checkpoint = SinkCheckpoint(id: hold.id, index: index)
+        let checkpoint = SinkCheckpoint(id: hold.id, index: index, recopyID: recopyID)
         if start.index == nil { offeredCopy = checkpoint }
         try await writer.commit(checkpoint)
         if start.index == nil {

@@ -40,10 +40,10 @@ package final class Sink: Connector {
     package var owesRecopy: Bool { memory.withLock { $0.recopies } }
 
     /// Removes what the cluster stores for the sink. The destination's record stays, because it may be another sink's.
-    package func release(in cluster: ConnectorClient) async throws {
-        let holds = HoldCalls(name: request.name, cluster: cluster)
+    package static func release(_ name: String, in cluster: ConnectorClient) async throws {
+        let holds = HoldCalls(name: name, cluster: cluster)
         if try await holds.exists() { try await holds.remove() }
-        try await removeReport(in: cluster)
+        try await removeReport(of: name, in: cluster)
     }
 
     package func follow(into cluster: ConnectorClient, progress: ConnectorProgress) async throws {
@@ -81,14 +81,14 @@ package final class Sink: Connector {
         do { try await destination.remove() } catch {
             // The cluster repeats a declared sink's removal until it succeeds.
             guard Confinement.current == nil else {
-                try await removeReport(in: cluster)
+                try await Self.removeReport(of: request.name, in: cluster)
                 throw error
             }
             log(
                 "warning: the destination keeps its record of the sink until you repeat this command: \(error)"
             )
         }
-        try await removeReport(in: cluster)
+        try await Self.removeReport(of: request.name, in: cluster)
     }
 
     private func attempt(_ holds: HoldCalls, progress: ConnectorProgress) async throws {
@@ -116,7 +116,11 @@ package final class Sink: Connector {
         to writer: any SinkWriter, _ holds: HoldCalls, isNew: Bool, progress: ConnectorProgress
     ) async throws {
         let stored = writer.checkpoint
-        let hold = try await hold(holds, stored: stored)
+        // An earlier process has committed the copy, and ended before the cluster learned of that.
+        if let id = request.recopyID, stored?.recopyID == id {
+            memory.withLock { $0.recopies = false }
+        }
+        let hold = try await hold(holds, stored: stored, remedy: writer.recopyRemedy)
         try await LoopGuard.check(writer, hold: hold, in: holds.cluster, progress: progress)
         memory.withLock { if stored != nil, stored == $0.offeredCopy { $0.recopies = false } }
         progress.update { $0.position = stored.map { "\($0.index)" } }
@@ -124,9 +128,10 @@ package final class Sink: Connector {
             let start = try SinkStart(
                 stored: stored, hold: hold,
                 quiet: stored?.index ?? .max < hold.delivered ? await holds.quietRange() : nil,
-                recopies: memory.withLock { $0.recopies })
+                recopies: memory.withLock { $0.recopies }, remedy: writer.recopyRemedy)
             let delivery = Delivery(
                 request, from: start, to: writer, hold: hold, holds: holds, progress: progress)
+            delivery.recopyID = start == .recopy ? request.recopyID : stored?.recopyID
             delivery.onCopy = { self.memory.withLock { $0.recopies = false } }
             defer {
                 let (copy, hasCopied) = (delivery.offeredCopy, delivery.start.index != nil)
@@ -143,12 +148,14 @@ package final class Sink: Connector {
     }
 
     /// A running command keeps its hold through renames, and never undoes `--remove`.
-    private func hold(_ holds: HoldCalls, stored: SinkCheckpoint?) async throws -> SinkHold {
+    private func hold(_ holds: HoldCalls, stored: SinkCheckpoint?, remedy: String) async throws
+        -> SinkHold
+    {
         let known = memory.withLock { $0 }
         if let id = known.holdID {
             guard let hold = try await holds.current() else {
                 throw ConnectorError(
-                    "the sink \"\(request.name)\" was removed, or MarbleDB was restored; \(SinkStart.remedy)"
+                    "the sink \"\(request.name)\" was removed, or MarbleDB was restored; \(remedy)"
                 )
             }
             if hold.id == id { return hold }
@@ -198,13 +205,13 @@ package final class Sink: Connector {
             try await holds.remove()
         }
         await progress.endReports()
-        try await removeReport(in: holds.cluster)
+        try await Self.removeReport(of: request.name, in: holds.cluster)
     }
 
     /// A running command and `--remove` do this at the same time, and a last report may intervene too.
-    private func removeReport(in cluster: ConnectorClient) async throws {
+    private static func removeReport(of name: String, in cluster: ConnectorClient) async throws {
         for attempt in 1...Self.removalAttemptCountMax {
-            var stored = try await report(in: cluster)
+            var stored = try await report(of: name, in: cluster)
             do { return try await cluster.set(&stored, to: nil) } catch {
                 guard attempt < Self.removalAttemptCountMax,
                     ConnectorError(classifying: error).isTransient
@@ -225,7 +232,7 @@ package final class Sink: Connector {
         var standby = Standby()
         let start = ContinuousClock.now
         while true {
-            let report = try await report(in: cluster)
+            let report = try await Self.report(of: request.name, in: cluster)
             let status: ConnectorStatus? = report.value.flatMap { PositionJSON.value(of: $0) }
             if standby.takesOver(report: report.index, state: status?.state, at: .now - start) {
                 return
@@ -234,7 +241,9 @@ package final class Sink: Connector {
         }
     }
 
-    private func report(in cluster: ConnectorClient) async throws -> StoredPosition {
-        try await cluster.position(request.name + ConnectorRole.sink.statusSuffix)
+    private static func report(of name: String, in cluster: ConnectorClient) async throws
+        -> StoredPosition
+    {
+        try await cluster.position(name + ConnectorRole.sink.statusSuffix)
     }
 }

@@ -22,6 +22,8 @@ package protocol SinkWriter: AnyObject {
     var checkpoint: SinkCheckpoint? { get }
     /// Whether the destination keeps the rows that leave the table. It requires `prepare`.
     var appends: Bool { get }
+    /// How the operator gets a new copy, as the end of an error.
+    var recopyRemedy: String { get }
 
     /// Nil if the destination doesn't exist yet, or doesn't reveal its identity.
     func destinationID() async throws -> ExternalID?
@@ -50,8 +52,12 @@ package struct SinkCheckpoint: Sendable, Equatable, Codable {
     /// Identifies the hold, and with it the history to which the index refers.
     package let id: String
     package let index: UInt64
+    /// The `SinkRequest.recopyID` of the last requested copy. Later checkpoints repeat it.
+    package let recopyID: String?
 
-    package init(id: String, index: UInt64) { (self.id, self.index) = (id, index) }
+    package init(id: String, index: UInt64, recopyID: String? = nil) {
+        (self.id, self.index, self.recopyID) = (id, index, recopyID)
+    }
 }
 
 /// Whether a destination can continue with a stream's columns.

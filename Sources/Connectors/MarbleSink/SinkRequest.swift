@@ -6,6 +6,8 @@ package struct SinkRequest: Sendable {
     /// Nil for the table's own key.
     let key: [String]?
     let recopies: Bool
+    /// Identifies a request for a copy that outlasts the process. The destination stores it with the rows, so no process repeats that copy.
+    package var recopyID: String?
     /// Whether the sink continues after the changes committed so far.
     let follows: Bool
 

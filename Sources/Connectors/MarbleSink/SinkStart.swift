@@ -8,13 +8,17 @@ package enum SinkStart: Sendable, Equatable {
     case recopy
     case resume(after: UInt64)
 
-    static let remedy: String = "run the command once with --recopy to deliver all rows again"
+    package static let remedy: String =
+        "run the command once with --recopy to deliver all rows again"
 
     /// Compares both sides' records, and throws if resuming could skip or repeat a change.
     ///
     /// - Parameter recopies: whether the snapshot of `--recopy` has yet to commit.
-    init(stored: SinkCheckpoint?, hold: SinkHold, quiet: QuietRange? = nil, recopies: Bool) throws {
-        func gap(_ cause: String) -> ConnectorError { ConnectorError("\(cause); \(Self.remedy)") }
+    init(
+        stored: SinkCheckpoint?, hold: SinkHold, quiet: QuietRange? = nil, recopies: Bool,
+        remedy: String = SinkStart.remedy
+    ) throws {
+        func gap(_ cause: String) -> ConnectorError { ConnectorError("\(cause); \(remedy)") }
         if recopies {
             self = .recopy
             return

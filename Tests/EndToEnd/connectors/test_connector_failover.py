@@ -23,6 +23,7 @@ from rig.client import act
 from rig.commands import marble, try_marble
 from rig.process_tree import process_tree
 from rig.processes import wait_until
+from rig.sql import sql
 
 PATIENCE_SECONDS = 120
 COUNT = "select count(*) from $n.orders"
@@ -355,6 +356,7 @@ def test_only_nodes_that_permit_the_host_run_a_connector(make_cluster, secrets, 
     assert permitted.terminate() == 0
     stranded = "select count(*) from marble.connectors where node is null and error like '%connector_hosts%'"
     wait(lambda: query(shop, stranded) == [(3,)], "the connectors name the obstacle")
+    assert shop.sql("select distinct connectors.state, sinks.state from marble.connectors, marble.sinks") == [("starting", "retrying")]
     permitted.start()
     check_sinks(shop, 3)
     shop.wait("select distinct state, node, error from marble.connectors", [("running", permitted.number, None)], PATIENCE_SECONDS)
@@ -437,3 +439,34 @@ def test_a_sink_that_freezes_in_a_transaction_is_replaced(cluster, shop):
         with frozen_with_children(victim):
             holder.execute("rollback")
             shop.wait_upstream("select count(*) from copy0", [(2,)], 60)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["sink", "source"])
+def test_a_connector_that_is_created_during_the_drop_of_its_table_fails(cluster, shop, kafka, role):
+    """CASCADE drops the views after its check for connectors, so the statement's node runs in short steps until it is there."""
+    dropper, shop.node = cluster.followers()[0], cluster.leader()
+    topic, view_count = kafka.create_topic(), 30
+    kafka.produce(topic, [b'{"id": 1}'])
+    other = f"kafka (brokers = '{kafka.brokers}', topic = '{topic}')"
+    shop.sql("create schema $n", "create table $n.t (id int primary key)")
+    shop.sql(*(f"create materialized view $n_{n} as from $n.t" for n in range(view_count)))
+
+    def creates_in_gap():
+        with frozen_alone(dropper):
+            [(count,)] = shop.sql("select count(*) from marble.materialized_views")
+            if count == view_count:
+                return False
+            assert count > 1, "the drop has not reached its last step"
+            shop.sql("create sink $n from $n.t into postgres ($pg)" if role == "sink" else f"create source $n from {other} into $n.t")
+            shop.wait(f"select state from marble.{role}s", [("following",)])
+            return True
+
+    with ThreadPoolExecutor() as pool:
+        drop = pool.submit(sql, dropper, f"drop schema {shop.name} cascade")
+        while not creates_in_gap():
+            assert not drop.done(), drop.exception()
+            time.sleep(0.005)
+        drop.result()
+    shop.wait("select state, error like '%dropped%' from marble.connectors", [("failed", True)])
+    assert shop.sql(f"select state from marble.{role}s") == [("failed",)]

@@ -249,7 +249,7 @@ def test_an_alteration_reaches_no_other_host(shop, forbidden):
     shop.create_source()
     shop.refuses(change, "connector_hosts")
     shop.sql("alter source $n pause", change, "alter source $n resume")
-    shop.wait("select state, error like '%connector_hosts%' from marble.sources", [("failed", True)])
+    shop.wait("select state, error like '%connector_hosts%' from marble.sources", [("retrying", True)])
 
 
 @pytest.mark.parametrize("definition", ["source $n from {} into $n", pytest.param("sink $n from $n into {}", marks=slow)], ids=["source", "sink"])

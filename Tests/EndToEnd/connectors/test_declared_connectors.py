@@ -59,6 +59,7 @@ def test_a_kafka_source_returns_once_its_table_exists(shop, kafka):
         ("source $n from postgres ($pg, publication = 'p', slot = 's')", 'no option "slot"'),
         ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'xml') into t", "xml"),
         ("source $n from kafka (brokers = '{brokers}', topic = 't', format = 'avro') into t", "requires schema_registry"),
+        ("source $n from kafka (brokers = '{brokers}', topic = 't', schema_registry = 'http://127.0.0.1:{closed}') into t", "registry is unavailable"),
         ("source $n from kafka (brokers = '{brokers}', topic = 't')", "INTO table"),
         ("source $n from kafka (brokers = '{brokers}', topic = 't', username = 'u') into t", "security_protocol"),
         ("sink $n from missing into postgres ($pg)", "missing"),
@@ -71,6 +72,16 @@ def test_a_creation_that_fails_leaves_nothing(shop, kafka, text, cause):
     shop.refuses("create " + text.format(url=shop.url, closed=free_ports(1)[0], brokers=kafka.brokers), cause)
     assert (act(shop.node, "positions"), shop.sql("select count(*) from marble.tables")) == before
     assert (shop.sql("from marble.connectors"), shop.sql("from marble.sinks"), shop.slots()) == ([], [], [])
+
+
+def test_a_sink_that_kafka_refuses_writes_no_message(shop, kafka):
+    topic = kafka.create_topic()
+    progress = kafka.create_topic(f"marble-sink.{topic}.{shop.name}")
+    kafka.produce(topic, [b"foreign"])
+    shop.sql("create table $n as select 1 as id")
+    shop.refuses(f"create sink $n from $n into kafka (brokers = '{kafka.brokers}', topic = '{topic}')", "has messages")
+    assert [each.value() for name in (topic, progress) for each in kafka.consume(name) if each.value()] == [b"foreign"]
+    assert (shop.sql("from marble.connectors"), shop.sql("from marble.sinks")) == ([], [])
 
 
 def test_a_definition_takes_over_from_a_command_without_a_copy(shop):
@@ -196,6 +207,31 @@ def test_a_restored_copy_leaves_the_other_system_alone(shop, make_cluster, secre
     assert (len(shop.slots()), shop.database.value("select count(*) from marble_sinks")) == (1, 1)
 
 
+@pytest.mark.slow
+def test_a_restored_copy_finishes_a_drop_without_the_other_system(shop, make_cluster, tmp_path):
+    shop.create_source()
+    shop.sql("create table $n_t as select 1 as id", "create sink $n from $n_t into postgres ($pg)")
+    shop.wait_upstream("select count(*) from marble_sinks", [(1,)])
+    shop.wait(COUNT, [(2,)])
+    shop.server.stop()
+    try:
+        for role in "source", "sink":
+            shop.refuses(f"drop {role} $n", "FORCE")
+        marble("backup", tmp_path / "backups", *at(shop.node))
+        shop.sql("drop source $n force", "drop sink $n force")
+    finally:
+        shop.server.start()
+    copy = make_cluster(start=False, size=1, cluster_id="copy")
+    restored = marble("restore", tmp_path / "backups", "--data-dir", copy.nodes[0].data_directory, "--cluster-id", "copy")
+    original, shop.node = shop.node, copy.start().nodes[0]
+    try:
+        assert "is paused" not in restored.stderr
+        shop.wait("select name from marble.connectors union all select source from marble.sources union all select sink from marble.sinks", [])
+    finally:
+        shop.node = original
+    assert (len(shop.slots()), shop.database.value("select count(*) from marble_sinks")) == (1, 1)
+
+
 def test_a_source_that_cannot_have_one_table_creates_no_other(shop):
     shop.database.sql("create table cities (id int primary key)", "alter publication p add table cities")
     shop.sql("create schema $n", "create table $n.orders as select 1 as id")
@@ -215,6 +251,9 @@ def test_a_sink_continues_after_a_refused_copy_and_can_get_another_destination(s
     shop.refuses("alter sink $n set (target = 'b')", "pause the sink")
     shop.sql("alter sink $n pause", "alter sink $n set (target = 'b')", "alter sink $n recopy", "alter sink $n resume")
     shop.wait_upstream("select count(*) from b", [(2,)])
+    assert shop.database.sql("select target from marble_sinks") == [("b",)]
+    shop.sql("alter sink $n pause", "alter sink $n set (target = 'c')", "drop sink $n")
+    assert shop.database.sql("select target from marble_sinks") == []
 
 
 def test_equal_options_that_still_do_not_work_are_an_error(shop, secrets):
@@ -297,6 +336,71 @@ def test_a_sink_that_only_stands_by_does_not_keep_new_options(shop):
         change.result()
     shop.sql("insert into $n values (3)")
     shop.wait_upstream("select count(*) from a", [(3,)])
+
+
+@pytest.mark.quick_cases("*pause")
+@pytest.mark.parametrize("interruption", ["alter sink $n pause", "alter sink $n recopy", "drop sink $n"])
+def test_a_statement_that_interrupts_a_trial_restores_the_former_options(shop, interruption):
+    shop.sql("create table $n as select 1 as id", "create sink $n from $n into postgres ($pg, target = 'a')")
+    shop.wait_upstream("select id from a", [(1,)])
+    before = shop.sql("show create sink $n")
+    other = shop.server.create_database(f"{shop.name}_other")
+    url = other.url.replace("postgres@", "app@")
+    with ThreadPoolExecutor() as pool, other.connect() as rival:
+        rival.execute("""select pg_advisory_lock(hashtextextended('marble sink "public"."a"', 0))""")
+        change = pool.submit(shop.refuses, f"alter sink $n set (url = '{url}')", "interrupted|was dropped")
+        wait_until(lambda: shop.sql("show create sink $n") != before, 30, "the trial has begun")
+        shop.sql(interruption)
+        change.result()
+    if interruption.startswith("drop"):
+        assert shop.database.sql("table marble_sinks") == []
+    else:
+        assert shop.sql("show create sink $n") == before
+
+
+def test_a_crash_after_the_commit_of_a_recopy_causes_no_further_copy(shop):
+    shop.sql("create table $n as select 1 as id", "create sink $n from $n into postgres ($pg, target = 'a')")
+    shop.wait_upstream("select id from a", [(1,)])
+    shop.database.sql(
+        "create table deliveries (id int)",
+        """create function note() returns trigger language plpgsql as
+            'begin insert into deliveries values (new.id); return null; end'""",
+        """create function delay() returns trigger language plpgsql as
+            'begin if exists (table deliveries) then perform pg_advisory_xact_lock(1); end if; return null; end'""",
+        "create trigger note after insert on a for each row execute function note()",
+        "create constraint trigger delay after update on marble_sinks initially deferred for each row execute function delay()",
+    )
+    with shop.database.connect() as blocker:
+        blocker.execute("select pg_advisory_lock(1)")
+        shop.sql("alter sink $n recopy")
+        shop.wait_upstream("select count(*) from pg_stat_activity where query = 'COMMIT' and wait_event = 'advisory'", [(1,)])
+        os.kill(shop.process("sink"), signal.SIGKILL)
+    shop.sql("insert into $n values (2)")
+    shop.wait_upstream("select count(*) from a", [(2,)])
+    assert shop.database.sql("table deliveries order by 1") == [(1,), (2,)]
+    shop.sql("alter sink $n recopy")
+    shop.wait_upstream("select count(*) from deliveries", [(4,)])
+
+
+@pytest.mark.slow
+def test_an_appending_sink_continues_after_a_crash_that_follows_its_recopy(shop, kafka):
+    first, second = kafka.create_topic(), kafka.create_topic()
+    progress = kafka.create_topic()
+    options = f"brokers = '{kafka.brokers}', topic = '{first}', progress_topic = '{progress}'"
+    shop.sql("create table $n as select 1 as id", f"create sink $n from $n into kafka ({options})")
+    shop.wait("select position > 0 from marble.sinks", [(True,)])
+    shop.sql("alter sink $n pause", f"alter sink $n set (topic = '{second}')", "alter sink $n recopy")
+    with ThreadPoolExecutor() as pool:
+        copied = shop.node.process.output().count("message=copied")
+        resumption = pool.submit(shop.sql, "alter sink $n resume")
+        # The node stores the process's report up to 150 ms after this line, so the test must not sleep.
+        while shop.node.process.output().count("message=copied") == copied:
+            assert not (resumption.done() and resumption.exception())
+        shop.node.kill()
+    shop.node.start()
+    shop.sql("insert into $n values (2)")
+    wait_until(lambda: len(list(kafka.consume(second))) > 1, 60, "the next row has arrived")
+    assert [json.loads(each.value())["id"] for each in kafka.consume(second)] == [1, 2]
 
 
 def test_the_advice_for_rejections_names_the_command(shop, kafka):

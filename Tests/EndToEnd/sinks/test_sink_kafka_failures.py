@@ -15,6 +15,7 @@ import threading
 import pytest
 from confluent_kafka.cimpl import NewPartitions
 from kafka_outlet import new_outlet, single_node  # noqa: F401
+from rig.client import act
 from rig.kafka import REAL_BROKERS, Kafka
 
 MOCK = pytest.mark.skipif(bool(REAL_BROKERS), reason="injects errors into the mock")
@@ -81,6 +82,16 @@ def test_a_topic_without_the_delivered_messages_is_noticed(out):
         assert "recreated" in out.once(code=1)
         out.kafka.produce(out.topic, [(b"%d" % key, b"{}") for key in range(200)])
         assert "recreated" in out.once(code=1)
+
+
+@pytest.mark.quick_cases("append")
+@pytest.mark.parametrize("envelope", ["append", "upsert"])
+def test_the_advice_after_a_lost_history_names_the_topic_that_a_copy_needs(out, envelope):
+    out.sql(*KEYED)
+    out.once("--envelope", envelope)
+    act(out.cluster.nodes[0], "hold_changes", {"name": out.name, "remove": True})
+    output = out.once("--envelope", envelope, code=1)
+    assert "another history" in output and ("a new or empty --topic" in output) == (envelope == "append")
 
 
 def test_a_large_row_needs_a_higher_limit(out):

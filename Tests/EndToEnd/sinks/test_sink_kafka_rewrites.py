@@ -61,3 +61,12 @@ def test_a_delivery_before_the_full_refresh_hides_no_rewrite(out):
     deliver(out)
     out.sql(REFRESH)
     assert deliver(out, code=1) == [1, 2]
+
+
+@pytest.mark.slow
+def test_with_a_key_appending_rewrites_only_disables_the_warning(out):
+    out.sql(*TABLE)
+    deliver(out, "--envelope", "append", "--key", "id")
+    for options, warns in ([], True), (["--append-rewrites"], False):
+        out.sql("truncate $t", TABLE[1])
+        assert ("inserted again" in out.once("--envelope", "append", "--key", "id", "--ignore-deletes", *options)) == warns

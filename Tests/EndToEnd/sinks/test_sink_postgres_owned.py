@@ -132,6 +132,37 @@ def test_a_trigger_that_skips_rows_stops_the_sink(mirror):
     assert "has skipped 1 of 1" in mirror.once(code=1)
 
 
+TRIGGERS = {
+    "before": ("before insert or update", "new.v := lower(new.v); new.note := 'seen'"),
+    "after": ("after insert or update of v", "update @ set v = lower(v) where v <> lower(v); update @ set note = 'seen'"),
+}
+
+
+@pytest.mark.quick_cases("before-primary key")
+@pytest.mark.parametrize("key", ["primary key", "", "unique"])
+@pytest.mark.parametrize("time", TRIGGERS)
+def test_a_trigger_can_set_only_the_columns_that_the_source_lacks(mirror, time, key):
+    events, body = TRIGGERS[time]
+    mirror.postgres(
+        "create table @ (id int, v varchar(9), price numeric(12, 4), tags int[], note text)",
+        f"create function tidy() returns trigger language plpgsql as $$begin {body}; return new; end$$",
+        f"create trigger tidy {events} on @ for each row execute function tidy()",
+    )
+    options = ["--key", "id"] * (key == "unique")
+    mirror.marble(
+        f"create table @ (id int {key * (not options)}, v text, price decimal(10, 2), tags int[])",
+        f"insert into @ values (1, 'a', 1.5, [1]), (2, null, null, null), ({'null' if options else 3}, 'c', 2, [])",
+    )
+    mirror.once(*options)
+    mirror.marble("update @ set v = 'b' where id = 1", "delete from @ where id = 2", "insert into @ (id) values (4)")
+    mirror.once(*options)
+    assert mirror.is_equal("id, v") and mirror.postgres("select distinct note from @") == [("seen",)]
+    mirror.marble("update @ set v = 'Upper' where id = 1")
+    assert "(1" in (output := mirror.once(*options, code=1)) and "has changed or removed it" in output
+    assert "has changed or removed it" in mirror.once(*options, "--recopy", code=1)
+    assert mirror.postgres("select v from @ where id = 1") == [("b",)]
+
+
 @pytest.mark.parametrize("loses_rows", [False, True])
 def test_only_a_failover_that_loses_rows_needs_a_recopy(cluster, tmp_path, loses_rows):
     with Postgres(tmp_path, fsync="off") as primary:
@@ -242,6 +273,49 @@ def test_a_truncated_partition_stops_the_sink_and_a_rewritten_one_does_not(mirro
     assert "a partition of" in mirror.once(code=1)
     mirror.once("--recopy")
     mirror.deliver("insert into @ (id) values (21)")
+
+
+RANGES = """create table @ (id int primary key) partition by range (id);
+    create table low partition of @ for values from (0) to (10);
+    create table high partition of @ for values from (10) to (20);
+    create table unused partition of @ for values from (20) to (30)"""
+
+
+@pytest.mark.quick_cases("drop*")
+@pytest.mark.parametrize(
+    "change",
+    [
+        "drop table low",
+        "alter table @ detach partition low",
+        "create table other (id int primary key); insert into other values (40); alter table @ attach partition other default",
+    ],
+)
+def test_a_partition_that_takes_or_brings_rows_stops_the_sink_and_an_empty_one_does_not(mirror, change):
+    mirror.postgres(RANGES)
+    mirror.deliver("create table @ (id int primary key)", "insert into @ from range(15)")
+    with mirror.sink() as sink:
+        sink.wait_state("following")
+        mirror.postgres("drop table unused", "create table next partition of @ for values from (30) to (40)")
+        mirror.marble("insert into @ values (30)")
+        sink.wait_until(mirror.is_equal, "the row has arrived")
+        mirror.postgres(change)
+        mirror.marble("insert into @ values (31)")
+        assert "a partition of" in sink.wait_exit(1)
+
+
+@pytest.mark.slow
+def test_a_partition_that_is_attached_during_a_transaction_is_examined(mirror):
+    mirror.postgres(RANGES, "create table other (id int primary key); insert into other values (40)")
+    mirror.deliver("create table @ (id int primary key)", "insert into @ from range(15)")
+    with mirror.database.connect() as blocker:
+        blocker.execute("begin; select from marble_sinks for update")
+        mirror.marble("insert into @ values (16)")
+        with mirror.sink() as sink:
+            sink.wait_until(lambda: mirror.postgres("select 1 from pg_locks where not granted"), "the sink waits")
+            mirror.postgres("alter table @ attach partition other for values from (40) to (50)")
+            blocker.execute("rollback")
+            mirror.marble("insert into @ values (17)")
+            assert "a partition of" in sink.wait_exit(1)
 
 
 def test_a_view_that_prevents_a_new_type_is_named_with_a_remedy(mirror):

@@ -277,3 +277,21 @@ def test_only_an_attached_partition_with_rows_is_reported(pipeline, kafka):
     pipeline.upstream("alter table t attach partition filled for values from (20) to (30)")
     pipeline.problem("arrived with a partition", kind="inexact_sinks")
     assert caveats(pipeline) == {"omitted"}
+
+
+@pytest.mark.quick_cases("primary key")
+@pytest.mark.parametrize("key", ["primary key", ""])
+def test_a_requested_copy_is_reported_only_if_it_may_bring_back_a_row(pipeline, kafka, key):
+    archive = Archive(pipeline, kafka, key, "date", False, "1 minute")
+    archive.insert(-5, 5, 6)
+    archive.expire()
+    pipeline.upstream("delete from t where id = 1" if key else "select")
+    pipeline.catch_up()
+    pipeline.command.stop()
+    command = pipeline.start("--recopy")
+    pipeline.catch_up()
+    assert caveats(pipeline) == (set() if key else {"omitted"})
+    command.stop()
+    pipeline.upstream("delete from t where id < 3", "insert into t values (1, current_date + 5)")
+    pipeline.start("--recopy")
+    pipeline.problem("has moved into the retention", kind="inexact_sinks")

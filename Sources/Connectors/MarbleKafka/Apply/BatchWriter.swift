@@ -255,7 +255,8 @@ final class BatchWriter {
         next.hasTable = next.hasTable || plan.table != nil
         var bound = bound
         let boundValue = try await bound?.advance(
-            by: plan, of: batch, to: next.partitions.map(\.next), survey: survey, in: tables)
+            by: plan, of: batch, to: next.partitions.map(\.next), survey: survey, in: tables,
+            hasTable: next.hasTable)
         guard next != checkpoint || boundValue != bound?.position.value else { return }
         let earlierBound = bound?.position
         bound?.position.value = boundValue

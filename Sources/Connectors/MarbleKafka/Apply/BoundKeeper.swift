@@ -18,17 +18,19 @@ struct BoundKeeper {
 
     /// Includes the messages of a commit, and returns the next value of the position.
     ///
-    /// - Parameter offsets: the first ones after the commit.
+    /// - Parameters:
+    ///   - offsets: the first ones after the commit.
+    ///   - hasTable: whether the table has existed. The source of a quiet topic notices its loss only here.
     mutating func advance(
         by plan: BatchPlan, of batch: MessageBatch, to offsets: [Int64],
-        survey: TopicMonitor.Survey?, in tables: TargetTables
+        survey: TopicMonitor.Survey?, in tables: TargetTables, hasTable: Bool
     ) async throws -> String? {
         // A table that gets a watermark waits for the bound, even if its topic is quiet.
         if plan.table != nil || ruleTime.map({ .now - $0 >= Self.ruleLifetime }) != false {
             ruleTime = .now
             let table =
                 if let own = plan.table { own } else {
-                    try await tables.definition(mustExist: false)
+                    try await tables.definition(mustExist: hasTable)
                 }
             try await readRule(of: table, in: tables)
         }

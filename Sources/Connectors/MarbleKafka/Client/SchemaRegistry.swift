@@ -57,6 +57,13 @@ final class SchemaRegistry {
         }
     }
 
+    /// Throws if the registry is unavailable or rejects the credentials. Registries differ in their other answers for an unknown ID.
+    func probe() throws {
+        let path: String = "schemas/ids/0"
+        let status: Int = try request(path).status
+        if status == 401 || status >= 500 { throw Self.failure(status, path) }
+    }
+
     /// A schema, after those that it refers to.
     private func schemas(of entry: Entry, named name: String, seen: inout Set<Entry.Reference>)
         throws -> [(name: String, text: String)]

@@ -40,6 +40,12 @@ final class KafkaWriter: SinkWriter, @unchecked Sendable {
     var checkpoint: SinkCheckpoint? { record?.checkpoint }
     var appends: Bool { encoder.form.envelope == .append }
 
+    /// Only upserts can replace the messages of a topic.
+    var recopyRemedy: String {
+        let envelope: KafkaSinkOptions.Envelope? = record?.form.envelope ?? options.envelope
+        return envelope == nil || envelope == .upsert ? SinkStart.remedy : TargetTopic.remedy
+    }
+
     private var partitionCount: Int { producer.reports.marks.ends.count }
 
     private var encoder: MessageEncoder {

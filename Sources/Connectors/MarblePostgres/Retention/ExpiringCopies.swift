@@ -7,6 +7,8 @@ final class ExpiringCopies {
     private let cluster: ConnectorClient
     /// By the OID of the copied table.
     private var filters: [UInt32: ExpiredRowFilter] = [:]
+    /// By the same OID, for the copies that may bring back expired rows.
+    private var balances: [UInt32: CopyBalance] = [:]
     /// How many rows each target had before its filter read it.
     private var rowCounts: [TableName: Int64] = [:]
     /// The horizons of the targets whose copies restore the rows that expired under an earlier retention.
@@ -50,6 +52,15 @@ final class ExpiringCopies {
                 filter.keep(stored: $0)
             }
             filters[record.oid] = filter
+        }
+        for record in records
+        where filters[record.oid]?.knowsTimes == false || restored[record.name] != nil {
+            guard let target = targets[record.oid] else { continue }
+            var balance = CopyBalance(target)
+            try await cluster.scan("SELECT \(balance.selection) FROM \(record.name.sql)") {
+                balance.add(stored: $0)
+            }
+            balances[record.oid] = balance
         }
     }
 
@@ -122,7 +133,9 @@ final class ExpiringCopies {
     }
 
     func filter(_ rows: ArrowRecordBatch, of oid: UInt32) throws -> ArrowRecordBatch {
-        try filters[oid]?.filter(rows) ?? rows
+        let kept: ArrowRecordBatch = try filters[oid]?.filter(rows) ?? rows
+        balances[oid]?.add(copied: kept)
+        return kept
     }
 
     /// Throws if rows have expired despite the pause, because the copy would restore them.
@@ -138,13 +151,18 @@ final class ExpiringCopies {
 
     /// Precedes the commit of the copies, so that a crash can't lose the reports.
     func noteCaveats() {
-        for name in restored.keys { ledger.note(.restored, of: name) }
-        for filter in filters.values {
+        for record in ledger.records
+        where restored[record.name] != nil && balances[record.oid]?.isEven != true {
+            ledger.note(.restored, of: record.name)
+        }
+        for (oid, filter) in filters {
             if filter.omittedCount > 0, filter.cutoff != filter.currentCutoff {
                 ledger.note(.withheld, of: filter.target.name)
             }
             if filter.hasPresumedNewRows { ledger.note(.presumedNew, of: filter.target.name) }
-            if !filter.knowsTimes { ledger.note(.retimed, of: filter.target.name) }
+            if !filter.knowsTimes, balances[oid]?.isEven != true {
+                ledger.note(.retimed, of: filter.target.name)
+            }
             if filter.hasExpiredUpdates { ledger.note(.updated, of: filter.target.name) }
             if filter.omittedCount > 0, !filter.isExact {
                 ledger.note(.omitted, of: filter.target.name)

@@ -68,6 +68,29 @@ struct ChangeStatement {
             """
     }
 
+    /// A query for some columns of one inserted or updated row that the target lacks after the statement, or has with other values.
+    func alteredRow(in stage: String, naming places: [Int]) -> String {
+        let isSame =
+            "ROW(\(table.list { place, _ in stored(place) }))::text COLLATE \"C\" = ROW(\(table.list { place, _ in staged(place) }))::text"
+        // `OFFSET` keeps the lookup from becoming a join that reads the whole target.
+        func isStored(where condition: String) -> String {
+            "EXISTS (SELECT FROM \(name) AS t WHERE \(condition) AND \(isSame) OFFSET 0)"
+        }
+        let keys: [String] = (table.indexedKey ?? []).map { place in
+            let column: SinkColumn = table.columns[place]
+            let (own, given) = (column.comparable(stored(place)), column.comparable(staged(place)))
+            return "(\(own) = \(given) OR \(own) IS NULL AND \(given) IS NULL)"
+        }
+        // An index serves the plain comparison better, so only the keys with nulls reach the other one.
+        let fallback: String =
+            keys.isEmpty ? "false" : isStored(where: keys.joined(separator: " AND "))
+        return """
+            SELECT \(table.list(places) { place, _ in "coalesce(c\(place)::text, 'null')" }) FROM (\(stage)) AS s
+            WHERE NOT CASE WHEN starts_with(s.part, '\(RowChange.Part.Kind.delete.rawValue)') THEN true
+              WHEN \(isStored(where: match(nulls: []))) THEN true ELSE \(fallback) END LIMIT 1
+            """
+    }
+
     /// The own columns that a reinserted row takes from the deleted one.
     private var kept: [String] { resetsOwnColumns ? [] : table.ownColumns.map(\.identifier) }
 
@@ -95,10 +118,13 @@ struct ChangeStatement {
         return "UPDATE \(name) AS t SET \(assignments.joined(separator: ", ")) FROM \(source)"
     }
 
-    private func match(_ part: RowChange.Part) -> String {
+    private func match(_ part: RowChange.Part) -> String { match(nulls: part.nulls) }
+
+    /// - Parameter nulls: see `RowChange.Part.nulls`.
+    private func match(nulls: [Int]) -> String {
         var conditions = (table.key ?? []).enumerated().map { rank, place in
             table.columns[place].comparable(stored(place))
-                + (part.nulls.contains(rank)
+                + (nulls.contains(rank)
                     ? " IS NULL" : " = " + table.columns[place].comparable(staged(place)))
         }
         if table.indexedKey == nil { conditions.append("\(storedHash) = \(table.hash(staged))") }

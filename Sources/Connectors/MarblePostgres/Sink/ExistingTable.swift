@@ -124,13 +124,18 @@ struct ExistingTable: Decodable {
         """
     }
 
+    /// A query for the keys of `partitionFiles`.
+    static func partitions(of name: RelationName) -> String {
+        "SELECT unnest(tree[2:]) FROM \(tree(of: name))"
+    }
+
     /// A query whose result changes if the table is replaced or truncated, or if its columns, indexes, partitions or triggers change.
     /// Each foreign key has triggers on both of its tables.
     static func fingerprint(of name: RelationName) -> String {
         """
         SELECT md5(concat(ARRAY(SELECT (oid, relfilenode) FROM pg_class WHERE oid = ANY (tree) ORDER BY oid),
           ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = tree[1] ORDER BY 1),
-          ARRAY(SELECT oid FROM pg_trigger WHERE tgrelid = tree[1] ORDER BY 1),
+          ARRAY(SELECT oid FROM pg_trigger WHERE tgrelid = ANY (tree) ORDER BY 1),
           ARRAY(SELECT (attname, atttypid, atttypmod) FROM pg_attribute WHERE attrelid = tree[1] AND attnum > 0 ORDER BY attnum)))
         FROM \(tree(of: name))
         """
@@ -140,7 +145,7 @@ struct ExistingTable: Decodable {
     private static func tree(of name: RelationName) -> String {
         """
         (WITH RECURSIVE member (id) AS (SELECT to_regclass(\(name.sql.escapedLiteral))::oid
-           UNION SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = id)) FROM member)
+           UNION SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = id AND NOT inhdetachpending)) FROM member)
          SELECT array_agg(id) AS tree FROM member) AS members
         """
     }

@@ -14,11 +14,15 @@ final class PostgresSinkWriter: SinkWriter {
         var rowCount: Int
         /// The target as the sink last saw it. Nil until it exists.
         var fingerprint: String?
+        /// Whether the next transaction is a snapshot that the operator has requested.
+        var isRecopy: Bool
     }
 
     private let ledger: SinkLedger
     private let address: PostgresAddress
     private(set) var checkpoint: SinkCheckpoint?
+    /// Its record is removed together with a requested snapshot. Until then, the sink can return to it.
+    var formerTarget: RelationName?
     private var stream: Stream?
     private var applier: RowApplier?
     /// Whether the writer has requested the current or the next stream's snapshot.
@@ -37,6 +41,7 @@ final class PostgresSinkWriter: SinkWriter {
     }
 
     var appends: Bool { false }
+    var recopyRemedy: String { SinkStart.remedy }
 
     func destinationID() async throws -> ExternalID? {
         struct Row: Decodable {
@@ -80,7 +85,7 @@ final class PostgresSinkWriter: SinkWriter {
             stream = Stream(
                 plan: plan, lacksIndex: plan.lacksIndex,
                 rowCount: start.index == nil ? 0 : record?.rowCount ?? 0,
-                fingerprint: existing?.fingerprint)
+                fingerprint: existing?.fingerprint, isRecopy: start == .recopy && !needsSnapshot)
             return .ready
         }
     }
@@ -120,11 +125,16 @@ final class PostgresSinkWriter: SinkWriter {
                 throw conflict
             }
             var next = prepared
-            (next.isFirst, next.lacksIndex) = (false, open.lacksIndex)
+            (next.isFirst, next.isRecopy, next.lacksIndex) = (false, false, open.lacksIndex)
             next.rowCount += open.growth
             try await ledger.store(
                 new, expecting: checkpoint, rowCount: next.rowCount, shape: next.plan.shape)
-            next.fingerprint = try await lockedFingerprint()
+            if prepared.isRecopy, let formerTarget {
+                try await SinkLedger.remove(sink: ledger.sink, target: formerTarget, on: connection)
+            }
+            let fingerprint: String? = try await lockedFingerprint()
+            // Otherwise the next transaction finds another fingerprint, and examines the target again.
+            if try await hasPlannedPartitions() { next.fingerprint = fingerprint }
             try await connection.run("COMMIT")
             (stream, checkpoint, applier) = (next, new, nil)
         }
@@ -166,20 +176,33 @@ final class PostgresSinkWriter: SinkWriter {
         return record
     }
 
-    /// Throws if a partition was truncated. `VACUUM FULL` also gives it another file, so the number of rows decides.
+    /// Throws if rows have left or arrived with a partition. `VACUUM FULL` also gives it another file, and a partition that is
+    /// gone may have been empty, so the number of rows decides.
     private func checkPartitions(of table: ExistingTable?, against record: SinkRecord) async throws
     {
-        let known = record.shape.partitionFiles ?? [:]
-        guard
-            table?.partitionFiles.contains(where: { known[$0.key, default: $0.value] != $0.value })
-                == true,
-            try await connection.run("SELECT count(*) FROM \(ledger.target.sql)") != [
-                ["\(record.rowCount)"]
-            ]
+        guard let known = record.shape.partitionFiles, let files = table?.partitionFiles,
+            known != files
         else { return }
+        if known.allSatisfy({ files[$0.key] == $0.value }) {
+            // New partitions are routine, and must not cost a scan of the table while they are empty.
+            let new: String = files.keys.filter { known[$0] == nil }.joined(separator: ",")
+            let filled = try await connection.run(
+                "SELECT 1 FROM unnest(\("{\(new)}".escapedLiteral)::oid[]) AS id WHERE pg_relation_size(id) > 0"
+            )
+            if filled.isEmpty { return }
+        }
+        let count = try await connection.run("SELECT count(*) FROM \(ledger.target.sql)")
+        guard count != [["\(record.rowCount)"]] else { return }
         throw ConnectorError(
-            "a partition of \(ledger.target.sql) was truncated or changed by another writer; \(SinkPlan.remedy)"
+            "a partition of \(ledger.target.sql) was dropped, detached, truncated or filled by another writer, so the table has \(count.joined().joined()) rows instead of \(record.rowCount); \(SinkPlan.remedy)"
         )
+    }
+
+    /// `ATTACH PARTITION` and `DETACH PARTITION … CONCURRENTLY` don't wait for the lock of the sink's transaction.
+    private func hasPlannedPartitions() async throws -> Bool {
+        guard prepared.plan.table.isPartitioned else { return true }
+        let found = try await connection.run(ExistingTable.partitions(of: ledger.target))
+        return Set(found.joined()) == Set((prepared.plan.shape.partitionFiles ?? [:]).keys)
     }
 
     private func lockedFingerprint() async throws -> String? {

@@ -35,7 +35,9 @@ final class RowApplier {
 
     private var table: SinkTable { plan.table }
     private var isOneCommit: Bool { indexes?.lowerBound == indexes?.upperBound }
-    private var isOneStatement: Bool { plan.rules.linksRows || merges }
+    /// A trigger can replace values, so the rows are compared afterward, which requires a stage.
+    private var verifies: Bool { plan.rules.hasTriggers }
+    private var isOneStatement: Bool { plan.rules.linksRows || merges || verifies }
     private var runner: ChangeRunner {
         ChangeRunner(rules: plan.rules, connection: connection, isOneCommit: isOneCommit)
     }
@@ -116,7 +118,7 @@ final class RowApplier {
         let changes = exchange(&pending, with: NetChanges()).changes[...]
         guard let first = changes.first else { return }
         try await finishInsertion()
-        if first.part.kind != .insert { try await requireIndex() }
+        if verifies || first.part.kind != .insert { try await requireIndex() }
         let (others, insertions) = (
             changes.prefix { isOneStatement || $0.part.kind != .insert },
             changes.drop { isOneStatement || $0.part.kind != .insert }
@@ -174,7 +176,9 @@ final class RowApplier {
             ? try await stage.derived(from: statement.difference(to: "(\(stage.query))")) : stage
         if merges { growth = stage.count }
         guard all.count > 0 else { return }
-        if all.parts.keys.contains(where: { $0.kind != .insert }) { try await requireIndex() }
+        if verifies || all.parts.keys.contains(where: { $0.kind != .insert }) {
+            try await requireIndex()
+        }
         try await connection.run(ChangeRunner.savepoint)
         let work = ChangeRunner.Work(count: all.count) { [self] range, reinserts in
             try await apply(range.count == all.count ? all : all.rows(range), reinserts: reinserts)
@@ -219,7 +223,18 @@ final class RowApplier {
             }
         }
         if plan.rules.linksRows { try await connection.run("SET CONSTRAINTS ALL IMMEDIATE") }
+        if verifies { try await verify(stage) }
         return growth
+    }
+
+    private func verify(_ stage: ChangeStage) async throws {
+        let rows = try await connection.run(
+            statement.alteredRow(in: stage.query, naming: encoder.namingColumns),
+            parameters: stage.parameters)
+        guard let row = rows.first else { return }
+        throw ConnectorError(
+            "\(encoder.name(ofRowWith: row)): a trigger of \(table.name.sql) has changed or removed it, so the table would differ from its source; let triggers set only columns that the source lacks, or compute the value in a view"
+        )
     }
 
     private func checked(insertion count: Int, of expected: Int) throws -> Int {

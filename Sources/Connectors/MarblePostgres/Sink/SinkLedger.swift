@@ -14,6 +14,8 @@ struct SinkRecord: Decodable {
         var key: [String]?
         /// The target's `partitionFiles`. Earlier releases have not recorded them.
         var partitionFiles: [String: UInt32]?
+        /// The checkpoint's `recopyID`, for which the table has no column.
+        var recopyID: String?
     }
 
     var sink: String
@@ -87,8 +89,8 @@ struct SinkLedger {
     func record() async throws -> SinkRecord? {
         let found: [SinkRecord] = try await connection.rows(
             of: """
-                SELECT sink, json_build_object('id', hold_id, 'index', log_index) AS checkpoint, relation::oid::int8,
-                  row_count AS "rowCount", shape FROM \(table) WHERE \(isOwn)
+                SELECT sink, json_build_object('id', hold_id, 'index', log_index, 'recopyID', shape -> 'recopyID') AS checkpoint,
+                  relation::oid::int8, row_count AS "rowCount", shape FROM \(table) WHERE \(isOwn)
                 """
         )
         return found.first
@@ -119,6 +121,8 @@ struct SinkLedger {
         _ new: SinkCheckpoint, expecting old: SinkCheckpoint?, rowCount: Int,
         shape: SinkRecord.Shape
     ) async throws {
+        var shape: SinkRecord.Shape = shape
+        shape.recopyID = new.recopyID
         let columns = "(target, sink, hold_id, log_index, relation, row_count, shape)"
         let values = try [
             target.table, sink, new.id, "\(new.index)", target.sql, "\(rowCount)",

@@ -44,7 +44,10 @@ struct ConnectorRun: Sendable {
                 "\(known.subject) is being \(known.phase == .creating ? "created" : "dropped"), so it can't be altered"
             )
         case (.pause, _):
-            try await amend(known) { ($0.isPaused, $0.fallback) = (true, nil) }
+            try await amend(known) {
+                $0.abandonTrial(because: "PAUSE has interrupted their trial")
+                $0.isPaused = true
+            }
             _ = try await wait(for: known, within: Self.patience) { $0.node == nil || !$0.isPaused }
         case (.resume, _):
             let next = try await amend(known) {
@@ -61,8 +64,9 @@ struct ConnectorRun: Sendable {
             }
             try await awaitStart(
                 of: amend(known) {
+                    $0.abandonTrial(because: "RECOPY has interrupted their trial")
                     $0.restart()
-                    ($0.recopies, $0.fallback) = (true, nil)
+                    ($0.recopies, $0.recopyID) = (true, RandomID.make())
                 })
         case (.create, _), (.drop, _), (.set, _):
             preconditionFailure("these actions have been handled")
@@ -93,6 +97,7 @@ struct ConnectorRun: Sendable {
                 throw FlightError(.invalidArgument, "the option recopy must be true or false")
             }
             connector.recopies = value == .text("true")
+            if connector.recopies { connector.recopyID = RandomID.make() }
         }
         try connector.apply(options)
         connector.isAdopted = hasProgress(connector)
@@ -171,15 +176,25 @@ struct ConnectorRun: Sendable {
             throw FlightError(.invalidArgument, "the option \(name) can't change now; \(remedy)")
         }
         let next = try await amend(known) {
-            if $0.isPaused { $0.fallback = nil } else if $0.phase != .dropping { $0.beginTrial() }
+            if !$0.isPaused, $0.phase != .dropping { $0.beginTrial() }
+            if options.keys.contains("target"), !$0.isRestored, $0.formerOptions == nil {
+                $0.formerOptions = $0.options
+            }
             try $0.apply(options)
             $0.restart($0.phase == .dropping ? .dropping : .starting)
         }
         // Another statement may join the trial. Both then have the same outcome.
-        guard next.fallback != nil,
+        guard next.fallback != nil else { return }
+        guard
             let found = try await wait(
-                for: next, within: Self.patience, until: { $0.fallback == nil })
-        else { return }
+                for: next, within: Self.patience, until: { $0.fallback == nil }),
+            found.phase != .dropping
+        else {
+            throw FlightError(
+                .notFound,
+                "\(known.subject) was dropped before it had started with the new options",
+                reason: .objectNotFound)
+        }
         guard found.fallback == nil else {
             sql.notices?.add(
                 "\(found.subject) has not started yet; its former options return if the new ones don't work"
@@ -195,7 +210,7 @@ struct ConnectorRun: Sendable {
         else { return }
         throw FlightError(
             .failedPrecondition,
-            "\(known.subject) keeps its former options, because it doesn't work with the new ones: \(found.rejection ?? "another statement has changed them"). To change them without this check, pause it first"
+            "\(known.subject) keeps its former options, because it has not started with the new ones: \(found.rejection ?? "another statement has changed them"). To change them without this check, pause it first"
         )
     }
 
@@ -242,9 +257,13 @@ struct ConnectorRun: Sendable {
             )
             return
         }
-        do { try await amend(connector) { $0.restart(.dropping) } } catch let error as FlightError
-            where error.reason == .objectNotFound
-        {
+        do {
+            try await amend(connector) {
+                // Untried options may lead to another server than the one with the slot or the record.
+                $0.abandonTrial(because: "DROP has interrupted their trial")
+                $0.restart(.dropping)
+            }
+        } catch let error as FlightError where error.reason == .objectNotFound {
             return
         }
         guard

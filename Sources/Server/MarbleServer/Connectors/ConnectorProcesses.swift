@@ -4,6 +4,7 @@ internal import Logging
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 
 /// Runs connectors as child processes. Each reaches the node through a private socket, with only the roles that it needs.

@@ -37,6 +37,10 @@ package struct Interruption: Sendable {
             symptom = "has stopped reporting"
             remedy =
                 "check that \(command) is running, can reach the cluster and has a correct clock; while it is down, \(risk)"
+        case .retrying where isDeclared:
+            symptom = "is retrying"
+            remedy =
+                "fix the cause, in the \(peer), the network or the nodes' settings; the \(role) resumes automatically"
         case .retrying:
             symptom = "is retrying"
             remedy = "check the \(peer) and the network; the \(role) resumes automatically"

@@ -24,9 +24,7 @@ struct SourceReport: Sendable {
         if let declared {
             if declared.phase == .dropping { return .dropping }
             if declared.isPaused { return .paused }
-            if declared.phase == .failed || declared.node == nil && declared.problem != nil {
-                return .failed
-            }
+            if declared.phase == .failed { return .failed }
             if declared.phase != .running { return declared.problem == nil ? .starting : .retrying }
             // The last report is that of an earlier process.
             if [.stopped, .failed].contains(status.state) { return isSilent ? .silent : .starting }

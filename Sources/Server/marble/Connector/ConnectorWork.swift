@@ -1,6 +1,7 @@
 import MarbleConnector
 import MarbleDB
 import MarbleFlight
+import MarbleSQLService
 import MarbleServer
 import MarbleSink
 import NIOConcurrencyHelpers
@@ -28,10 +29,17 @@ struct ConnectorWork: Sendable {
                 isCreating: definition.phase == .creating,
                 settings: { try declared.settings() }, reword: { declared.reworded($0) }
             ) { error in refusal.withLockedValue { $0 = error } }
-            try declared.check()
+            // A backup's connector that was being dropped needs neither its secrets nor the other system.
+            let isLocalRemoval: Bool = definition.isRestored && definition.phase == .dropping
+            if !isLocalRemoval { try declared.check() }
             guard let path = declared.order.socketPath else { return }
             var node = FlightClientConfiguration(host: "localhost", port: 0)
             (node.unixSocketPath, node.messageByteCountMax) = (path, 1 << 30)
+            guard !isLocalRemoval else {
+                try await release(on: node)
+                log("it comes from a backup, so the other system is left to the original cluster")
+                return send(.removed)
+            }
             let connector = try declared.make { log($0) }
             let runner = ConnectorRunner(
                 connector, name: definition.name, role: definition.isSource ? .source : .sink,
@@ -42,9 +50,7 @@ struct ConnectorWork: Sendable {
             }
             do { try await follow(runner, connector) } catch {
                 isNew = isNew && !runner.progress.isEstablished
-                if isNew, !definition.isAdopted {
-                    await undo(connector, by: runner, on: node)
-                }
+                if isNew, !definition.isAdopted { await undo(by: runner, on: node) }
                 throw error
             }
         } catch {
@@ -96,18 +102,27 @@ struct ConnectorWork: Sendable {
     }
 
     /// Removes what a failed creation has stored.
-    private func undo(
-        _ connector: any Connector, by runner: ConnectorRunner, on node: FlightClientConfiguration
-    ) async {
+    private func undo(by runner: ConnectorRunner, on node: FlightClientConfiguration) async {
         do {
-            guard let sink = connector as? Sink else {
-                return try await remove(by: runner, on: node)
-            }
-            try await FlightClient.with(node) { try await sink.release(in: ConnectorClient($0)) }
+            guard definition.isSource else { return try await release(on: node) }
+            try await remove(by: runner, on: node)
         } catch {
             log(
                 "warning: the failed creation can't be undone: \(ConnectorError(classifying: error))"
             )
+        }
+    }
+
+    /// Removes what the cluster stores for the connector, without contacting the other system.
+    private func release(on node: FlightClientConfiguration) async throws {
+        try await FlightClient.with(node) { [definition] client in
+            let cluster = ConnectorClient(client)
+            guard definition.isSource else {
+                return try await Sink.release(definition.name, in: cluster)
+            }
+            for var position in try await cluster.positions(definition.positionNames) {
+                try await cluster.set(&position, to: nil)
+            }
         }
     }
 

@@ -42,13 +42,26 @@ struct DeclaredConnector: Sendable {
             // The target keeps its name if the table is renamed.
             let destination = try PostgresSink(
                 name: definition.name, url: command.url, table: definition.table,
-                target: command.target)
-            return Sink(command.sink.request, to: destination, log: log)
+                target: command.target, formerTarget: formerTarget)
+            return Sink(request(of: command.sink), to: destination, log: log)
         case (false, _):
             let command = try parsed(KafkaSinkCommand.self)
             let destination = KafkaDestination(command.options)
-            return Sink(command.sink.request, to: destination, log: log)
+            return Sink(request(of: command.sink), to: destination, log: log)
         }
+    }
+
+    private func request(of options: SinkOptions) -> SinkRequest {
+        var request: SinkRequest = options.request
+        request.recopyID = definition.recopyID
+        return request
+    }
+
+    /// Nil if the URL has changed too, because a table of that name in another database may be another sink's.
+    private var formerTarget: String? {
+        guard let former = definition.formerOptions, former["url"] == definition.options["url"]
+        else { return nil }
+        return former["target"] ?? definition.table.map(PostgresSink.defaultTarget)
     }
 
     /// See `Confinement.settings`.

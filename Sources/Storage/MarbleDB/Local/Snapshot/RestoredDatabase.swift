@@ -91,20 +91,24 @@ package final class RestoredDatabase {
     }
 
     /// Pauses the declared sources and sinks, which would otherwise take the slots and destinations of the original cluster. Returns them.
+    ///
+    /// Those that were being dropped still are, but only from the restored cluster.
     package func pauseConnectors() throws -> [ConnectorDefinition] {
         let all = database.catalog.connectors
         guard !all.isEmpty else { return [] }
         database.catalog.withLock { catalog in
             for var connector in all {
-                // Even a removal would reach the other system.
-                connector.restart(connector.phase == .failed ? .failed : .starting)
+                connector.abandonTrial(because: "the cluster was restored")
+                connector.restart(
+                    [.failed, .dropping].contains(connector.phase) ? connector.phase : .starting)
                 (connector.isPaused, connector.isRestored, connector.node) = (true, true, nil)
-                connector.fallback = nil
+                // The record of a former target belongs to the original cluster too.
+                connector.formerOptions = nil
                 catalog.objects.add(connector.object)
             }
         }
         try save()
-        return all
+        return all.filter { $0.phase != .dropping }
     }
 
     private func save() throws {

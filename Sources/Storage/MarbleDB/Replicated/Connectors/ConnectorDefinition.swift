@@ -16,6 +16,8 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         case phase = "phase"
         case isPaused = "isPaused"
         case recopies = "recopies"
+        case recopyID = "recopyID"
+        case formerOptions = "formerOptions"
         case isAdopted = "isAdopted"
         case node = "node"
         case problem = "problem"
@@ -79,6 +81,10 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
     package var phase: Phase = .creating
     package var isPaused: Bool = false
     package var recopies: Bool = false
+    /// Identifies the last request for a copy. A sink's destination stores it with the rows of that copy.
+    package var recopyID: String?
+    /// A sink's options before it got another `target`, until it has been copied there.
+    package var formerOptions: [String: String]?
     /// Whether it has taken over from a command, whose positions a failed creation must leave.
     package var isAdopted: Bool = false
     /// The node that runs it, or has yet to stop it.
@@ -136,10 +142,14 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
                 options: options, secrets: secrets, failure: phase == .failed ? problem : nil)
     }
 
+    /// Restores the former options if new ones are being tried, so that no untried ones remain.
+    package mutating func abandonTrial(because cause: String) { _ = endTrial(because: cause) }
+
     /// Records that no node can run it.
     package mutating func note(obstacle: String) {
         guard !endTrial(because: obstacle) else { return }
         (node, problem) = (nil, obstacle)
+        if phase == .running { phase = .starting }
     }
 
     /// Returns whether there was a trial.
@@ -163,7 +173,7 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
         case .established where phase == .creating || phase == .starting:
             (phase, problem) = (.running, nil)
         case .established, .removed: break
-        case .recopied: recopies = false
+        case .recopied: (recopies, formerOptions) = (false, nil)
         case .retrying(let message) where phase != .running: problem = problem ?? message
         case .retrying: break
         case .crashed(let message) where phase == .running: (phase, problem) = (.starting, message)
