@@ -226,6 +226,22 @@ def test_an_unchecked_view_reports_a_restart_without_writes(make_cluster):
 
 
 @SLOW
+@pytest.mark.parametrize("alternative", ["", "or id = 0"])
+def test_a_replacement_does_not_report_the_idle_time_of_its_predecessor(cluster, table, alternative):
+    (node,) = cluster.nodes
+    create_table(node, table)
+    query = f"from {table} where taken between now() - interval 1 hour and now() {alternative}"
+    definition = f"materialized view {table}_v with (refresh_interval = '2 seconds') as {query}"
+    sql(node, f"insert into {table} values (1, now(), '1')")
+    sql(node, f"create {definition}")
+    archive = Archive(node, f"{table}_v", appends=True)
+    wait_aged(node, table, 18 if alternative else 8)
+    sql(node, f"refresh materialized view {table}_v")
+    sql(node, f"create or replace {definition} and id < 9")
+    assert archive.warning() is None
+
+
+@SLOW
 def test_a_count_that_falls_during_a_restart_is_reported_to_the_sinks_that_filter_it(make_cluster):
     (node,) = make_cluster(size=1).nodes
     counts = "select id, count(*) as n from {} where taken > now() - interval 1 second group by id"

@@ -279,7 +279,7 @@ def test_only_an_attached_partition_with_rows_is_reported(pipeline, kafka):
     assert caveats(pipeline) == {"omitted"}
 
 
-@pytest.mark.quick_cases("primary key")
+@slow
 @pytest.mark.parametrize("key", ["primary key", ""])
 def test_a_requested_copy_is_reported_only_if_it_may_bring_back_a_row(pipeline, kafka, key):
     archive = Archive(pipeline, kafka, key, "date", False, "1 minute")

@@ -15,13 +15,9 @@ struct AgingTracker: Sendable {
     private let evaluatedAt: CommitTime
     /// Whether a delay counts from `since`, instead of from the oldest write. The position of an idle incremental view can be old.
     private let countsFromSince: Bool
-    /// Whether the view's position is so old that a restart would count the idle time as a delay.
-    private let hasOldPosition: Bool
 
     /// A refresh that can't search for skipped rows is late if it exceeds twice its usual period by this much.
     private static let delayMax: Duration = .seconds(10)
-    /// An idle view whose delays are reported commits its time this often. It leaves most of `delayMax` to a restart.
-    private static let commitInterval: Duration = .seconds(3)
     /// A report is renewed this often, so that it lasts for about a day after the last skipped row.
     private static let renewalInterval: Duration = .seconds(600)
 
@@ -54,21 +50,6 @@ struct AgingTracker: Sendable {
         countsFromSince =
             replacedWatermark != nil || verifiedAt != nil || aging.admitsRows
             || view.isVolatile && !view.readsClock
-        // A commit ends the pause between the checks of an idle view, so a slow view commits less often.
-        let cost: Duration = .microseconds(position.elapsedMicroseconds ?? 0)
-        let interval: Duration = max(Self.commitInterval, cost * 10)
-        hasOldPosition = committed < node.runtime.wallTime.rewound(by: interval)
-    }
-
-    /// Whether the refresh must commit even if it changes no row, so that another process can tell an idle view from a delayed one.
-    var needsCommit: Bool {
-        view.readsClock && hasOldPosition && (!aging.isChecked || !uncheckedReaders.isEmpty)
-    }
-
-    private var uncheckedReaders: [MaterializedView] {
-        Self.withReaders([view], on: node).filter {
-            $0.name != view.name && evaluator.aging(of: $0)?.isChecked == false
-        }
     }
 
     /// The holds of the sinks for which an evaluated refresh has skipped rows, or is late and can't rule that out.
@@ -94,7 +75,10 @@ struct AgingTracker: Sendable {
         }
         // An unchecked reader sees only the net change of this refresh, and can't tell that it was late.
         guard view.readsClock, evaluatedAt < lateBefore else { return [] }
-        return Self.holds(behind: uncheckedReaders, on: node)
+        let unchecked = Self.withReaders([view], on: node).filter {
+            $0.name != view.name && evaluator.aging(of: $0)?.isChecked == false
+        }
+        return Self.holds(behind: unchecked, on: node)
     }
 
     /// Records the suspicion in the sinks' holds. It precedes the refresh's commit, so that no failure can lose it.

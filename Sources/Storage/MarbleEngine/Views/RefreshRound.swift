@@ -487,7 +487,7 @@ struct RefreshRound {
         let member = members[number]
         guard member.isIdle, case .evaluated(let commit, let position) = member.phase,
             position.buildCount == member.refresher.progress.position.buildCount,
-            member.output?.hasChanges != true, !member.refresher.needsCommit
+            member.output?.hasChanges != true
         else { return false }
         let written = commit.emptiedTables + commit.writes.map(\.table) + commit.drafts.map(\.name)
         return written.isEmpty

@@ -44,7 +44,6 @@ final class ViewRefresher: Sendable {
     private let running: NIOLockedValueBox<(refresh: ViewRefresh?, rowCount: Int)> =
         NIOLockedValueBox((nil, 0))
     private let diagnosed: NIOLockedValueBox<EngineError?> = NIOLockedValueBox(nil)
-    private let commitNeed: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
     private let cancellation: NIOLockedValueBox<Bool> = NIOLockedValueBox(false)
 
     /// Follows the evaluator's version in a position with `sourceIndexes`. After a downgrade, release 0.4.0 then rebuilds the
@@ -95,9 +94,6 @@ final class ViewRefresher: Sendable {
             || catalog.views[id: view.id]?.isPublished != view.isPublished
             || catalog.views[id: view.id]?.revision != view.revision
     }
-
-    /// See `AgingTracker.needsCommit`. It requires the evaluation.
-    var needsCommit: Bool { commitNeed.withLockedValue { $0 } }
 
     /// Whether an operator has asked for the refresh to stop. Its round notices that at the next tick.
     var isCancelled: Bool { cancellation.withLockedValue { $0 } }
@@ -241,7 +237,6 @@ final class ViewRefresher: Sendable {
             if let aging {
                 let holds = aging.affectedHolds(by: refresh, origin: origin, firstChange: first)
                 if !isSuperseded { try await aging.report(to: holds, through: router) }
-                if !round.isProbe, aging.needsCommit { commitNeed.withLockedValue { $0 = true } }
             }
             next.evaluatorVersion = outputs.isEmpty ? version : version + Self.sharedSuffix
             next.examinedRowCount = UInt64(
@@ -304,7 +299,10 @@ final class ViewRefresher: Sendable {
         replays: Bool, by evaluator: any ViewEvaluator, aging: AgingTracker?,
         shared: ShardRound.Result?,
         next: inout ViewProgress.Position
-    ) async throws -> (refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime, cutoffs: [String: CommitTime]) {
+    ) async throws -> (
+        refresh: ViewRefresh, origin: CommitTime, firstChange: CommitTime,
+        cutoffs: [String: CommitTime]
+    ) {
         var history = rollup?.history
         let upstream = watermarks.reduce(unconsumedOrigin) {
             min($0, outputs[$1.table]?.origin ?? $1.time)
