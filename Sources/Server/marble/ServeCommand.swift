@@ -168,7 +168,7 @@ struct ServeCommand: AsyncParsableCommand {
         let service = NodeService(node: node, configuration: configuration, logger: logger)
         ProcessRestart.prepare(program: program, dataDirectory: configuration.dataDirectory)
         node.observeChangedSettings { ProcessRestart.keep(settings: $0) }
-        node.limitProcessMemory()
+        node.limitProcessMemory { ProcessRestart.run() }
         if stopsWithInput { Self.stopWithInput() }
         do {
             try await ServiceGroup(
@@ -204,6 +204,14 @@ private struct NodeService: Service {
     let logger: Logger
 
     func run() async throws {
+        try await withGracefulShutdownHandler {
+            try await serve()
+        } onGracefulShutdown: {
+            node.prepareProcessToStop()
+        }
+    }
+
+    private func serve() async throws {
         async let _ = reloadOnHangup()
         do {
             // A start may wait for other nodes.

@@ -1,6 +1,7 @@
 """Replicas survive small writes that copy wide rows, although the proposer lacks those rows and so reserves nothing."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pyarrow as pa
@@ -17,6 +18,7 @@ from rig.sql import sql
 
 MIB = 1 << 20
 COLUMNS = "(id bigint primary key, views bigint, body varchar)"
+DAMAGE = "the disk has damaged rows in a temporary file"
 
 
 def load(node, keys, byte_count):
@@ -32,6 +34,17 @@ def buffered(node, place):
 
 def has_overflow_files(node):
     return buffered(node, "files") > 0 or "/overflow (deleted)" in Path(f"/proc/{node.process.pid}/maps").read_text()
+
+
+def damage_overflow_files(node):
+    """Changes a byte of a row in each overflow file, as a disk would in an evicted page. The files have no names."""
+    with open(f"/proc/{node.process.pid}/mem", "r+b", buffering=0) as memory:
+        for line in Path(f"/proc/{node.process.pid}/maps").read_text().splitlines():
+            if line.endswith("/overflow (deleted)"):
+                start = memory.seek(int(line.split("-")[0], 16))
+                if (position := memory.read(4096).find(b"x" * 64)) >= 0:
+                    memory.seek(start + position)
+                    memory.write(b"y")
 
 
 class Documents:
@@ -50,10 +63,12 @@ class Documents:
     def merge(self, keys, views):
         write(self.gateway, "documents", [pa.record_batch({"id": keys, "views": views})], "merge", timeout=300)
 
-    def check(self, query, expected):
+    def check(self, query, expected, is_damaged=False):
         self.cluster.wait_applied(300)
         wait_until(lambda: not any(map(has_overflow_files, self.holders)), 300, "the temporary files are freed")
         assert [sql(each, query) for each in self.holders] == [[expected]] * 3
+        # A node that restarts keeps its process, so only the log shows a false alarm.
+        assert bool(lines(self.cluster, "node", DAMAGE)) == is_damaged
 
 
 @pytest.fixture
@@ -118,6 +133,24 @@ def test_replicas_copy_more_rows_than_they_have_memory(cluster, operation):
 
 
 @pytest.mark.slow
+def test_damage_to_an_overflow_file_is_reported_and_never_stored(cluster):
+    count = 600
+    documents = Documents(cluster, count, MIB)
+    replica = documents.holders[0]
+    cluster.wait_applied(300)
+    with ThreadPoolExecutor(1) as pool:
+        merge = pool.submit(documents.merge, documents.keys, [1] * count)
+        wait_until(lambda: buffered(replica, "files") > 100 * MIB, 120, "rows overflow")
+        replica.pause()
+        damage_overflow_files(replica)
+        replica.resume()
+        merge.result()
+    wait_until(lambda: DAMAGE in replica.process.output(), 120, "the damage is reported")
+    wait_until(lambda: replica.process.output().count("ready endpoint=") == 2, 300, "the replica has restarted")
+    documents.check("select sum(views), count(*) filter (contains(body, 'y')) from documents", (count, 0), is_damaged=True)
+
+
+@pytest.mark.slow
 @pytest.mark.skipif(writable_parent() is None, reason="needs a control group, from which a node learns its free memory")
 def test_a_replica_without_memory_and_temporary_files_waits(cluster):
     def is_waiting():
@@ -134,9 +167,10 @@ def test_a_replica_without_memory_and_temporary_files_waits(cluster):
     wait_until(is_waiting, 120, "the replica waits")
     assert buffered(replica, "files") == 0
     assert "fit neither in memory" in act(replica, "health")["components"]["tables"].get("reason", "")
-    replica.kill()
-    replica.start(wait=False)
-    wait_until(is_waiting, 120, "the replica waits again when it repeats the write")
+    for _ in "while it runs", "while it starts":
+        assert replica.terminate(60) == 0
+        replica.start(wait=False)
+        wait_until(is_waiting, 120, "the replica waits again when it repeats the write")
     obstacle.rmdir()
     replica.wait_ready(300)
     documents.check("select count(*), sum(views) from documents", (count, count))

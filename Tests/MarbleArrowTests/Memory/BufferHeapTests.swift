@@ -3,17 +3,26 @@ import Testing
 @testable import MarbleArrow
 
 @Suite struct BufferHeapTests {
+    private final class Memory: OverflowMemory {
+        let base: UnsafeMutableRawPointer
+
+        init(byteCount: Int) { base = .allocate(byteCount: byteCount, alignment: 16) }
+
+        deinit { base.deallocate() }
+
+        func seal(byteCount: Int) {}
+    }
+
     private struct Overflow: BufferOverflow {
         var isFull = false
         var growthMax = Int.max
 
-        func allocate(byteCount: Int, heapGrowth: Int) -> (
-            base: UnsafeMutableRawPointer, owner: AnyObject
-        )? {
+        func allocate(byteCount: Int, heapGrowth: Int) -> (any OverflowMemory)? {
             #expect(heapGrowth <= growthMax)
-            let memory = ArrowMemory(capacity: byteCount)
-            return isFull ? nil : (memory.base, memory)
+            return isFull ? nil : Memory(byteCount: byteCount)
         }
+
+        func verify() {}
     }
 
     @Test func `buffers keep their bytes, and the heap its limit, while they grow`() {

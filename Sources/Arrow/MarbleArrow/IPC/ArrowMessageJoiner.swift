@@ -151,6 +151,7 @@ package struct ArrowMessageJoiner {
         let memory = ArrowMemory(capacity: total.byteCount + columns.count * spareByteCount)
         let fields: [ArrowField] = schema.fields
         let arrays: [ArrowArray] = fields.indices.map { join(column: $0, fields[$0].type, memory) }
+        memory.seal()
         return ArrowRecordBatch(checked: schema, rowCount: total.rowCount, columns: arrays)
     }
 

@@ -97,8 +97,14 @@ final class ArrowMemory: @unchecked Sendable {
         count += added
     }
 
+    /// Declares that the written bytes no longer change.
+    @inline(__always)
+    func seal() { allocation.seal(byteCount: count) }
+
     /// What has been written, as a buffer that keeps this memory alive.
     func buffer() -> ArrowBuffer {
-        count == 0 ? .empty : ArrowBuffer(owner: self, base: UnsafeRawPointer(base), count: count)
+        guard count > 0 else { return .empty }
+        seal()
+        return ArrowBuffer(owner: self, base: UnsafeRawPointer(base), count: count)
     }
 }

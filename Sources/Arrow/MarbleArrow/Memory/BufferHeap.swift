@@ -8,14 +8,24 @@ internal import Synchronization
     internal import Glibc
 #endif
 
+/// Writable memory of a `BufferOverflow`, which lives as long as this object.
+package protocol OverflowMemory: AnyObject {
+    /// The address, which is aligned to 16 bytes.
+    var base: UnsafeMutableRawPointer { get }
+
+    /// Declares that the first bytes no longer change, so that damage to them can be detected.
+    func seal(byteCount: Int)
+}
+
 /// Supplies the memory for the buffers that exceed a `BufferHeap`'s limit.
 package protocol BufferOverflow: Sendable {
-    /// Returns writable memory that is aligned to 16 bytes and lives as long as its owner; nil if none is available.
+    /// Returns nil if no memory is available.
     ///
     /// - Parameter heapGrowth: how many bytes the heap takes instead if the result is nil.
-    func allocate(byteCount: Int, heapGrowth: Int) -> (
-        base: UnsafeMutableRawPointer, owner: AnyObject
-    )?
+    func allocate(byteCount: Int, heapGrowth: Int) -> (any OverflowMemory)?
+
+    /// Ends the process if any sealed memory has changed. It blocks.
+    func verify()
 }
 
 /// Allocates the memory of Arrow buffers, and can limit how much of it is on the heap (`docs/internals/memory.md`).
@@ -25,7 +35,11 @@ package final class BufferHeap: Sendable {
         package fileprivate(set) var base: UnsafeMutableRawPointer
         fileprivate(set) var byteCount: Int
         /// Nil if the memory is on the heap.
-        fileprivate(set) var owner: AnyObject?
+        fileprivate(set) var owner: (any OverflowMemory)?
+
+        /// Declares that the first bytes no longer change.
+        @inline(__always)
+        package func seal(byteCount: Int) { owner?.seal(byteCount: byteCount) }
     }
 
     package static let shared: BufferHeap = BufferHeap()
@@ -50,6 +64,12 @@ package final class BufferHeap: Sendable {
     package func setLimit(byteCount: Int, overflow: any BufferOverflow) {
         self.overflow.withLock { $0 = overflow }
         limit.store(min(byteCount, .max / 2), ordering: .relaxed)
+    }
+
+    /// Ends the process if a buffer of the overflow is damaged. Call it before rows that may derive from such buffers become durable.
+    package func verifyOverflow() {
+        let current: (any BufferOverflow)? = overflow.withLock { $0 }
+        current?.verify()
     }
 
     /// The memory is aligned to 16 bytes.
@@ -99,12 +119,12 @@ package final class BufferHeap: Sendable {
         let total = heapCount.wrappingAdd(byteCount - counted, ordering: .relaxed).newValue
         let limit = limit.load(ordering: .relaxed)
         guard total > limit + (byteCount < Self.largeByteCountMin ? limit / 8 : 0),
-            let (base, owner) = overflow.withLock({ $0 })?.allocate(
+            let owner = overflow.withLock({ $0 })?.allocate(
                 byteCount: byteCount, heapGrowth: byteCount - counted)
         else { return nil }
         heapCount.subtract(byteCount - counted, ordering: .relaxed)
         overflowCount.add(byteCount, ordering: .relaxed)
-        return Allocation(base: base, byteCount: byteCount, owner: owner)
+        return Allocation(base: owner.base, byteCount: byteCount, owner: owner)
     }
 
     @inline(__always)

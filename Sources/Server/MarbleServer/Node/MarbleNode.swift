@@ -220,16 +220,22 @@ public final class MarbleNode: Service {
     }
 
     /// Keeps Arrow buffers and freed memory within the memory budget. Only for a process that runs nothing but this node.
-    package func limitProcessMemory() {
+    ///
+    /// - Parameter restart: replaces the process after the disk has damaged such buffers, and returns only if it cannot.
+    package func limitProcessMemory(restart: @escaping @Sendable () -> Void) {
         let storage = services.engine.node.database.storage
         FreedMemory.limit { storage.budget }
         let files = OverflowFiles(
-            directory: configuration.dataDirectory, logger: services.engine.node.logger)
+            directory: configuration.dataDirectory, logger: services.engine.node.logger,
+            restart: restart)
         services.settings.observe { _ in
             BufferHeap.shared.setLimit(
                 byteCount: storage.budget.bufferByteCountMax, overflow: files)
         }
     }
+
+    /// Lets a write that waits for memory end the process, which it would otherwise keep from stopping.
+    package func prepareProcessToStop() { OverflowFiles.prepareToStop() }
 
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {

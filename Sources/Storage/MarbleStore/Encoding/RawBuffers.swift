@@ -10,8 +10,11 @@ final class RawMemory {
 
     deinit { BufferHeap.shared.release(allocation) }
 
+    /// The first bytes, which must not change any more.
     func buffer(byteCount: Int) -> ArrowBuffer {
-        ArrowBuffer(owner: self, bytes: UnsafeRawBufferPointer(start: base, count: byteCount))
+        allocation.seal(byteCount: byteCount)
+        return ArrowBuffer(
+            owner: self, bytes: UnsafeRawBufferPointer(start: base, count: byteCount))
     }
 }
 

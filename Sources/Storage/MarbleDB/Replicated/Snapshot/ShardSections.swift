@@ -1,3 +1,4 @@
+import MarbleArrow
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore
@@ -58,6 +59,7 @@ package final class ShardSections: Sendable {
             namedFiles.withLock { $0 += files }
         }
         try capture.files?.directory.lookups.confirm()
+        BufferHeap.shared.verifyOverflow()
     }
 }
 

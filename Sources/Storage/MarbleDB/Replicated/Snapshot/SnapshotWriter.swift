@@ -158,6 +158,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
         for record in objects.records { try Self.write(.object, record, to: sink) }
         for record in positions.records { try Self.write(.position, record, to: sink) }
         try writeStreams(to: sink)
+        // A complete snapshot replaces the log, from which a restart could derive damaged rows again.
+        BufferHeap.shared.verifyOverflow()
         try Self.write(.end, ByteBuffer(integer: UInt64(rowCount), endianness: .little), to: sink)
     }
 
