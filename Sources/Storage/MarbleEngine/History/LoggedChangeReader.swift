@@ -40,7 +40,7 @@ struct LoggedChangeReader {
 
     private mutating func read(reserved reservedByteCount: Int) async throws -> Outcome {
         let turns = node.logReadTurns
-        await turns.take()
+        try await turns.takeUnlessCancelled()
         defer {
             log.discardLargeReadAhead()
             turns.end()

@@ -11,21 +11,21 @@ final class RequesterTurns: Sendable {
     private let requesters: NIOLockedValueBox<[SocketAddress?: Requester]> = NIOLockedValueBox([:])
 
     /// Calls `body` once the earlier requests from an address have ended.
-    func run(for address: SocketAddress?, _ body: () async throws -> Void) async rethrows {
+    func run(for address: SocketAddress?, _ body: () async throws -> Void) async throws {
         let turns = requesters.withLockedValue { requesters in
             var requester = requesters[address] ?? Requester()
             requester.requestCount += 1
             requesters[address] = requester
             return requester.turns
         }
-        await turns.take()
         defer {
-            turns.end()
             requesters.withLockedValue { requesters in
                 requesters[address]?.requestCount -= 1
                 if requesters[address]?.requestCount == 0 { requesters[address] = nil }
             }
         }
+        try await turns.takeUnlessCancelled()
+        defer { turns.end() }
         try await body()
     }
 }
