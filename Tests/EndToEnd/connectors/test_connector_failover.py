@@ -363,6 +363,22 @@ def test_only_nodes_that_permit_the_host_run_a_connector(make_cluster, secrets, 
     assert start_count(cluster) == permitted.process.output().count("a connector has started")
 
 
+@pytest.mark.slow
+def test_a_connector_runs_again_when_its_only_capable_node_thaws(make_cluster, secrets, postgres):
+    cluster = make_cluster(start=False)
+    *others, capable = cluster.nodes
+    for node in others:
+        node.flags = ["--secrets-dir", secrets]
+    capable.flags = flags(secrets)
+    shop = Shop(cluster.start(), postgres)
+    create_sinks(shop, 1)
+    state = "select state, node from marble.connectors"
+    with frozen_alone(capable):
+        wait(lambda: query(shop, state) == [("starting", None)], "no node can run the sink")
+    wait(lambda: query(shop, state) == [("running", capable.number)], "the sink runs again")
+    check_sinks(shop, 1)
+
+
 def test_a_connector_that_exceeds_its_memory_fails_and_its_node_lives(make_cluster, secrets, postgres):
     cluster = make_cluster(flags=[*flags(secrets), "--connector-memory-bytes", 64 << 20])
     shop = Shop(cluster, postgres)

@@ -148,8 +148,9 @@ package struct ConnectorDefinition: Codable, Sendable, Equatable {
     /// Records that no node can run it.
     package mutating func note(obstacle: String) {
         guard !endTrial(because: obstacle) else { return }
+        // The process on a silent node may survive, and only a new one reports that it is established.
+        if phase == .running { restart() }
         (node, problem) = (nil, obstacle)
-        if phase == .running { phase = .starting }
     }
 
     /// Returns whether there was a trial.
