@@ -58,7 +58,8 @@ package final class PostgresServer: Sendable {
 
     private func serve(_ socket: ClientSocket) async {
         let stream = FrameStream(socket)
-        let timeout = socket.close(in: socket.guest.configuration.handshakeTimeout)
+        // An overloaded node can take long for its own steps, which must not fail the login.
+        let timeout = socket.close(afterWaiting: socket.guest.configuration.handshakeTimeout)
         defer {
             timeout.cancel()
             socket.close(after: stream.output)

@@ -2,6 +2,9 @@
 
 import json
 import random
+import socket
+import struct
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -327,6 +330,28 @@ def test_nodes_that_do_not_answer_are_reported_even_without_a_quorum(make_cluste
     assert "could not signal" in operator.warnings[-1]
     assert rows(operator, "select pid from pg_stat_activity where datname = current_database()") == [(operator.info.backend_pid,)]
     terminate(operator, login(own).info.backend_pid)
+
+
+@pytest.mark.slow
+def test_the_time_limit_of_a_login_counts_only_the_waits_for_the_client(make_cluster):
+    def begin_login():
+        host, port = node.endpoint.rsplit(":", 1)
+        client = socket.create_connection((host, int(port)), timeout=60)
+        client.sendall(struct.pack("!II", 8, 80877103))
+        assert client.recv(1) == b"N"
+        return client
+
+    [node] = make_cluster(size=1).nodes
+    startup = struct.pack("!I", 3 << 16) + b"user\0marble\0\0"
+    with begin_login() as delayed, begin_login() as silent:
+        node.pause()
+        # The node is the slow party for longer than the limit of ten seconds.
+        time.sleep(11)
+        node.resume()
+        sql(node, "select 1")
+        delayed.sendall(struct.pack("!I", 4 + len(startup)) + startup)
+        assert delayed.recv(1) == b"R"
+        assert silent.recv(1) == b""
 
 
 @pytest.mark.slow

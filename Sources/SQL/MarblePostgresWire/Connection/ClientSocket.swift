@@ -54,6 +54,7 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     private static let encryptedReadByteCount: Int = 8 << 10
     private static let encryptedWriteByteCount: Int = 16_000
     private static let pauseTime: TimeAmount = .milliseconds(20)
+    private static let waitSampleCount: Int = 10
 
     let guest: GuestConnection
     let address: SocketAddress?
@@ -160,6 +161,21 @@ final class ClientSocket: ChannelDuplexHandler, @unchecked Sendable {
     /// Closes the connection after a time, unless the result is cancelled.
     func close(in time: Duration) -> Scheduled<Void> {
         eventLoop.scheduleTask(in: TimeAmount(time)) { self.close() }
+    }
+
+    /// Closes the connection once the task has waited for the client for about this time in total, unless the result is cancelled.
+    func close(afterWaiting time: Duration) -> RepeatedTask {
+        let interval: TimeAmount = TimeAmount(time / Self.waitSampleCount)
+        let remaining: NIOLockedValueBox<Int> = NIOLockedValueBox(Self.waitSampleCount)
+        return eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
+            (_: RepeatedTask) -> Void in
+            guard self.state.withLockedValue({ $0.waiter != nil }) else { return }
+            let isDue: Bool = remaining.withLockedValue { (count: inout Int) -> Bool in
+                count -= 1
+                return count == 0
+            }
+            if isDue { self.close() }
+        }
     }
 
     func close() { guest.channel.close(promise: nil) }
