@@ -13,7 +13,7 @@ from window_model import HOP, OTHERS, QUERIES, SESSION, SESSIONS, SUMS, TUMBLE, 
 pytestmark = pytest.mark.cluster(size=1)
 
 FIRST = int(os.environ.get("SEED", "1"))
-SEEDS = [FIRST, FIRST + 1, *(pytest.param(FIRST + each, marks=pytest.mark.slow) for each in range(2, 24))]
+SEEDS = [FIRST, *(pytest.param(FIRST + each, marks=pytest.mark.slow) for each in range(1, 24))]
 FINAL = {name: query for name, (_, query) in QUERIES.items()} | SESSIONS
 LAYOUTS = [{}, {"key": ""}, {"clauses": "partitioned by (id)"}, {"key": "", "clauses": "partitioned by (*)"}]
 

@@ -111,8 +111,8 @@ def client(cluster):
         yield connection
 
 
-@pytest.mark.quick_cases("0", "1")
-@pytest.mark.parametrize("seed", [0, 1, 2, 3, *(pytest.param(each, marks=pytest.mark.slow) for each in range(4, 12))])
+@pytest.mark.quick_cases("1")
+@pytest.mark.parametrize("seed", range(12))
 def test_a_generated_query_returns_the_rows_of_an_ordinary_statement(client, table, seed):
     draw = random.Random(seed)
     definitions = ", ".join(f"{name} {column[0]}" for name, column in COLUMNS.items())
