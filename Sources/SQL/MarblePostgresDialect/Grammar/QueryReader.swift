@@ -76,7 +76,7 @@ struct QueryReader {
             let columns: [OutputColumn]? = try cursor.parenthesized {
                 try QueryReader(cursor: cursor, outer: scope).read(namesColumns: true) {
                     guard isRecursive else { return }
-                    if cursor.isWhole, cursor.key == "union" { $0 = try $0?.map(widened) }
+                    if cursor.isWhole, cursor.key == "union" { $0 = $0?.map(widened) }
                     scope.commonTables[name] = .some(try outline($0, named: names))
                 }
             }
@@ -85,19 +85,16 @@ struct QueryReader {
         return scope
     }
 
-    /// The first branch of a recursive query determines its types, so its decimals need room for the later rows.
-    private func widened(_ column: OutputColumn) throws -> OutputColumn {
-        guard column.type.is(.numeric), column.type.scale < ValueType.openScale else {
-            return column
-        }
+    /// The first branch of a recursive query determines its types, so its decimals need room for the later rows. A column of `*` has no
+    /// expression to cast, so `unified` refuses it if a later branch has more decimals.
+    private func widened(_ column: OutputColumn) -> OutputColumn {
+        guard column.type.is(.numeric), column.type.scale < ValueType.openScale,
+            !column.sources.contains(where: \.range.isEmpty)
+        else { return column }
         var wide: OutputColumn = column
         wide.type = .openNumeric
-        wide.sources = try column.sources.map { source in
-            guard !source.range.isEmpty else {
-                throw DialectError.unsupported(
-                    "* with numeric in a recursive query", "list the columns")
-            }
-            return cursor.commit(
+        wide.sources = column.sources.map { source in
+            cursor.commit(
                 source.replaced(
                     by: "CAST(\(cursor.sql(source)) AS \(wide.type.duckDBName ?? ""))",
                     as: wide.type))

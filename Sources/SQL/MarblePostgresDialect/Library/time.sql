@@ -87,8 +87,8 @@ MACRO any_field(field, a) AS
     WHEN field IS NOT NULL THEN error('the field "' || field || '" is not supported here') END;
 
 FUNCTION extract (field text IN ('hour', 'minute', 'second', 'milliseconds', 'microseconds'), a date) REFUSED 'a date has no time of day';
-FUNCTION extract (field text IN ('epoch'), a date) RETURNS numeric(0) AS CAST(finite(a, epoch(a)) AS DECIMAL(18, 0));
-FUNCTION extract (field text IN ('julian'), a date) RETURNS numeric(0) AS CAST(finite(a, julian(a)) AS DECIMAL(18, 0));
+FUNCTION extract (field text IN ('epoch'), a date) RETURNS numeric(0) AS CAST(finite(a, epoch(a)) AS DECIMAL(19, 0));
+FUNCTION extract (field text IN ('julian'), a date) RETURNS numeric(0) AS CAST(finite(a, julian(a)) AS DECIMAL(19, 0));
 FUNCTION extract (field text IN ('epoch'), a interval) RETURNS numeric(6) AS millionths(interval_epoch(a));
 FUNCTION date_part (field text IN ('epoch'), a interval) RETURNS float8 AS CAST(interval_epoch(a) AS DOUBLE) / 1e6;
 FUNCTION extract (field text IN ('year', 'years', 'decade', 'century', 'millennium'), a interval) RETURNS numeric(0) AS
@@ -97,17 +97,19 @@ FUNCTION date_part (field text IN ('year', 'years', 'decade', 'century', 'millen
     CAST(date_part(field, a) AS DOUBLE);
 FUNCTION extract, date_part (field text IN ('epoch'), a timetz) REFUSED 'cast the value to time';
 
+-- DuckDB groups 18 digits faster, but also limits their sums and products to 18. Only the small fields therefore have that type.
 FUNCTION extract (field text IN ('month', 'months', 'mon', 'day', 'days', 'hour', 'hours', 'minute', 'minutes', 'min', 'quarter', 'week',
-    'weeks', 'dow', 'isodow', 'doy', 'microsecond', 'microseconds'), a any) RETURNS numeric(0) AS CAST(date_part(field, a) AS DECIMAL(18, 0));
+    'weeks', 'dow', 'isodow', 'doy'), a any) RETURNS numeric(0) AS CAST(date_part(field, a) AS DECIMAL(18, 0));
+FUNCTION extract (field text IN ('microsecond', 'microseconds'), a any) RETURNS numeric(0) AS CAST(microsecond(a) AS DECIMAL(19, 0));
 FUNCTION date_part (field text IN ('month', 'months', 'mon', 'day', 'days', 'hour', 'hours', 'minute', 'minutes', 'min', 'quarter', 'week',
     'weeks', 'dow', 'isodow', 'doy', 'microsecond', 'microseconds'), a any) RETURNS float8 AS CAST(date_part(field, a) AS DOUBLE);
 FUNCTION extract (field text IN ('year', 'years', 'isoyear'), a any) RETURNS numeric(0) AS CAST(year_field(field, a) AS DECIMAL(18, 0));
 FUNCTION date_part (field text IN ('year', 'years', 'isoyear'), a any) RETURNS float8 AS CAST(year_field(field, a) AS DOUBLE);
 FUNCTION extract (field text IN ('decade', 'century', 'millennium'), a any) RETURNS numeric(0) AS CAST(era_field(field, a) AS DECIMAL(18, 0));
 FUNCTION date_part (field text IN ('decade', 'century', 'millennium'), a any) RETURNS float8 AS CAST(era_field(field, a) AS DOUBLE);
-FUNCTION extract (field text IN ('second', 'seconds', 'sec'), a any) RETURNS numeric(6) AS CAST(microsecond(a) AS DECIMAL(12, 0)) * 0.000001;
+FUNCTION extract (field text IN ('second', 'seconds', 'sec'), a any) RETURNS numeric(6) AS millionths(microsecond(a));
 FUNCTION date_part (field text IN ('second', 'seconds', 'sec'), a any) RETURNS float8 AS microsecond(a) / 1e6;
-FUNCTION extract (field text IN ('millisecond', 'milliseconds'), a any) RETURNS numeric(3) AS CAST(microsecond(a) AS DECIMAL(18, 0)) * 0.001;
+FUNCTION extract (field text IN ('millisecond', 'milliseconds'), a any) RETURNS numeric(3) AS CAST(microsecond(a) AS DECIMAL(19, 0)) * 0.001;
 FUNCTION date_part (field text IN ('millisecond', 'milliseconds'), a any) RETURNS float8 AS microsecond(a) / 1e3;
 FUNCTION extract (field text IN ('epoch'), a any) RETURNS numeric(6) AS millionths(finite(a, epoch_us(a)));
 FUNCTION date_part (field text IN ('epoch'), a any) RETURNS float8 AS finite(a, epoch_us(a)) / 1e6;
