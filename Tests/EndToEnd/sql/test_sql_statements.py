@@ -89,6 +89,12 @@ def test_no_statement_changes_what_clients_share(node, numbers):
         ("create source s (n int) with (connector = 'kafka') format plain encode json", "FROM KAFKA"),
         ("create sink s from trades with (connector = 'kafka')", "INTO KAFKA"),
         ("flush", "wait_for_views"),
+        ("create stream s (n int) with (kafka_topic = 's')", "CREATE SOURCE"),
+        ("create or replace stream s as select * from trades emit changes", "CREATE MATERIALIZED VIEW"),
+        ("select latest_by_offset(price) from trades", "last(value ORDER BY time)"),
+        ("select symbol, collect_set(price) from trades group by symbol", "array_agg(DISTINCT"),
+        ("select * from trades where time > mz_now()", "use now()"),
+        ("show materialized views", "marble.materialized_views"),
     ],
 )
 def test_the_syntax_of_other_streaming_systems_is_refused_with_a_remedy(node, statement, remedy):

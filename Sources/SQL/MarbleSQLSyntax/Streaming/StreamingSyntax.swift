@@ -13,6 +13,10 @@ enum StreamingSyntax {
     private static let functions: [String: String] = [
         "MZ_NOW": "use now(); see \(timePage)",
         "PROCTIME": "store the time of arrival in a column with DEFAULT now(); see \(timePage)",
+        "LATEST_BY_OFFSET": "write last(value ORDER BY time)",
+        "EARLIEST_BY_OFFSET": "write first(value ORDER BY time)",
+        "COLLECT_LIST": "use array_agg(value)",
+        "COLLECT_SET": "use array_agg(DISTINCT value)",
         "CREATE_HYPERTABLE":
             "omit it, because every table can store a time series; see docs/usage/retention.md",
         "ADD_RETENTION_POLICY":
@@ -41,7 +45,19 @@ enum StreamingSyntax {
         (["WINDOW", "TUMBLING"], windowBounds), (["WINDOW", "HOPPING"], windowBounds),
     ]
 
+    private static let streams: String =
+        "use CREATE TABLE with CREATE SOURCE for a topic, and CREATE MATERIALIZED VIEW for a query; see docs/usage/connectors.md"
+
+    /// These words begin a statement.
+    private static let statements: [(words: [String], remedy: String)] = [
+        (["CREATE", "STREAM"], streams), (["CREATE", "OR", "REPLACE", "STREAM"], streams),
+        (["SHOW", "MATERIALIZED", "VIEWS"], "use SELECT * FROM marble.materialized_views"),
+    ]
+
     static func check(_ tokens: SQLTokens) throws(SQLError) {
+        for (words, remedy) in statements where tokens.areWords(0, words) {
+            throw .unsupported(words.joined(separator: " "), remedy)
+        }
         let end = tokens.tokens.count
         let isMaterialized =
             tokens.isWord(0, "CREATE")
