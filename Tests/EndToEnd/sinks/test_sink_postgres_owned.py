@@ -163,6 +163,19 @@ def test_a_trigger_can_set_only_the_columns_that_the_source_lacks(mirror, time, 
     assert mirror.postgres("select v from @ where id = 1") == [("b",)]
 
 
+def test_a_trigger_requires_no_index_of_another_owner_for_inserts(mirror):
+    mirror.postgres(
+        "create table @ (id int, note text)",
+        "create function mark() returns trigger language plpgsql as $$begin new.note := 'seen'; return new; end$$",
+        "create trigger mark before insert on @ for each row execute function mark()",
+        "create role @ login password 'secret'; grant all on @ to @; grant create on schema public to @",
+    )
+    mirror.url = mirror.url.replace("postgres@", f"{mirror.name}:secret@")
+    mirror.marble("create table @ (id int)", "insert into @ values (1)")
+    mirror.once()
+    assert mirror.postgres("select * from @") == [(1, "seen")]
+
+
 @pytest.mark.parametrize("loses_rows", [False, True])
 def test_only_a_failover_that_loses_rows_needs_a_recopy(cluster, tmp_path, loses_rows):
     with Postgres(tmp_path, fsync="off") as primary:

@@ -59,6 +59,8 @@ struct ExistingTable: Decodable {
     /// Whether tables other than partitions inherit from it.
     var isInherited: Bool
     var hasTriggers: Bool
+    /// Whether an enabled trigger runs for inserts or updates.
+    var hasWriteTriggers: Bool
     var hasConstraintTriggers: Bool
     var columns: [Column]
     /// The valid, complete B-trees and hash indexes.
@@ -85,6 +87,7 @@ struct ExistingTable: Decodable {
                   (SELECT bool_and(relkind IN ('r', 'p') AND relpersistence = 'p') FROM pg_class WHERE oid = ANY (tree)) AS "isDurable",
                   pg_has_role(relowner, 'USAGE') AS "isOwned", false AS "isEmpty", (\(fingerprint(of: name))) AS fingerprint,
                   EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ANY (tree) AND NOT tgisinternal) AS "hasTriggers",
+                  EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ANY (tree) AND NOT tgisinternal AND tgenabled <> 'D' AND tgtype & 20 <> 0) AS "hasWriteTriggers",
                   EXISTS (SELECT FROM pg_constraint WHERE conrelid = ANY (tree) AND contype = 't') AS "hasConstraintTriggers",
                   ARRAY(\(columnsQuery)) AS columns,
                   (SELECT coalesce(json_object_agg(oid, relfilenode::int8), '{}') FROM pg_class WHERE oid = ANY (tree[2:])) AS "partitionFiles",

@@ -35,8 +35,11 @@ final class RowApplier {
 
     private var table: SinkTable { plan.table }
     private var isOneCommit: Bool { indexes?.lowerBound == indexes?.upperBound }
-    /// A trigger can replace values, so the rows are compared afterward, which requires a stage.
-    private var verifies: Bool { plan.rules.hasTriggers }
+    /// A trigger can replace values, so the rows are compared afterward, which requires a stage. Without an index, which an inheriting
+    /// table may lack too, each comparison would read the whole target.
+    private var verifies: Bool {
+        plan.rules.hasWriteTriggers && !plan.rules.redirectsRows && (plan.isOwned || !lacksIndex)
+    }
     private var isOneStatement: Bool { plan.rules.linksRows || merges || verifies }
     private var runner: ChangeRunner {
         ChangeRunner(rules: plan.rules, connection: connection, isOneCommit: isOneCommit)

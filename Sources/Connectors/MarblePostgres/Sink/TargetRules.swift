@@ -7,6 +7,8 @@ struct TargetRules {
     /// Whether an update may run as a delete and an insert in one statement, which frees its unique values for other rows.
     private(set) var allowsReinsertion: Bool = true
     private(set) var hasTriggers: Bool = false
+    /// Whether a trigger may replace the values that the sink writes.
+    private(set) var hasWriteTriggers: Bool = false
     /// Whether a trigger may store a new row in another table, and so hide it from the statement's count.
     private(set) var redirectsRows: Bool = false
     /// The foreign keys that the writer of another table may satisfy later.
@@ -37,6 +39,7 @@ struct TargetRules {
         }
         cascadesUpdatesAsDeletes = key == nil && table.cascades
         (hasTriggers, redirectsRows) = (table.hasTriggers, table.isInherited)
+        hasWriteTriggers = table.hasWriteTriggers
         externalKeys = Set(table.foreignKeys.filter { $0.isIncoming != $0.isOutgoing }.map(\.name))
     }
 }
