@@ -89,7 +89,9 @@ package protocol SQLHost: Sendable {
     func refresh(_ view: MaterializedView) async throws
 
     /// Refreshes the views whose windows depend on a table or view that is about to be truncated, converted or replaced.
-    func closeWindows(dependingOn relation: String) async throws
+    ///
+    /// - Parameter endsJournal: whether the change discards the changes that lagging views still need.
+    func closeWindows(dependingOn relation: String, endsJournal: Bool) async throws
 
     /// Returns once a rollup has committed the recomputed buckets. The request is audited.
     func perform(_ recomputation: BucketRecomputation, of view: MaterializedView) async throws

@@ -46,7 +46,8 @@ struct ChangeRun: Sendable {
         let transaction = try ticket.transaction.map(sql.transaction)
         if change.effect.writes { try transaction?.checkWritable() }
         if change.rebuildsViews, let relation = change.table {
-            try await host.closeWindows(dependingOn: relation)
+            try await host.closeWindows(
+                dependingOn: relation, endsJournal: change.kind == .createMaterializedView)
         }
         do {
             switch change {

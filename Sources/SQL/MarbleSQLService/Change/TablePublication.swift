@@ -38,7 +38,7 @@ struct TablePublication: Sendable {
                 try await checkExists(schema)
                 if isReplacing, !host.database.catalog.views.readers(of: name).isEmpty {
                     // The table's journal ends with it. A copy commits only if no write has followed its snapshot.
-                    try await host.closeWindows(dependingOn: name)
+                    try await host.closeWindows(dependingOn: name, endsJournal: true)
                     try await host.linearize()
                     try await readers.check(
                         schema: try? host.database.catalog.outline(of: staged).schema)

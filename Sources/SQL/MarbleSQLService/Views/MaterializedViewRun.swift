@@ -278,7 +278,7 @@ struct MaterializedViewRun: Sendable {
                 view.succession?.revision == nil
             {
                 // Only from now on do the journals have the columns that the replacement adds.
-                try await sql.host.closeWindows(dependingOn: old.name)
+                try await sql.host.closeWindows(dependingOn: old.name, endsJournal: true)
             }
             try await sql.host.refresh(view)
         } catch {

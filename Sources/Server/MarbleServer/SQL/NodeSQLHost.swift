@@ -175,9 +175,9 @@ struct NodeSQLHost: SQLHost {
         }
     }
 
-    func closeWindows(dependingOn relation: String) async throws {
+    func closeWindows(dependingOn relation: String, endsJournal: Bool) async throws {
         try await RunningStatements.interruptibly {
-            await engine.views.closeWindows(dependingOn: relation)
+            await engine.views.closeWindows(dependingOn: relation, endsJournal: endsJournal)
         }
     }
 

@@ -219,12 +219,12 @@ struct ExpiryRun: Sendable {
         return isEmpty != true
     }
 
-    /// The rollups behind a full refresh, if the table has a late row that their change history may not show.
+    /// The rollups behind a full refresh, unless a scan rules out a late row that their change history may not show.
     private func rollupsLackingOverdueRows() async -> [AwaitedView] {
         let rollups = plan.laggingRollupsOfFullRefreshes
         guard !rollups.isEmpty, let scan = plan.scanOfOverdueRows else { return [] }
         let isFound = try? await holds(within: Self.scanTimeMax) { try await hasRows(scan) }
-        return isFound == true ? rollups : []
+        return isFound == false ? [] : rollups
     }
 
     private func hasRows(_ scan: ScanRequest) async throws -> Bool {

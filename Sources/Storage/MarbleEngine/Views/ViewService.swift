@@ -176,9 +176,10 @@ package final class ViewService: Sendable {
 
     /// Refreshes the views whose windows depend on a table or view, before a change that makes them skip their pending changes.
     ///
-    /// It doesn't wait long, and ignores failures, because a rebuild reports what it has skipped. The change can discard the table's
-    /// journal, so the views that still lag record their late rows first.
-    package func closeWindows(dependingOn relation: String) async {
+    /// It doesn't wait long, and ignores failures, because a rebuild reports what it has skipped.
+    ///
+    /// - Parameter endsJournal: whether the change discards the relation's journal. The views that still lag then record their late rows first.
+    package func closeWindows(dependingOn relation: String, endsJournal: Bool = false) async {
         let all = catalog.views
         let views = all.withDownstream(
             all.all.filter { $0.name == relation || $0.relations.contains(relation) }
@@ -190,7 +191,7 @@ package final class ViewService: Sendable {
             await tasks.next()
             tasks.cancelAll()
         }
-        guard let evaluator = state.withLock({ $0.evaluator }) else { return }
+        guard endsJournal, let evaluator = state.withLock({ $0.evaluator }) else { return }
         let pending = PendingLateRows(
             table: relation, node: node, evaluator: evaluator, router: transactions.router)
         try? await evaluator.blocking { await pending.record() }
