@@ -7,12 +7,14 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
+import pyarrow
 import pytest
 from declared import PASSWORD, flags
 from rig.client import act
 from rig.commands import at, marble, try_marble
 from rig.ingest import Ingest
 from rig.processes import free_ports, wait_until
+from rig.source_reports import SUFFIX, report
 from rig.sql import REFUSED
 
 COUNT = "select count(*) from $n.orders"
@@ -429,3 +431,26 @@ def test_a_drop_during_an_outage_continues_or_is_forced(shop):
 
 def test_client_commands_take_their_endpoint_from_a_variable(single):
     assert "42" in marble("sql", "select 6 * 7", env={**os.environ, "MARBLE_CONNECT": single.nodes[0].endpoint}).stdout
+
+
+@pytest.mark.parametrize(("error", "state"), [(None, "starting"), ("a cause", "retrying")])
+def test_a_connector_is_retrying_only_after_an_error(shop, error, state):
+    """A Kafka source stores the first of these reports while it connects, but too briefly for a test."""
+    shop.create_source()
+    shop.wait("select state from marble.sources", [("following",)])
+    name, pid = shop.name + SUFFIX, shop.process("source")
+
+    def is_listed():
+        [old] = [each["value"] for each in act(shop.node, "positions")["positions"] if each["name"] == name]
+        change = {"name": name, "expected": old, "value": report("retrying", error=error)}
+        # A report of the process may still be in flight.
+        with contextlib.suppress(pyarrow.ArrowInvalid):
+            act(shop.node, "write_tables", {"positions": [change]})
+        return shop.sql("select state from marble.sources") == [(state,)]
+
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_until(is_listed, 30, f"the source is {state}")
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)

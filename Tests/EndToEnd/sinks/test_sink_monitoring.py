@@ -82,7 +82,8 @@ def test_every_node_reports_a_healthy_sink(cluster, node):
     reports(node, {"app": report(rows=7, lagSeconds=900, position="1")})
     for each in cluster.nodes:
         assert rows(each) == {"app": row | {"reported_at": FUTURE, "problems": None}}
-        assert act(each, "sinks") == {"sinks": [row | {"reported_at_ms": FUTURE_MS, "problems": [], "declared": False, "node": None}]}
+        listed = {"reported_at_ms": FUTURE_MS, "problems": [], "declared": False, "node": None, "only_node": None}
+        assert act(each, "sinks") == {"sinks": [row | listed]}
         for name in ("lag_seconds", "retained_bytes", "limit_bytes", "rows_total"):
             assert series(each, f"sink_{name}") == {"app": row[name.removesuffix("_total")]}
     assert query(node, "select sink from marble.sinks").to_pylist() == [{"sink": "app"}]

@@ -55,7 +55,8 @@ def test_every_node_reports_a_source_until_it_is_removed(cluster, follower):
         "source": "shop", "kind": "postgres", "state": "following", "position": "0/16B3748", "lag_seconds": 1.5,
         "backlog": 4096, "rows": 70, "rejected_rows": 2, "error": "e", "stopped_tables": 0,
     }  # fmt: skip
-    listed = {"reported_at_ms": FUTURE_MS, "problems": [], "omitted_problems": 0, "declared": False, "node": None, "tables": []}
+    listed = {"reported_at_ms": FUTURE_MS, "problems": [], "omitted_problems": 0, "tables": []}
+    listed |= {"declared": False, "node": None, "only_node": None}
     for node in cluster.nodes:
         assert rows(node) == {"shop": row | {"reported_at": FUTURE, "problems": None}}
         assert act(node, "sources") == {"sources": [row | listed]}

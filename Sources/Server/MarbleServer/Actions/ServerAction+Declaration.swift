@@ -101,13 +101,13 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the sources, with their state.",
                 result:
-                    #"`{"sources": [{"source", "kind", "state", "position", "lag_seconds", "backlog", "rows", "rejected_rows", "error", "reported_at_ms", "stopped_tables", "problems": [{"kind", "table", "message"}], "omitted_problems", "declared", "node", "tables"}]}`, as in the [system flight](system-flights.md#sources); `omitted_problems` counts the [problems](../operations/monitoring.md#problems-of-a-running-source) that are not listed"#
+                    #"`{"sources": [{"source", "kind", "state", "position", "lag_seconds", "backlog", "rows", "rejected_rows", "error", "reported_at_ms", "stopped_tables", "problems": [{"kind", "table", "message"}], "omitted_problems", "declared", "node", "only_node", "tables"}]}`, as in the [system flight](system-flights.md#sources); `omitted_problems` counts the [problems](../operations/monitoring.md#problems-of-a-running-source) that are not listed; `only_node` is null unless exactly one of several running data nodes can run a declared source"#
             )
         case .sinks:
             Declaration(
                 purpose: "Lists the sinks, with their state and retained changes.",
                 result:
-                    #"`{"sinks": [{"sink", "kind", "table", "state", "declared", "node", "position", "lag_seconds", "retained_bytes", "limit_bytes", "rows", "error", "reported_at_ms", "problems": [{"kind", "critical", "message", "remedy"}]}]}`, as in the [system flight](system-flights.md#sinks)"#
+                    #"`{"sinks": [{"sink", "kind", "table", "state", "declared", "node", "only_node", "position", "lag_seconds", "retained_bytes", "limit_bytes", "rows", "error", "reported_at_ms", "problems": [{"kind", "critical", "message", "remedy"}]}]}`, as in the [system flight](system-flights.md#sinks); `only_node` is as in `sources`"#
             )
         case .status:
             Declaration(

@@ -12,6 +12,9 @@ struct SinkListAction: Sendable {
     func list(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer {
         try reader.finish()
         try await observations.router.node.barrier.linearize()
+        let nodes: [UInt64: ConnectorNodeReport] = ConnectorNodeReport.all(
+            in: observations.database.catalog.positions
+        ).mapValues { $0.report }
         return JSONWriter.object { writer in
             writer.objects("sinks", observations.sinkReports(for: access)) { writer, report in
                 let status = report.command?.status
@@ -21,6 +24,7 @@ struct SinkListAction: Sendable {
                 writer.member("state", report.state.rawValue)
                 writer.member("declared", report.command?.declared != nil)
                 writer.member("node", orNull: report.command?.declared?.node)
+                writer.member("only_node", orNull: report.command?.onlyNode(among: nodes))
                 writer.member("position", orNull: report.position)
                 writer.member("lag_seconds", report.lagSeconds.map(JSONValue.number) ?? .null)
                 writer.member("retained_bytes", orNull: report.retainedByteCount)

@@ -13,6 +13,9 @@ struct SourceListAction: Sendable {
     func list(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer {
         try reader.finish()
         try await observations.router.node.barrier.linearize()
+        let nodes: [UInt64: ConnectorNodeReport] = ConnectorNodeReport.all(
+            in: observations.database.catalog.positions
+        ).mapValues { $0.report }
         return JSONWriter.object { writer in
             writer.objects("sources", observations.sourceReports(for: access)) { writer, report in
                 let status: ConnectorStatus = report.status
@@ -35,6 +38,7 @@ struct SourceListAction: Sendable {
                 writer.member("omitted_problems", report.problems.omittedCount)
                 writer.member("declared", report.declared != nil)
                 writer.member("node", orNull: report.declared?.node)
+                writer.member("only_node", orNull: report.onlyNode(among: nodes))
                 let catalog = observations.database.catalog
                 let tables =
                     report.declared?.table.map { [$0] } ?? catalog.tables(ofSource: report.name)

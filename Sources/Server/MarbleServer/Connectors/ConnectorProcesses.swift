@@ -10,6 +10,7 @@ internal import NIOConcurrencyHelpers
 /// Runs connectors as child processes. Each reaches the node through a private socket, with only the roles that it needs.
 final class ConnectorProcesses: ConnectorLauncher {
     private let program: String?
+    private let nodeID: UInt64
     private let settings: NodeConnectors
     private let catalog: SharedCatalog
     private let logger: Logger
@@ -22,6 +23,7 @@ final class ConnectorProcesses: ConnectorLauncher {
         (program, settings, self.catalog, self.logger) = (
             configuration.sql.program, configuration.connectors, catalog, logger
         )
+        nodeID = configuration.nodeID
     }
 
     func serve(_ service: any FlightService, like configuration: FlightServerConfiguration) {
@@ -35,20 +37,41 @@ final class ConnectorProcesses: ConnectorLauncher {
         let failure = NIOLockedValueBox<String?>(nil)
         do {
             let ending = try await launch(connector, socketPath: nil).follow {
-                if case .event(.failed(let message)) = $0 {
+                switch $0 {
+                case .obstacle(let message), .event(.failed(let message)):
                     failure.withLockedValue { $0 = message }
+                case .event, .log, .heartbeat: break
                 }
             }
             return failure.withLockedValue { $0 } ?? ending
         } catch { return Self.message(of: error) }
     }
 
+    func versions(ofSecrets names: Set<String>) async -> [String: String] {
+        guard let directory = settings.secretsDirectory else { return [:] }
+        return await withCheckedContinuation { continuation in
+            // The directory may be on a slow file system.
+            DispatchQueue.global().async {
+                var versions: [String: String] = [:]
+                for name in names { versions[name] = Self.version(ofFile: "\(directory)/\(name)") }
+                continuation.resume(returning: versions)
+            }
+        }
+    }
+
+    /// A change of the file's permissions leaves its stamp as it is.
+    private static func version(ofFile path: String) -> String? {
+        FileManager.default.isReadableFile(atPath: path) ? "\(WatchedFile.stamp(path))" : nil
+    }
+
     func run(
         _ connector: ConnectorDefinition,
         report: @escaping @Sendable (ConnectorDefinition.Event) -> Void
-    ) async {
+    ) async -> String? {
         var logger = logger
         logger[metadataKey: connector.noun] = "\(connector.name)"
+        let origin = NIOLockedValueBox(ErrorOrigin(of: connector, on: nodeID))
+        let obstacle = NIOLockedValueBox<String?>(nil)
         var ending: String?
         do {
             let directory = try ChildPipes.makeDirectory(for: "connector")
@@ -59,7 +82,8 @@ final class ConnectorProcesses: ConnectorLauncher {
                 logger.info("a connector has started")
                 ending = await child.follow { [logger] output in
                     switch output {
-                    case .event(let event): report(event)
+                    case .event(let event): report(origin.withLockedValue { $0.added(to: event) })
+                    case .obstacle(let message): obstacle.withLockedValue { $0 = message }
                     case .log(let line):
                         logger.notice("a connector reports", metadata: ["message": "\(line)"])
                     case .heartbeat: break
@@ -68,9 +92,16 @@ final class ConnectorProcesses: ConnectorLauncher {
             } catch { ending = Self.message(of: error) }
             await server.stop(gracefully: .zero)
         } catch { ending = Self.message(of: error) }
-        guard let ending, !Task.isCancelled else { return }
+        guard !Task.isCancelled else { return nil }
+        if let reason = obstacle.withLockedValue({ $0 }) {
+            logger.warning(
+                "this node can no longer run a connector", metadata: ["reason": "\(reason)"])
+            return reason
+        }
+        guard let ending else { return nil }
         logger.warning("a connector has crashed", metadata: ["reason": "\(ending)"])
-        report(.crashed(ending))
+        report(origin.withLockedValue { $0.added(to: .crashed(ending)) })
+        return nil
     }
 
     private func launch(_ connector: ConnectorDefinition, socketPath: String?) throws

@@ -28,6 +28,8 @@ struct SourceReport: Sendable {
             if declared.phase != .running { return declared.problem == nil ? .starting : .retrying }
             // The last report is that of an earlier process.
             if [.stopped, .failed].contains(status.state) { return isSilent ? .silent : .starting }
+            // A new process stores this state until its first attempt has an outcome.
+            if status.state == .retrying, status.error == nil, !isSilent { return .starting }
         }
         if isSilent { return .silent }
         guard status.state == .following else { return SourceState(status.state) }
@@ -61,6 +63,14 @@ struct SourceReport: Sendable {
         (name, status, declared) = (connector.name, own, connector)
         problems = reported?.problems ?? SourceProblems(status: .null)
         isSilent = milliseconds - own.reportedMilliseconds > Self.silenceMilliseconds
+    }
+
+    /// The node that can run a declared connector, if the other data nodes that are up can't.
+    func onlyNode(among reports: [UInt64: ConnectorNodeReport]) -> UInt64? {
+        guard let declared, [.starting, .running].contains(declared.phase), reports.count > 1
+        else { return nil }
+        let capable = reports.filter { $0.value.obstacles[declared.workID] == nil }
+        return capable.count == 1 ? capable.keys.first : nil
     }
 
     /// Ignores the keys that a later version may add.

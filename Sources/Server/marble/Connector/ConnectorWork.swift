@@ -11,6 +11,8 @@ struct ConnectorWork: Sendable {
     private let declared: DeclaredConnector
     /// The error for a server that the other system has named, and that isn't permitted.
     private let refusal: NIOLockedValueBox<ConnectorError?> = NIOLockedValueBox(nil)
+    /// The error for something that this node lacks, such as a secret.
+    private let obstacle: NIOLockedValueBox<ConnectorError?> = NIOLockedValueBox(nil)
 
     private static let pollInterval: Duration = .milliseconds(50)
 
@@ -23,15 +25,16 @@ struct ConnectorWork: Sendable {
     func run() async {
         // The flag is true while `CREATE` waits for the connector.
         var isNew = definition.phase == .creating
+        // A backup's connector that was being dropped needs neither its secrets nor the other system.
+        let isLocalRemoval: Bool = definition.isRestored && definition.phase == .dropping
         do {
             Confinement.current = Confinement(
                 hosts: try PermittedHosts(declared.order.hosts),
                 isCreating: definition.phase == .creating,
-                settings: { try declared.settings() }, reword: { declared.reworded($0) }
+                settings: { try notingObstacle { try declared.settings() } },
+                reword: { declared.reworded($0) }
             ) { error in refusal.withLockedValue { $0 = error } }
-            // A backup's connector that was being dropped needs neither its secrets nor the other system.
-            let isLocalRemoval: Bool = definition.isRestored && definition.phase == .dropping
-            if !isLocalRemoval { try declared.check() }
+            if !isLocalRemoval { try notingObstacle { try declared.check() } }
             guard let path = declared.order.socketPath else { return }
             var node = FlightClientConfiguration(host: "localhost", port: 0)
             (node.unixSocketPath, node.messageByteCountMax) = (path, 1 << 30)
@@ -55,8 +58,24 @@ struct ConnectorWork: Sendable {
             }
         } catch {
             guard !Task.isCancelled else { return }
+            // The libraries read some secrets themselves, so their errors may hide an obstacle.
+            if !isLocalRemoval, obstacle.withLockedValue({ $0 == nil }) {
+                try? notingObstacle { try declared.check() }
+            }
+            if let found = obstacle.withLockedValue({ $0 }) {
+                return ConnectorCommand.send(
+                    .obstacle(declared.reworded(found.description, isNew: isNew)))
+            }
             let failure = refusal.withLockedValue { $0 } ?? ConnectorError(classifying: error)
             send(.failed(declared.reworded(failure.description, isNew: isNew)))
+        }
+    }
+
+    private func notingObstacle<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch {
+            let found: ConnectorError = ConnectorError(classifying: error)
+            obstacle.withLockedValue { $0 = found }
+            throw error
         }
     }
 

@@ -30,12 +30,32 @@ struct ConnectorExamination {
                     "repair any problem of nodes first; then run marble doctor again")
             ]
         }
-        let found = reports.flatMap {
+        var found: [Finding] = reports.flatMap {
             role == .source ? findings(ofSource: $0) : findings(ofSink: $0)
         }
+        found += missingFailovers(in: reports)
         guard found.isEmpty else { return found }
         let total: String = "\(reports.count) \(role)\(reports.count == 1 ? "" : "s")"
         return [.good(subject, "\(total); none is failing or far behind")]
+    }
+
+    /// One warning for each node whose loss would stop some connectors.
+    private func missingFailovers(in reports: [JSONValue]) -> [Finding] {
+        var names: [Int64: [String]] = [:]
+        for report in reports {
+            guard case .integer(let node) = report["only_node"] else { continue }
+            names[node, default: []].append(name(of: report))
+        }
+        return names.sorted { $0.key < $1.key }.map { node, all -> Finding in
+            let shown: String = all.prefix(Self.problemsPerKindMax).joined(separator: ", ")
+            let restCount: Int = all.count - Self.problemsPerKindMax
+            let rest: String = restCount > 0 ? " and \(restCount) more" : ""
+            return .warning(
+                subject,
+                "only node \(node) can run \(shown)\(rest), so no other node can take over",
+                "give another running data node the same secrets, connector_hosts and client libraries"
+            )
+        }
     }
 
     private func findings(ofSource source: JSONValue) -> [Finding] {

@@ -6,10 +6,16 @@ package protocol ConnectorLauncher: Sendable {
     /// Why this node can't run a connector; nil if it can. It contacts no other system.
     func obstacle(to connector: ConnectorDefinition) async -> String?
 
+    /// By the name of each secret that this node has: a value that changes with its file. It is much cheaper than `obstacle(to:)`.
+    func versions(ofSecrets names: Set<String>) async -> [String: String]
+
     /// Runs or removes a connector, according to its phase. Returns once the process has ended, which a cancellation causes.
+    ///
+    /// - Returns: the obstacle, if the process has ended because this node can no longer run the connector.
     func run(
         _ connector: ConnectorDefinition,
-        report: @escaping @Sendable (ConnectorDefinition.Event) -> Void) async
+        report: @escaping @Sendable (ConnectorDefinition.Event) -> Void
+    ) async -> String?
 }
 
 /// The processes that a node runs for connectors, with their events until those are stored. It restarts the processes that crash.
@@ -18,6 +24,8 @@ final class ConnectorRuns: Sendable {
         let workID: String
         var task: Task<Void, Never>?
         var events: [ConnectorDefinition.Event] = []
+        /// What its last process has met, until the supervisor takes it.
+        var obstacle: String?
         var hasEnded: Bool = false
     }
 
@@ -71,6 +79,18 @@ final class ConnectorRuns: Sendable {
         runs.withLock { $0?[connector.id]?.events.removeFirst(count) }
     }
 
+    /// By `workID`: the obstacles that processes have met since the last call.
+    func takeObstacles() -> [String: String] {
+        runs.withLock { runs in
+            var found: [String: String] = [:]
+            for (id, run) in runs ?? [:] where run.obstacle != nil {
+                found[run.workID] = run.obstacle
+                runs?[id]?.obstacle = nil
+            }
+            return found
+        }
+    }
+
     /// Stops all processes for good, and returns their tasks.
     func stop() -> [Task<Void, Never>] {
         let tasks = (runs.withLock { $0.take() } ?? [:]).sorted { $0.key < $1.key }.compactMap(
@@ -85,7 +105,7 @@ final class ConnectorRuns: Sendable {
         while !Task.isCancelled {
             let (start, isLast) = (runtime.now, count + 1 >= Self.crashCountMax)
             let events = EventList()
-            await launcher.run(connector) { [self] event in
+            let obstacle: String? = await launcher.run(connector) { [self] event in
                 var event = event
                 if case .crashed(let message) = event, isLast, runtime.now - start < Self.steadyTime
                 {
@@ -98,8 +118,13 @@ final class ConnectorRuns: Sendable {
             for event in all { connector.note(event) }
             guard connector.needsProcess, connector.workID == given.workID, !all.contains(.removed)
             else { return }
-            count = runtime.now - start < Self.steadyTime ? count + 1 : 1
-            try? await runtime.sleep(for: .seconds(min(count, Self.pauseSecondsMax)))
+            if let obstacle {
+                // It is no crash. The supervisor normally ends this task during the pause.
+                runs.withLock { $0?[given.id]?.obstacle = obstacle }
+            } else {
+                count = runtime.now - start < Self.steadyTime ? count + 1 : 1
+            }
+            try? await runtime.sleep(for: .seconds(min(max(count, 1), Self.pauseSecondsMax)))
         }
     }
 

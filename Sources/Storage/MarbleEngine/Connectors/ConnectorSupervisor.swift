@@ -7,12 +7,22 @@ internal import Synchronization
 ///
 /// Two copies of a connector are safe, so a node needs no lease. It only reports that it is alive, and claims the connectors that are its turn.
 package final class ConnectorSupervisor: Sendable {
+    /// Whether this node can run a connector.
+    private struct Probe {
+        var obstacle: String?
+        var time: Instant
+        /// The versions of the connector's secrets before the examination.
+        let versions: [String: String]
+    }
+
     private struct State {
         var history: ReportHistory = ReportHistory()
         /// The last report that has committed, and when it was sent.
         var report: (value: ConnectorNodeReport, time: Instant)?
-        /// By `workID`: whether this node can run a connector, and when that was examined.
-        var probes: [String: (obstacle: String?, time: Instant)] = [:]
+        /// By `workID`.
+        var probes: [String: Probe] = [:]
+        /// The last look at the files of the secrets.
+        var secrets: (names: Set<String>, versions: [String: String], time: Instant)?
         /// By `workID`: since when no node has been able to run a connector.
         var strandedSince: [String: Instant] = [:]
         /// The `workID` of the connector that this node is passing on.
@@ -21,6 +31,11 @@ package final class ConnectorSupervisor: Sendable {
         /// False while the node has yet to find out whether it can run a connector.
         func isSettled(_ connector: ConnectorDefinition) -> Bool {
             !connector.needsProcess || probes[connector.workID] != nil
+        }
+
+        /// By option: the version of its secret, if the node has that.
+        func versions(of connector: ConnectorDefinition) -> [String: String] {
+            connector.secrets.compactMapValues { secrets?.versions[$0] }
         }
     }
 
@@ -32,6 +47,7 @@ package final class ConnectorSupervisor: Sendable {
     private static let stepInterval: Duration = .milliseconds(100)
     /// An operator may install a library or a secret at any time.
     private static let obstacleLifetime: Duration = .seconds(10)
+    private static let secretsInterval: Duration = .seconds(1)
     private static let probeCountMax: Int = 4
     /// The other nodes get so long for their first reports.
     private static let strandingDelay: Duration = .milliseconds(500)
@@ -91,6 +107,7 @@ package final class ConnectorSupervisor: Sendable {
             connectors = catalog.connectors
         }
         // The definitions can change during each wait, but most steps have none.
+        if await watchSecrets(of: connectors, &state) { connectors = catalog.connectors }
         if await probe(connectors, &state) { connectors = catalog.connectors }
         runs.keep(connectors.filter { isWanted($0, state) })
         if try await report(&state) { connectors = catalog.connectors }
@@ -129,22 +146,43 @@ package final class ConnectorSupervisor: Sendable {
         state.probes[connector.workID].map { $0.obstacle == nil } ?? false
     }
 
+    /// Returns whether a look at the files was due.
+    private func watchSecrets(of connectors: [ConnectorDefinition], _ state: inout State) async
+        -> Bool
+    {
+        let names: Set<String> = Set(connectors.filter(\.needsProcess).flatMap(\.secrets.values))
+        let now: Instant = node.runtime.now
+        guard !names.isEmpty else { return false }
+        if let last = state.secrets, last.names == names, now - last.time < Self.secretsInterval {
+            return false
+        }
+        state.secrets = (names, await launcher.versions(ofSecrets: names), now)
+        return true
+    }
+
     /// Examines a few connectors, the unknown ones first, so that the node's reports stay regular. Returns whether any was due.
     private func probe(_ all: [ConnectorDefinition], _ state: inout State) async -> Bool {
         let (connectors, start) = (all.filter(\.needsProcess), node.runtime.now)
         let workIDs = Set(connectors.map(\.workID))
         state.probes = state.probes.filter { workIDs.contains($0.key) }
         state.strandedSince = state.strandedSince.filter { workIDs.contains($0.key) }
+        for (workID, obstacle) in runs.takeObstacles() {
+            state.probes[workID]?.obstacle = obstacle
+            state.probes[workID]?.time = start
+        }
         let due =
             connectors.filter { state.probes[$0.workID] == nil }
-            + connectors.filter {
-                state.probes[$0.workID].map {
-                    $0.obstacle != nil && start - $0.time >= Self.obstacleLifetime
-                } == true
+            + connectors.filter { connector in
+                guard let last = state.probes[connector.workID] else { return false }
+                return last.versions != state.versions(of: connector)
+                    || last.obstacle != nil && start - last.time >= Self.obstacleLifetime
             }
         for connector in due.prefix(Self.probeCountMax)
         where node.runtime.now - start < ReportHistory.interval / 3 {
-            state.probes[connector.workID] = (await launcher.obstacle(to: connector), start)
+            let obstacle: String? = await launcher.obstacle(to: connector)
+            let versions: [String: String] = state.versions(of: connector)
+            state.probes[connector.workID] = Probe(
+                obstacle: obstacle, time: start, versions: versions)
         }
         return !due.isEmpty
     }

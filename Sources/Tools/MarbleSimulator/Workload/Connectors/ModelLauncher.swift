@@ -33,10 +33,12 @@ struct ModelLauncher: ConnectorLauncher {
         connector.options["avoid"] == "\(host.id)" ? "the host is not permitted" : nil
     }
 
+    func versions(ofSecrets names: Set<String>) -> [String: String] { [:] }
+
     func run(
         _ connector: ConnectorDefinition,
         report: @escaping @Sendable (ConnectorDefinition.Event) -> Void
-    ) async {
+    ) async -> String? {
         let cluster = SimulatedCluster(world: host.world)
         if obstacle(to: connector) != nil
             || processes.running(connector).contains(where: { $0.node == host.id })
@@ -57,7 +59,8 @@ struct ModelLauncher: ConnectorLauncher {
             try await host.runtime.sleep(for: .milliseconds(host.world.random.pick([5, 50, 500])))
             if connector.phase == .dropping {
                 processes.counts["removed connectors", default: 0] += 1
-                return report(.removed)
+                report(.removed)
+                return nil
             }
             report(.established)
             if connector.recopies { report(.recopied) }
@@ -73,5 +76,6 @@ struct ModelLauncher: ConnectorLauncher {
             await host.runtime.spawn { try? await host.runtime.sleep(for: .milliseconds(200)) }
                 .value
         }
+        return nil
     }
 }
