@@ -74,6 +74,12 @@ public final class MarbleAuthenticator: FlightAuthenticator {
     /// The token that this node presents to the other nodes, as of the last successful reload of its file.
     public var peerToken: String? { access?.current.peerToken }
 
+    /// Identifies the access list that is in effect, which is not the file's content after a failed reload.
+    package var accessListSummary: (digest: String, entryCount: Int)? {
+        guard let current = access?.current else { return nil }
+        return (current.digest, current.list.entryCount)
+    }
+
     private var list: AccessList? { access?.current.list }
 
     /// Starts to check the files for changes, every ``AuthConfiguration/reloadInterval``.

@@ -6,6 +6,8 @@ internal import MarbleFlight
 /// would refuse each other.
 struct NodeAccess: Sendable {
     let list: AccessList
+    /// The list's digest, which is computed only once.
+    let digest: String
     /// The token that the node presents.
     let peerToken: String?
 
@@ -18,6 +20,7 @@ struct NodeAccess: Sendable {
         list = try AccessList(
             WatchedFile.readText(listPath, byteCountMax: AccessListText.byteCountMax),
             path: listPath)
+        digest = list.digest
         peerToken = try peer?.tokenPath.map { (path) throws(FlightError) in
             try PresentedToken.read(path)
         }

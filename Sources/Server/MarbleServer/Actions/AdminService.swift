@@ -105,7 +105,7 @@ struct AdminService: Sendable {
             case .sinks:
                 try await SinkListAction(observations: diagnostics.observations)
                     .list(reader, for: access)
-            case .status: try await diagnostics.status(reader)
+            case .status: try await diagnostics.status(reader, for: access)
             case .health: try await diagnostics.health(reader, for: access)
             case .metrics: try await diagnostics.metrics(reader, for: access)
             case .setLogLevel: try diagnostics.setLogLevel(&reader)

@@ -17,9 +17,10 @@ struct DiagnosticActions: Sendable {
     let settings: LiveSettings
     let logging: NodeLogging
     let statements: RunningStatements
+    let credentials: NodeCredentials
 
     /// `status`: what the node knows of its groups: the root, and then the shards that it takes part in.
-    func status(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    func status(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer {
         try reader.finish()
         let raft = try router.raft()
         var groups = [try await raft.status]
@@ -51,9 +52,21 @@ struct DiagnosticActions: Sendable {
                     writer.member(setting.rawValue, settings.value(of: setting))
                 }
             }
+            writeAccessList(for: access, to: &writer)
             writer.key("network")
             network.write(to: &writer)
             writer.objects("groups", groups) { Self.write($1, to: &$0) }
+        }
+    }
+
+    /// Callers other than administrators of the whole cluster get an empty object.
+    private func writeAccessList(for access: TableAccess, to writer: inout JSONWriter) {
+        guard let list = credentials.accessList else { return }
+        let isPermitted: Bool = (try? access.requireClusterWide(.admin, for: "the digest")) != nil
+        writer.object("access_list") { writer in
+            guard isPermitted else { return }
+            writer.member("digest", list.digest)
+            writer.member("entries", list.entryCount)
         }
     }
 

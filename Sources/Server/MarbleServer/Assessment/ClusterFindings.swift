@@ -224,7 +224,11 @@ package struct ClusterFindings {
             return [
                 Finding.problem(
                     subject, error ?? "node \(node.id) is down or unreachable",
-                    "check that the node is running, then run marble doctor --config with its settings on its machine"
+                    remedy(
+                        forSilent: node,
+                        first:
+                            "check that the node is running and not frozen, then run marble doctor --config with its settings on its machine"
+                    )
                 ).repaired(automatically: false)
             ]
         case .running:
@@ -234,6 +238,21 @@ package struct ClusterFindings {
                     text: "\($0.name): \($0.reason)")
             }
         }
+    }
+
+    /// Adds how to replace a voter, whose vote the cluster never moves by itself. Without a leader, no replacement is possible.
+    package func remedy(forSilent node: ClusterFacts.Node, first: String) -> String {
+        guard node.isVoter, facts.leader != nil else { return first }
+        let learners: [UInt64] = facts.nodes.filter { (other: ClusterFacts.Node) -> Bool in
+            guard !other.isVoter, !other.isDraining else { return false }
+            return other.isWitness == node.isWitness && assessment.state(of: other.id) == .live
+        }.map(\.id)
+        let command: String = "marble members replace \(node.id)"
+        let replacement: String =
+            learners.isEmpty
+            ? "join a new node, and give it the vote with \(command) NEW-ID"
+            : "give its vote to a learner with \(command) LEARNER (\(learners.listed(as: "node", "is", "are")) ready)"
+        return "\(first); if it is permanently lost, \(replacement)"
     }
 
     /// A node's unhealthy components, without those that every node repeats: placed shards, and peers that are down.

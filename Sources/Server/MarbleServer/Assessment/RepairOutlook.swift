@@ -70,8 +70,11 @@ struct RepairOutlook {
         let time: String =
             delays.count < failed.count
             ? "after repair_after_ms" : "in \(durationText(milliseconds: delays.max() ?? 0))"
+        let vote: String =
+            failed.contains(where: \.isVoter)
+            ? ", but only marble members replace restores a lost voter's vote" : ""
         return RepairOutlook(
-            "\(actions); otherwise the replicas are rebuilt on other nodes \(time)",
+            "\(actions); otherwise the replicas are rebuilt on other nodes \(time)\(vote)",
             isAutomatic: true)
     }
 

@@ -79,7 +79,7 @@ public final class MarbleNode: Service {
         network.apply(to: &peerConfiguration)
         services = NodeServices(
             configuration: configuration, database: database,
-            peerConfiguration: peerConfiguration, metrics: metrics,
+            peerConfiguration: peerConfiguration, credentials: credentials, metrics: metrics,
             logging: logging, eventLoopGroup: group)
         var serverConfiguration = FlightServerConfiguration()
         serverConfiguration.host = configuration.listenHost ?? configuration.endpoint.host

@@ -46,6 +46,12 @@ internal import NIOCore
             authenticator?.stop()
         }
 
+        /// Nil if the node has no access list.
+        var accessList: AccessListSummary? {
+            guard let summary = authenticator?.accessListSummary else { return nil }
+            return AccessListSummary(digest: summary.digest, entryCount: summary.entryCount)
+        }
+
         /// Sets what the node's server asks of callers.
         func apply(to server: inout FlightServerConfiguration) {
             server.authenticator = authenticator
@@ -106,6 +112,7 @@ internal import NIOCore
     /// A build with the trait `Plaintext` has no credentials, and refuses the settings for them.
     final class NodeCredentials: Sendable {
         let peerConfiguration = FlightClientConfiguration(host: "", port: 0)
+        let accessList: AccessListSummary? = nil
 
         init(_ security: NodeSecurity, clusterID: String, nodeCount: Int, logger: Logger)
             throws(ServerError)

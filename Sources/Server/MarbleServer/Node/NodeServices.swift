@@ -38,7 +38,8 @@ final class NodeServices: Sendable {
 
     init(
         configuration: NodeConfiguration, database: Database,
-        peerConfiguration: FlightClientConfiguration, metrics: MetricsRegistry,
+        peerConfiguration: FlightClientConfiguration, credentials: NodeCredentials,
+        metrics: MetricsRegistry,
         logging: NodeLogging, eventLoopGroup: any EventLoopGroup
     ) {
         let logger = logging.logger(.node)
@@ -93,7 +94,7 @@ final class NodeServices: Sendable {
         resources = NodeResources(readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,
-            logging: logging, statements: statements)
+            logging: logging, statements: statements, credentials: credentials)
         pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
             access: .denyingAll(database), engine: engine, router: router, settings: settings,

@@ -65,6 +65,7 @@ struct ClusterExamination: Sendable {
         findings += agreement + NetworkExamination(overview).findings
         findings += ExpiryExamination(overview: overview).findings
         findings += BootstrapExamination(overview: overview).findings
+        findings += AccessListExamination(overview: overview).findings
         if let shards = overview.shards {
             if assessment.areShardsServed { findings.append(.good("shards", shards.summary)) }
             findings += found.shards + found.lags
@@ -201,7 +202,8 @@ struct ClusterExamination: Sendable {
     ) -> [Finding] {
         var findings: [Finding] = found.checks(of: facts)
         if case .silent = facts.presence, node.member.nodeID == examinedNodeID {
-            findings[0].remedy = "start the node; if it exits, its log gives the reason"
+            findings[0].remedy = found.remedy(
+                forSilent: facts, first: "start the node; if it exits, its log gives the reason")
         }
         guard findings.isEmpty, let status = overview.ownStatus(node), status.isReady else {
             return findings

@@ -31,6 +31,15 @@ struct NodeStatus: Sendable {
         var commitIndex: Int64
     }
 
+    /// What a node reveals about its access list.
+    enum AccessList: Sendable, Equatable {
+        /// The node has no list, or runs a release that doesn't report it.
+        case unreported
+        /// The caller is not an administrator of the whole cluster.
+        case withheld
+        case loaded(AccessListSummary)
+    }
+
     /// A node that doesn't answer within this time counts as unreachable.
     static let timeLimit = Duration.seconds(3)
 
@@ -66,6 +75,7 @@ struct NodeStatus: Sendable {
     var isExpirySuspended: Bool
     /// Whether its settings would make it bootstrap a second cluster after the loss of its data directory.
     var bootstrapsWhenEmpty: Bool
+    var accessList: AccessList = .unreported
     var health: HealthReport
 
     /// Whether the node can serve clients.
@@ -151,6 +161,9 @@ struct NodeStatus: Sendable {
             let text =
                 switch error.code {
                 case .failedPrecondition, .invalidArgument: reason
+                // The client's own advice does not apply, because these calls are small and their time limits are fixed.
+                case .deadlineExceeded where !error.isAnswer:
+                    "\(endpoint) can't be queried: it did not respond in time, so it may be frozen, overloaded or cut off by the network"
                 default:
                     "\(endpoint) \(error.isAnswer ? "returned an error" : "can't be queried"): \(reason)"
                 }
@@ -177,6 +190,14 @@ struct NodeStatus: Sendable {
         isDistributed = text["distributed"]?.booleanValue == true
         isExpirySuspended = text["expiry_suspended"]?.booleanValue == true
         bootstrapsWhenEmpty = text["bootstraps_when_empty"]?.booleanValue == true
+        if let list = text["access_list"] {
+            if let digest = list["digest"]?.stringValue, let count = list["entries"]?.integerValue {
+                accessList = .loaded(
+                    AccessListSummary(digest: digest, entryCount: Int(clamping: count)))
+            } else {
+                accessList = .withheld
+            }
+        }
         for setting in text["settings"]?.members ?? [] {
             settings[setting.key] =
                 switch setting.value {
