@@ -33,4 +33,17 @@ import Testing
                 name: "old", schemaMessage: message(color: "red"), renamed: [:], defaults: nil))
         #expect(throws: DatabaseError.self) { try create("other", color: "blue") }
     }
+
+    @Test func `a schema is accepted once its unknown options are removed`() throws {
+        func schema(_ unknown: ArrowMetadata) -> ArrowSchema {
+            let metadata = ArrowMetadata(unknown.entries + [.init(key: "owner", value: "sales")])
+            var item = ArrowField("item", .int64)
+            item.metadata = metadata
+            return ArrowSchema([ArrowField("list", .list(item))], metadata: metadata)
+        }
+        var old = schema(["marble.color": "red"])
+        #expect(ReservedMetadata.removeUnknown(from: &old) == ["marble.color", "marble.color"])
+        #expect(old == schema([:]))
+        try ReservedMetadata.check(old, of: "restored", in: log.database.catalog.current)
+    }
 }

@@ -34,13 +34,21 @@ package struct RestoreSource {
         (self.database, self.table) = (database, table)
         request = RestoreRequest(rowCount: table.rowCount, primaryKey: table.primaryKey)
         schema = try Self.schema(of: table, keepsRetention: keepsRetention)
+        let omitted: [String] = ReservedMetadata.removeUnknown(from: &schema)
+        if !omitted.isEmpty {
+            notices.append(
+                "the metadata \(omitted.map(\.sqlName).joined(separator: ", ")) was not restored, because it has no effect, and its names are reserved for options"
+            )
+        }
         if let view = catalog.views.owner(of: name) {
             request.rollup = try rollup(view, at: time)
             try readSessions(of: view)
             if let late = catalog.progress(of: view)?.position.rollup?.lateRows(at: time) {
-                notices.append(
-                    "the rollup had ignored late rows in the backup; to include them, run REFRESH MATERIALIZED VIEW … \(late.rangeText)"
-                )
+                let remedy: String =
+                    view.freeze?.lacksBounds == true
+                    ? ", \(late.rangeText); it doesn't return the bounds of its windows, so that range can't be recomputed"
+                    : "; to include them, run REFRESH MATERIALIZED VIEW … \(late.rangeText)"
+                notices.append("the rollup had ignored late rows in the backup\(remedy)")
             }
             if view.isPaused == true {
                 notices.append("the rollup was paused in the backup, and is no longer paused")

@@ -1,10 +1,10 @@
-import MarbleArrow
+package import MarbleArrow
 import MarbleQuery
 
 /// Refuses the metadata of a new definition that looks like a setting but isn't one, such as a misspelled option.
 ///
 /// Only the leader applies this rule. Earlier releases stored such entries, so replicas still accept them.
-enum ReservedMetadata {
+package enum ReservedMetadata {
     private struct Unknown {
         var entry: ArrowMetadata.Entry
         /// Nil for the schema's own metadata.
@@ -57,6 +57,22 @@ enum ReservedMetadata {
             table,
             "the metadata of \(owner) has the unknown option \(key); correct or remove it. The options are \(known)"
         )
+    }
+
+    /// Removes the entries that `check` would refuse, and returns their keys.
+    package static func removeUnknown(from schema: inout ArrowSchema) -> [String] {
+        let keys: [String] = unknowns(in: schema).map(\.entry.key)
+        guard !keys.isEmpty else { return [] }
+        func cleaned(_ field: ArrowField) -> ArrowField {
+            var field = field
+            field.metadata.entries.removeAll { isUnknown($0.key, among: columnKeys) }
+            field.type = field.type.with(children: field.type.children.map(cleaned))
+            return field
+        }
+        var metadata = schema.metadata
+        metadata.entries.removeAll { isUnknown($0.key, among: tableKeys) }
+        schema = ArrowSchema(schema.fields.map(cleaned), metadata: metadata)
+        return keys
     }
 
     private static func unknowns(in schema: ArrowSchema) -> [Unknown] {
