@@ -128,6 +128,26 @@ import Testing
                 == .tableAltered)
     }
 
+    @Test(arguments: [false, true])
+    func `a change is refused for a table that was renamed into place`(isRestored: Bool) throws {
+        let commands = log.database.commands
+        let schema = DatabaseFixtures.schemaMessage(DatabaseFixtures.schema)
+        for name in ["next", "t"] {
+            try log.commit(
+                commands.createTableCommand(name: name, schemaMessage: schema, primaryKey: []))
+        }
+        let read = log.database.lastApplied
+        try log.commit(commands.dropTableCommand(name: "t"))
+        try log.commit(commands.renameTableCommand(name: "next", to: "t"))
+        let renamed = log.database.lastApplied
+        if isRestored {
+            try log.database.restore(from: SnapshotChunks(of: log.database), index: renamed)
+        }
+        let refusal = #expect(throws: DatabaseError.self) { try command([fields[1]], since: read) }
+        #expect(refusal?.reason == .tableAltered)
+        try log.commit(command([fields[1]], since: renamed))
+    }
+
     @Test(arguments: ["upsert", "merge"])
     func `a large batch continues across a change and a snapshot`(operation: String) throws {
         let log = LoggedDatabase()

@@ -366,7 +366,7 @@ package final class CommandBuilder: Sendable {
             table.writeID, catalog.withLock { $0.versions.namedAt(name) })
         if let index, index != table.writeID, changedIndex > index {
             throw .tableAltered(
-                "table \"\(name)\" was altered, emptied or replaced at index \(changedIndex), after index \(index); read its columns again, then retry"
+                "table \"\(name)\" \(table.writeID > index ? "was" : "may have been") altered, emptied or replaced after index \(index); read its columns again, then retry"
             )
         }
         try TableDefinition.checkNames(

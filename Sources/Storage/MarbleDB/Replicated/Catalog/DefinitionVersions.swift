@@ -17,8 +17,8 @@ struct DefinitionVersions: Sendable {
 
     subscript(table: String) -> RaftIndex { tables[table]?.version ?? restored }
 
-    /// The index since which a name refers to its current table; 0 if that is unknown.
-    func namedAt(_ table: String) -> RaftIndex { tables[table]?.namedAt ?? 0 }
+    /// An index since which a name refers to its current table. A snapshot doesn't record renames, so any may just precede it.
+    func namedAt(_ table: String) -> RaftIndex { tables[table]?.namedAt ?? restored }
 
     mutating func define(_ table: String, isNewName: Bool) {
         tables[table] = (entryIndex, isNewName ? entryIndex : namedAt(table))

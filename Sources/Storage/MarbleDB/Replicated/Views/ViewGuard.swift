@@ -191,7 +191,7 @@ extension MaterializedView {
     func inUse(_ refusal: String) -> DatabaseError {
         DatabaseError(
             .failedPrecondition,
-            "\(refusal), because materialized view \"\(name)\" depends on it; drop that view first",
+            "\(refusal), because materialized view \"\(name)\" depends on it; replace or drop that view first",
             reason: .objectInUse)
     }
 }
