@@ -752,6 +752,24 @@ import Testing
         #expect(try member.receivedByteCount(of: file) == 0)
     }
 
+    @Test func `the download of an abandoned snapshot is removed`() throws {
+        let log = LoggedDatabase(Self.database())
+        try log.create(primaryKey: ["id"])
+        try log.write((0..<2000).map { Row(id: Int64($0)) })
+        let member = Self.database()
+        let file = try #require(
+            try member.missingFiles(for: SnapshotChunks(of: log.database)).first)
+        #expect(try member.receivedByteCount(of: file) == 0)
+        try member.receive(
+            log.database.readFile(file.name, at: 0, byteCountMax: 500), of: file, at: 0)
+        member.snapshotsKept([])
+        #expect(try member.receivedByteCount(of: file) == 500)
+        try log.commit(log.database.dropTableCommand(name: "t"))
+        #expect(try member.missingFiles(for: SnapshotChunks(of: log.database)).isEmpty)
+        member.snapshotsKept([])
+        #expect(try member.receivedByteCount(of: file) == 0)
+    }
+
     @Test func `a file that came damaged is fetched again`() throws {
         let log = LoggedDatabase(Self.database())
         try log.create(primaryKey: ["id"])

@@ -16,6 +16,7 @@ import Testing
             "compared update of view with a clock", "paused views", "resumed views",
             "refreshes of shards", "builds of shards", "partial results of shards",
             "round passed on", "compared watermarks", "watermarks with rows ahead",
+            "commits with drafts beside tables that they only read",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
@@ -27,15 +28,6 @@ import Testing
             missing.subtract(report.situations.keys.map(\.rawValue))
         }
         #expect(missing.sorted() == [])
-    }
-
-    @Test func aTransactionWithDraftsDoesNotChangeATableThatItOnlyReads() {
-        #expect(WorkloadSimulation.run(seed: 247, stepCount: 20_000).violation == nil)
-    }
-
-    @Test func anAbandonedDownloadDoesNotRetainADamagedFile() {
-        let report = WorkloadSimulation.run(seed: 118, stepCount: 15_000, hasPartialFailures: true)
-        #expect(report.violation == nil)
     }
 
     @Test func finalResultsDependOnlyOnTheCommits() {

@@ -117,6 +117,9 @@ struct WorkloadTransaction {
             statements: work.statements.map { ($0.claim, $0.change) }, positions: work.positions)
         if context.record(request, since: work.start, answer?.map { _ in nil }) {
             context.history.count("commits")
+            if work.draftsEarly != nil, !work.statements.allSatisfy(\.isWrite) {
+                context.history.count("commits with drafts beside tables that they only read")
+            }
         }
     }
 
