@@ -22,6 +22,8 @@ def files(tmp_path):
     paths = {number: tmp_path / f"secrets{number}" / "shop" for number in (1, 2, 3)}
     for path in paths.values():
         path.parent.mkdir()
+    # Kubernetes mounts a secret as a symbolic link.
+    paths[1].symlink_to("../mounted")
     paths[1].write_text(PASSWORD)
     return paths
 

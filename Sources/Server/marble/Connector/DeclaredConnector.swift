@@ -119,9 +119,12 @@ struct DeclaredConnector: Sendable {
             )
         }
         let path = "\(directory)/\(secret)"
-        var status = stat()
-        guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-            status.st_size <= Self.secretByteCountMax, access(path, R_OK) == 0
+        // Kubernetes mounts each secret as a symbolic link.
+        let target = URL(fileURLWithPath: path).resolvingSymlinksInPath().path
+        guard let attributes = try? FileManager.default.attributesOfItem(atPath: target),
+            attributes[.type] as? FileAttributeType == .typeRegular,
+            let byteCount = attributes[.size] as? UInt64, byteCount <= Self.secretByteCountMax,
+            FileManager.default.isReadableFile(atPath: path)
         else {
             throw ConnectorError(
                 "the node can't read the secret \(secret); an operator must store it in the file \(path)"
