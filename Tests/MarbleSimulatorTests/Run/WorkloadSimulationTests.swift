@@ -16,7 +16,6 @@ import Testing
             "compared update of view with a clock", "paused views", "resumed views",
             "refreshes of shards", "builds of shards", "partial results of shards",
             "round passed on", "compared watermarks", "watermarks with rows ahead",
-            "commits with drafts beside tables that they only read",
         ])
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
@@ -28,6 +27,13 @@ import Testing
             missing.subtract(report.situations.keys.map(\.rawValue))
         }
         #expect(missing.sorted() == [])
+    }
+
+    @Test func aTransactionWithDraftsDoesNotChangeATableThatItOnlyReads() {
+        let report = WorkloadSimulation.run(seed: 247, stepCount: 20_000)
+        #expect(report.violation == nil)
+        // The situation is rare. If a change loses it, find another seed with `marble-sim --workload`.
+        #expect(report.counts["commits with drafts beside tables that they only read"] != nil)
     }
 
     @Test func finalResultsDependOnlyOnTheCommits() {
