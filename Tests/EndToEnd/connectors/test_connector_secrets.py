@@ -59,12 +59,15 @@ def test_a_node_that_has_lost_a_secret_gets_no_connector(shop, files):
     shop.wait("select node from marble.connectors order by 1", [(1,), (2,)], PATIENCE_SECONDS)
     files[2].unlink()
     shop.wait(STATES, [("running", 1)], PATIENCE_SECONDS)
+    # Until it noticed the loss, node 2 could start either connector.
+    wait_for_only_node(shop, 1)
+    starts = shop.cluster.nodes[1].process.output().count("a connector has started")
     files[3].write_text(PASSWORD)
     assert shop.cluster.nodes[0].terminate() == 0
     shop.cluster.leader()
     shop.wait(STATES, [("running", 3)], PATIENCE_SECONDS)
     check_flow(shop)
-    assert shop.cluster.nodes[1].process.output().count("a connector has started") == 1
+    assert shop.cluster.nodes[1].process.output().count("a connector has started") == starts
 
 
 def spoil_unnoticed(path):
