@@ -225,7 +225,8 @@ struct ViewScheduler: Sendable {
     }
 
     private func lastVerified(_ view: MaterializedView) -> Instant? {
-        let published: MaterializedView? = view.isPublished ? view : groups.views.owner(of: view.name)
+        let published: MaterializedView? =
+            view.isPublished ? view : groups.views.owner(of: view.name)
         return published.flatMap { schedules[$0.id]?.clock?.verifiedAt }
     }
 
