@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from .excerpts import median_of, rows_of
 
-QUOTED = ("views ingestion", "views latency", "views nexmark", "nodes views", "reference")
+QUOTED = ("views ingestion", "views wide", "views latency", "views nexmark", "nodes views", "reference")
 MACHINE = re.compile(r"^\*.*; ([^;]+, \d+ cores)[;.]", re.MULTILINE)
 
 
@@ -23,9 +23,10 @@ def number(text: str) -> float:
 
 def render(blocks: Mapping[str, str]) -> str:
     """`blocks` has the text of the page's blocks by name."""
-    ingestion, latency, nexmark, scaling, transport = (blocks[name] for name in QUOTED)
+    ingestion, wide, latency, nexmark, scaling, transport = (blocks[name] for name in QUOTED)
     machines = dict.fromkeys(each for name in QUOTED for each in MACHINE.findall(blocks[name]))
     rate = number(figure(ingestion, "Three nodes: per second, until the view is current", "One rollup"))
+    upserts = number(figure(wide, "Per second, until the view is current", "A view of 40 groups"))
     load, p50, p99 = (figure(latency, title, "Result") for title in ("Written rows/s", "p50, ms", "p99, ms"))
     heap = figure(nexmark, r"Heap: geometric mean of \w+ queries", "Result")
     rocksdb = figure(nexmark, r"RocksDB: geometric mean of \w+ stateful queries", "Result")
@@ -36,6 +37,8 @@ def render(blocks: Mapping[str, str]) -> str:
     items = (
         f"**Ingestion with a view:** {rate / 1e6:.1f} million rows/s on three nodes, with an aggregate view, refreshed "
         "every second. The table has three columns and no primary key, and a batch has 65,536 rows.",
+        f"**A wide stream with a key:** {round(upserts, -3):,.0f} rows/s on three nodes, with such a view. The table has "
+        "15 columns and a random UUID key, and half of the rows replace earlier ones.",
         f"**From an acknowledged write to the view:** p50 {p50} ms and p99 {p99} ms, at {round(number(load), -3):,.0f} "
         "rows/s on three nodes. The refresh interval is 20 ms; the default is 1 s.",
         f"**Nexmark, in events per CPU second:** {rocksdb} Flink with RocksDB on the stateful queries, and {heap} Flink "

@@ -126,6 +126,7 @@ UNDIVIDED = {
 BLOCKS = {
     **{name: Block(name, (name,), Excerpt(omitted)) for name, omitted in UNDIVIDED.items()},
     "views ingestion": Block("views", ("ingestion",), Excerpt("last acknowledgment")),
+    "views wide": Block("views", ("wide",), fixed_options=("--stream-rows",)),
     "views latency": Block("views", ("latency",), Excerpt("release"), fixed_options=("--nodes",)),
     "views nexmark": Block("views", ("nexmark",), fixed_options=("--step",)),
     "views clickhouse": Block("views", ("clickhouse",)),
@@ -137,6 +138,8 @@ BLOCKS = {
     "views pipelines": Block("views", ("pipelines",), fixed_options=("--pipeline-sizes", "--pipeline-steps")),
     "views memory": Block("views", ("memory",)),
     "sources": Block("sources", ("snapshot", "catch-up", "latency", "kafka"), Excerpt("Upstream")),
+    "declared": Block("declared", tuple(declared.SCENARIOS)),
+    "dialect": Block("dialect", ("dialect",)),
     "sql": Block("sql", ("sql",), render=sql.statement_table),
     "sql catalog": Block("sql", ("sql",), Excerpt(r"pragma|missing|\.tables"), render=sql.catalog_table),
     "shapes": Block("shapes", tuple(shapes.CLUSTERS.values()), Excerpt("Most traffic")),
