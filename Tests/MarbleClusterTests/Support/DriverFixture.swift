@@ -56,17 +56,23 @@ final class DriverFixture {
     var now = RaftInstant(nanoseconds: 1_000_000_000)
     private var lastToken: UInt64 = 0
 
-    init(_ configure: (inout RaftDriver.Configuration) -> Void = { _ in }) {
+    /// - Parameter recoveredCount: how many entries of term 1 the log has at the start.
+    init(
+        recoveredCount: RaftIndex = 0,
+        _ configure: (inout RaftDriver.Configuration) -> Void = { _ in }
+    ) {
         var configuration = RaftDriver.Configuration(
             core: RaftCoreConfiguration(
                 nodeID: 1, voters: [1, 2, 3], electionTimeout: .milliseconds(1000),
                 heartbeatInterval: .milliseconds(100), preVote: false, checkQuorum: false, seed: 1),
             snapshotDistance: 1_000_000, trailingEntryCount: 0)
         configure(&configuration)
+        let runs = recoveredCount > 0 ? [RaftTermRun(firstIndex: 1, term: 1)] : []
         driver = RaftDriver(
             configuration: configuration,
             recovered: RaftDriver.Recovered(
-                hardState: RaftHardState(), log: RaftLogSummary(), snapshotIndex: 0,
+                hardState: RaftHardState(term: runs.last?.term ?? 0),
+                log: RaftLogSummary(termRuns: runs, lastIndex: recoveredCount), snapshotIndex: 0,
                 appliedIndex: 0),
             ports: ports, now: now)
     }

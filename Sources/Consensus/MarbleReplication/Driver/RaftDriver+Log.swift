@@ -227,6 +227,8 @@ extension RaftDriver {
     }
 
     private func apply(_ entries: [RaftEntry]) {
+        // All later entries were examined when they were written.
+        if appliedIndex < recoveredIndex { noteFreeing(entries) }
         guard !configuration.core.isWitness, entries.contains(where: \.hasLinks) else {
             return handToStateMachine(entries)
         }
@@ -309,8 +311,6 @@ extension RaftDriver {
         let commands: [RaftEntry] =
             entries.allSatisfy { $0.kind == .command }
             ? entries : entries.filter { $0.kind == .command }
-        // After a restart, entries are applied without being written again.
-        noteFreeing(commands)
         applying = (commands, last.index)
         applyWaitsSince = now
         ports.apply(commands, through: last.index)
@@ -387,11 +387,13 @@ extension RaftDriver {
     // MARK: Full disks
 
     func noteFreeing(_ entries: [RaftEntry]) {
+        // A shard's entries take effect through the root.
+        guard !configuration.retainsUnreleasedEntries else { return }
         let spaceEffect: @Sendable (ByteBuffer) -> RaftSpaceEffect = configuration.spaceEffect
-        let last: Int? = entries.indices.last {
-            entries[$0].kind == .command && spaceEffect(entries[$0].payload) == .frees
+        for entry in entries where entry.kind == .command {
+            let command = entry.hasLinks ? RaftLinks.command(of: entry.payload) : entry.payload
+            if spaceEffect(command) == .frees { spaceRecovery.noteFreeing(at: entry.index) }
         }
-        if let last { spaceRecovery.noteFreeing(at: entries[last].index) }
     }
 
     /// Frees the space of dropped and deleted data on a full disk. To be called once a second.

@@ -144,6 +144,8 @@ package final class RaftDriver {
     /// The index of the last snapshot of a peer that the disk had no space for.
     var oversizedSnapshotIndex: RaftIndex = 0
     var spaceRecovery = SpaceRecovery()
+    /// The log's last entry at the start. The entries up to it are applied without being written again.
+    let recoveredIndex: RaftIndex
     /// The log couldn't read the next entries to apply.
     var isLogUnreadable = false
     /// When entries to apply that the log couldn't read are asked for again.
@@ -254,6 +256,7 @@ package final class RaftDriver {
         core.setCheckpointed(recovered.isCheckpointed)
         tail = recovered.tail ?? EntryTail(after: recovered.log.lastIndex)
         appliedIndex = recovered.appliedIndex
+        recoveredIndex = recovered.log.lastIndex
         snapshotIndex = recovered.snapshotIndex
         reads = PendingReads(
             retryInterval: configuration.core.heartbeatInterval * 2,

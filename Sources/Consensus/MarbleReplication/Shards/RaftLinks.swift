@@ -79,11 +79,16 @@ package struct RaftLinks: Sendable, Equatable {
     /// Separates a payload into its command and its trailer; nil if it has no valid trailer.
     package static func split(_ payload: ByteBuffer) -> (command: ByteBuffer, trailer: RaftLinks)? {
         let trailer: RaftLinks? = payload.withUnsafeReadableBytes(trailer(of:))
-        guard let trailer else { return nil }
+        return trailer.map { (command(of: payload), $0) }
+    }
+
+    /// A payload without its trailer, whose links it doesn't check; empty if the payload is too short for that trailer.
+    static func command(of payload: ByteBuffer) -> ByteBuffer {
+        let trailerByteCount: Int = endByteCount + Int(linkCount(in: payload) ?? 0) * linkByteCount
         var command: ByteBuffer = payload
         command.moveWriterIndex(
-            to: payload.writerIndex - endByteCount - trailer.links.count * linkByteCount)
-        return (command, trailer)
+            to: max(payload.writerIndex - trailerByteCount, payload.readerIndex))
+        return command
     }
 
     private static func trailer(of bytes: UnsafeRawBufferPointer) -> RaftLinks? {
