@@ -126,6 +126,10 @@ package final class ConnectorSupervisor: Sendable {
             try await update(
                 connector, by: placement, isClaimed: claims[connector.id] == node.id, &state)
         }
+        // A connector that this node has just claimed doesn't wait for the next step.
+        if claims.values.contains(node.id) {
+            runs.keep(catalog.connectors.filter { isWanted($0, state) })
+        }
         if !placement.connectors.contains(where: {
             $0.workID == state.leaving && $0.node == node.id
         }) {
