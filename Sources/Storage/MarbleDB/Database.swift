@@ -261,6 +261,9 @@ public final class Database: RaftStateMachine {
         sequencer.lastWrite(ofSession: name)
     }
 
+    /// Whether this replica has forgotten evicted sessions since the last call, so that their retries would be written again.
+    package func takeHasForgottenSessions() -> Bool { sequencer.takeHasForgotten() }
+
     /// Throws `failedPrecondition` if a session has written to another table, so that resuming it would skip unwritten rows.
     package func checkResumable(session name: String, table: String) throws(DatabaseError) {
         guard sequencer.hasWritten(session: name, outside: table) else { return }

@@ -1,7 +1,8 @@
 import MarbleArrow
-import MarbleDB
 import NIOCore
 import Testing
+
+@testable import MarbleDB
 
 @Suite struct SessionTableTests {
     typealias Row = DatabaseFixtures.Row
@@ -28,6 +29,27 @@ import Testing
         #expect(try log.write([Row(id: 3)], appMetadata: metadata("s", 6)).index == 4)
         #expect(try log.write([Row(id: 3)], appMetadata: metadata("other", 7)).index == 5)
         #expect(try log.rows().count == 4)
+    }
+
+    @Test func `a replica reports it when it forgets an evicted session`() {
+        let database = Database()
+        var count: UInt64 = 0
+        func write() {
+            count += 1
+            database.sequencer.remember(
+                AppliedOutcome(index: count, term: 1, rowCount: 1),
+                of: .init(session: "job \(count)", sequence: 0), table: "t")
+        }
+        func isRecognized() -> Bool {
+            let sessions = database.sequencer.state.sessions
+            return sessions.last(of: "job 1") != nil || sessions.mayRepeat(session: "job 1", sequence: 0)
+        }
+        for _ in 0..<2 * EvictedSessions.countMin { write() }
+        #expect(isRecognized() && !database.takeHasForgottenSessions())
+        for _ in 0..<DatabaseConfiguration().sessionCountMax + 1 { write() }
+        #expect(!isRecognized() && database.takeHasForgottenSessions())
+        write()
+        #expect(!database.takeHasForgottenSessions())
     }
 
     @Test func `sessions whose names only look the same are two`() throws {

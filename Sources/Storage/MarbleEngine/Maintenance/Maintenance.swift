@@ -37,6 +37,11 @@ struct Maintenance: Sendable {
         _ planner: inout UpkeepPlanner, _ clock: ClockCheck, uptime: Duration,
         on worker: any BlockingWorker
     ) async throws {
+        if node.database.takeHasForgottenSessions() {
+            node.logger.warning(
+                "the oldest write sessions are forgotten, so a retry of their batches would be written again; use fewer session names with increasing sequence numbers, or named positions"
+            )
+        }
         // A failure here must not keep expiry from freeing disk space.
         try? await expiries.closeInterrupted()
         let unfinished = expiries.takeUnfinished()

@@ -14,7 +14,8 @@ struct EvictedSessions: Sendable, Equatable {
 
     init() {}
 
-    var isEmpty: Bool { recent.isEmpty && earlier.isEmpty }
+    var count: Int { recent.count + earlier.count }
+    var isEmpty: Bool { count == 0 }
 
     subscript(name: String) -> UInt64? {
         guard !isEmpty else { return nil }

@@ -44,6 +44,8 @@ struct SessionTable: Sendable, Equatable {
     }
 
     var count: Int { sessions.count }
+    /// The number of evicted sessions whose retries are still recognized. It falls only when some of them are forgotten.
+    var evictedCount: Int { evicted.count }
 
     /// The sessions by the order of their names' bytes.
     var sortedByName: [(name: String, session: Session)] {

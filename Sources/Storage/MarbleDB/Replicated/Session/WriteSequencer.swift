@@ -11,6 +11,7 @@ final class WriteSequencer: Sendable {
     private let refusedStreams = Mutex(RefusedStreams())
     /// Whether an operator has asked for snapshots that an earlier release can read.
     private let omitsImports: Atomic<Bool> = Atomic(false)
+    private let hasForgotten: Atomic<Bool> = Atomic(false)
 
     init(
         _ configuration: DatabaseConfiguration, rows: RowStateMachine, catalog: SharedCatalog,
@@ -57,6 +58,8 @@ final class WriteSequencer: Sendable {
     func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {
         sessions.withLock { $0.last(of: name) }
     }
+
+    func takeHasForgotten() -> Bool { hasForgotten.exchange(false, ordering: .relaxed) }
 
     func hasRefused(session: String, sequence: UInt64) -> Bool {
         sessions.withLock { $0.hasRefused(session: session, sequence: sequence) }
@@ -175,9 +178,12 @@ final class WriteSequencer: Sendable {
     private func remember(
         _ outcome: AppliedOutcome, session: String, sequence: UInt64, table: String?
     ) {
-        let isPruningDue: Bool = sessions.withLock {
-            $0.remember(
+        let isPruningDue: Bool = sessions.withLock { sessions in
+            let evictedCount = sessions.evictedCount
+            let isDue = sessions.remember(
                 outcome, session: session, sequence: sequence, at: outcome.index, table: table)
+            if sessions.evictedCount < evictedCount { hasForgotten.store(true, ordering: .relaxed) }
+            return isDue
         }
         if isPruningDue { pruneImports() }
     }
