@@ -215,23 +215,23 @@ struct ExpiryRun: Sendable {
     /// A shard that doesn't answer must not delay the expiry of the others, so its rows count as due.
     private func hasDueRows() async -> Bool {
         if plan.hasLocalRows { return true }
-        let isEmpty = try? await holds(within: Self.scanTimeMax) { try await !hasRows(plan.scan) }
-        return isEmpty != true
+        return await mayHaveRows(plan.scan)
     }
 
     /// The rollups behind a full refresh, unless a scan rules out a late row that their change history may not show.
     private func rollupsLackingOverdueRows() async -> [AwaitedView] {
         let rollups = plan.laggingRollupsOfFullRefreshes
         guard !rollups.isEmpty, let scan = plan.scanOfOverdueRows else { return [] }
-        let isFound = try? await holds(within: Self.scanTimeMax) { try await hasRows(scan) }
-        return isFound == false ? [] : rollups
+        return await mayHaveRows(scan) ? rollups : []
     }
 
-    private func hasRows(_ scan: ScanRequest) async throws -> Bool {
-        var (request, rowCount) = (scan, 0)
-        request.limit = 1
-        try await ReadView(node).scan(request) { rowCount += $0.rowCount }
-        return rowCount > 0
+    private func mayHaveRows(_ scan: ScanRequest) async -> Bool {
+        await TimeLimit(Self.scanTimeMax, on: node.runtime).mayFind {
+            var (request, rowCount) = (scan, 0)
+            request.limit = 1
+            try await ReadView(node).scan(request) { rowCount += $0.rowCount }
+            return rowCount > 0
+        }
     }
 
     /// Like `commit`, but overtakes the views in its way if all of them allow that.
@@ -294,7 +294,7 @@ struct ExpiryRun: Sendable {
                     ? plan.checkedIndex(ofRollup: view.view, backlog: backlog) : backlog.start
             }
             do {
-                let isClear = try await holds(within: view.waitMax) {
+                let isClear = try await TimeLimit(view.waitMax, on: node.runtime).holds {
                     try await !writesDueRow(merge)
                 }
                 guard isClear else { return nil }
@@ -334,7 +334,7 @@ struct ExpiryRun: Sendable {
             for own in views {
                 let limit = limitOf(own)
                 tasks.addTask {
-                    let isRefreshed = try? await holds(within: limit) {
+                    let isRefreshed = try? await TimeLimit(limit, on: node.runtime).holds {
                         try await refreshes.refresh(own.view)
                         return true
                     }
@@ -361,23 +361,6 @@ struct ExpiryRun: Sendable {
                 metadata: [
                     "sink": "\(hold.name)", "view": "\(hold.table)", "table": "\(plan.tableName)",
                 ])
-        }
-    }
-
-    /// Returns false if a test fails or exceeds a time limit.
-    private func holds(within limit: Duration?, _ test: @escaping @Sendable () async throws -> Bool)
-        async throws -> Bool
-    {
-        try await withThrowingTaskGroup(of: Bool.self) { tasks in
-            tasks.addTask { try await test() }
-            if let limit {
-                tasks.addTask {
-                    try? await node.runtime.sleep(for: limit)
-                    return false
-                }
-            }
-            defer { tasks.cancelAll() }
-            return try await tasks.next() ?? false
         }
     }
 }
