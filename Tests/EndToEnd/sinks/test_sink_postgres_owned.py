@@ -172,8 +172,46 @@ def test_a_trigger_requires_no_index_of_another_owner_for_inserts(mirror):
     )
     mirror.url = mirror.url.replace("postgres@", f"{mirror.name}:secret@")
     mirror.marble("create table @ (id int)", "insert into @ values (1)")
-    mirror.once()
+    assert "cannot check whether the triggers" in (output := mirror.once()) and "has no index" in output
     assert mirror.postgres("select * from @") == [(1, "seen")]
+
+
+UNDONE = "begin insert into @ values (1); exception when unique_violation then null; end"
+
+
+@pytest.mark.quick_cases("insert-delete*", "insert-update*", "insert-begin*")
+@pytest.mark.parametrize(
+    "event, body, code, message",
+    [
+        ("insert", "delete from @ where id = 1", 1, "would have 2 rows instead of 3"),
+        ("update", "insert into @ values (9)", 1, "would have 3 rows instead of 2"),
+        ("delete", "delete from @", 1, "would have 0 rows instead of 1"),
+        ("insert", "update @ set v = 7 where id = 1", 0, "may have updated other rows"),
+        ("insert", UNDONE, 0, "may have updated other rows"),
+        ("update", "insert into audit values (new.id)", 0, None),
+    ],
+)
+def test_a_trigger_that_writes_other_rows_is_refused_or_reported(mirror, event, body, code, message):
+    mirror.deliver("create table @ (id int primary key, v int)", "insert into @ values (1, 0), (2, 0)")
+    mirror.postgres(
+        "create table audit (id int)",
+        f"create function spread() returns trigger language plpgsql as $$begin {body}; return null; end$$",
+        f"create trigger spread after {event} on @ for each row execute function spread()",
+    )
+    writes = {"insert": "insert into @ values (3, 0)", "update": "update @ set v = 1 where id = 2", "delete": "delete from @ where id = 2"}
+    mirror.marble(writes[event])
+    output = mirror.once(code=code)
+    assert message in output if message else "trigger" not in output
+    assert mirror.is_equal("id") if code == 0 else sorted(mirror.postgres("select * from @")) == [(1, 0), (2, 0)]
+
+
+def test_a_trigger_of_an_inherited_target_causes_a_warning(mirror):
+    mirror.postgres(
+        "create table @ (id int); create table child () inherits (@)",
+        "create function route() returns trigger language plpgsql as $$begin insert into child values (new.id); return null; end$$",
+        "create trigger route before insert on @ for each row execute function route()",
+    )
+    assert "other tables inherit from it" in mirror.deliver("create table @ (id int)", "insert into @ values (1)")
 
 
 @pytest.mark.parametrize("loses_rows", [False, True])

@@ -127,6 +127,15 @@ struct ExistingTable: Decodable {
         """
     }
 
+    /// A query for `TriggerWrites.Counts`, which has no row if the server keeps no statistics.
+    static func writeCounts(of name: RelationName) -> String {
+        """
+        SELECT sum(pg_stat_get_xact_tuples_inserted(id) + pg_stat_get_xact_tuples_updated(id)),
+          sum(pg_stat_get_xact_tuples_inserted(id) - pg_stat_get_xact_tuples_deleted(id))
+        FROM \(tree(of: name)), unnest(tree) AS id HAVING current_setting('track_counts')::bool
+        """
+    }
+
     /// A query for the keys of `partitionFiles`.
     static func partitions(of name: RelationName) -> String {
         "SELECT unnest(tree[2:]) FROM \(tree(of: name))"

@@ -49,7 +49,7 @@ package final class PostgresSink: SinkDestination {
             }
             let writer = try await PostgresSinkWriter(
                 SinkLedger(sink: name, target: target, connection: connection), address: address,
-                evicts: isFirst && Confinement.current?.isCreating == false)
+                evicts: isFirst && Confinement.current?.isCreating == false, progress: progress)
             if let formerTarget {
                 let former: RelationName = try await Self.qualified(formerTarget, on: connection)
                 if former.sql != target.sql { writer.formerTarget = former }

@@ -20,6 +20,7 @@ final class PostgresSinkWriter: SinkWriter {
 
     private let ledger: SinkLedger
     private let address: PostgresAddress
+    private let progress: ConnectorProgress
     private(set) var checkpoint: SinkCheckpoint?
     /// Its record is removed together with a requested snapshot. Until then, the sink can return to it.
     var formerTarget: RelationName?
@@ -30,7 +31,9 @@ final class PostgresSinkWriter: SinkWriter {
 
     private var connection: PostgresConnection { ledger.connection }
 
-    init(_ ledger: SinkLedger, address: PostgresAddress, evicts: Bool) async throws {
+    init(_ ledger: SinkLedger, address: PostgresAddress, evicts: Bool, progress: ConnectorProgress)
+        async throws
+    {
         let record = try await ledger.settledRecord(evicts: evicts)
         if let other = record?.sink, other != ledger.sink {
             throw ConnectorError(
@@ -38,6 +41,7 @@ final class PostgresSinkWriter: SinkWriter {
             )
         }
         (self.ledger, self.address, checkpoint) = (ledger, address, record?.checkpoint)
+        self.progress = progress
     }
 
     var appends: Bool { false }
@@ -127,6 +131,7 @@ final class PostgresSinkWriter: SinkWriter {
             var next = prepared
             (next.isFirst, next.isRecopy, next.lacksIndex) = (false, false, open.lacksIndex)
             next.rowCount += open.growth
+            try await checkTriggers(rowCount: next.rowCount)
             try await ledger.store(
                 new, expecting: checkpoint, rowCount: next.rowCount, shape: next.plan.shape)
             if prepared.isRecopy, let formerTarget {
@@ -196,6 +201,31 @@ final class PostgresSinkWriter: SinkWriter {
         throw ConnectorError(
             "a partition of \(ledger.target.sql) was dropped, detached, truncated or filled by another writer, so the table has \(count.joined().joined()) rows instead of \(record.rowCount); \(SinkPlan.remedy)"
         )
+    }
+
+    /// Throws if triggers have added or removed rows, and warns of the writes that the sink cannot compare.
+    private func checkTriggers(rowCount: Int) async throws {
+        let target: String = ledger.target.sql
+        if open.triggerWrites.mayChangeRowCount {
+            let count = try await connection.run("SELECT count(*) FROM \(target)")
+            guard count == [["\(rowCount)"]] else {
+                throw ConnectorError(
+                    "a trigger of \(target) has inserted or deleted rows, so the table would have \(count.joined().joined()) rows instead of \(rowCount); let triggers set only columns that the source lacks, and filter the rows in a view"
+                )
+            }
+        }
+        if prepared.plan.rules.hasWriteTriggers, !open.verifies {
+            let cause: String =
+                prepared.plan.rules.redirectsRows
+                ? "other tables inherit from it" : "it has no index"
+            progress.notice(
+                "warning: the sink cannot check whether the triggers of \(target) change its rows, because \(cause); make sure that they set only columns that the source lacks"
+            )
+        } else if open.triggerWrites.exist {
+            progress.notice(
+                "warning: a trigger of \(target) may have updated other rows than those that the sink wrote, which the sink cannot check; make sure that it sets only columns that the source lacks"
+            )
+        }
     }
 
     /// `ATTACH PARTITION` and `DETACH PARTITION … CONCURRENTLY` don't wait for the lock of the sink's transaction.

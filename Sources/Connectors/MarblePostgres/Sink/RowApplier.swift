@@ -27,6 +27,7 @@ final class RowApplier {
     private(set) var lacksIndex: Bool
     /// By how many rows the target has grown, or all rows of a snapshot.
     private(set) var growth: Int = 0
+    private(set) var triggerWrites: TriggerWrites = TriggerWrites()
 
     private static let partByteCountMax: Int = 256 << 10
     private static let pendingByteCountMax: Int = 8 << 20
@@ -37,7 +38,7 @@ final class RowApplier {
     private var isOneCommit: Bool { indexes?.lowerBound == indexes?.upperBound }
     /// A trigger can replace values, so the rows are compared afterward, which requires a stage. Without an index, which an inheriting
     /// table may lack too, each comparison would read the whole target.
-    private var verifies: Bool {
+    var verifies: Bool {
         plan.rules.hasWriteTriggers && !plan.rules.redirectsRows && (plan.isOwned || !lacksIndex)
     }
     private var isOneStatement: Bool { plan.rules.linksRows || merges || verifies }
@@ -207,6 +208,7 @@ final class RowApplier {
             rules: plan.rules, target: table.name, connection: connection, isOneCommit: isOneCommit)
         // The stage has no statistics, and those of the target may be missing too.
         try await connection.run("SET LOCAL enable_seqscan = off")
+        let before: TriggerWrites.Counts? = try await triggerCounts()
         let counts = try await guardian.check(stage.parts) {
             try await connection.run(
                 statement.text(parts: parts.map(\.key), stage: stage.query),
@@ -227,7 +229,17 @@ final class RowApplier {
         }
         if plan.rules.linksRows { try await connection.run("SET CONSTRAINTS ALL IMMEDIATE") }
         if verifies { try await verify(stage) }
+        if plan.rules.hasTriggers {
+            let written: Int = parts.filter { $0.key.kind != .delete }.reduce(0) { $0 + $1.value }
+            let after: TriggerWrites.Counts? = try await triggerCounts()
+            triggerWrites.note(
+                from: before, to: after, expecting: .init(written: written, growth: growth))
+        }
         return growth
+    }
+
+    private func triggerCounts() async throws -> TriggerWrites.Counts? {
+        plan.rules.hasTriggers ? try await .read(of: table.name, on: connection) : nil
     }
 
     private func verify(_ stage: ChangeStage) async throws {
