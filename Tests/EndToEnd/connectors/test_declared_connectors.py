@@ -360,6 +360,28 @@ def test_a_statement_that_interrupts_a_trial_restores_the_former_options(shop, i
         assert shop.sql("show create sink $n") == before
 
 
+@pytest.mark.slow
+def test_a_backup_from_during_a_trial_restores_the_former_options(shop, make_cluster, secrets, tmp_path):
+    shop.sql("create table $n as select 1 as id", "create sink $n from $n into postgres ($pg, target = 'a')")
+    before = shop.sql("show create sink $n")
+    other = shop.server.create_database(f"{shop.name}_other")
+    url = other.url.replace("postgres@", "app@")
+    with ThreadPoolExecutor() as pool, other.connect() as rival:
+        rival.execute("""select pg_advisory_lock(hashtextextended('marble sink "public"."a"', 0))""")
+        change = pool.submit(shop.refuses, f"alter sink $n set (url = '{url}')", "interrupted")
+        wait_until(lambda: shop.sql("show create sink $n") != before, 30, "the trial has begun")
+        marble("backup", tmp_path / "backups", *at(shop.node))
+        shop.sql("alter sink $n pause")
+        change.result()
+    copy = make_cluster(start=False, size=1, flags=flags(secrets), cluster_id="copy")
+    marble("restore", tmp_path / "backups", "--data-dir", copy.nodes[0].data_directory, "--cluster-id", "copy")
+    original, shop.node = shop.node, copy.start().nodes[0]
+    try:
+        assert shop.sql("show create sink $n") == before
+    finally:
+        shop.node = original
+
+
 def test_a_crash_after_the_commit_of_a_recopy_causes_no_further_copy(shop):
     shop.sql("create table $n as select 1 as id", "create sink $n from $n into postgres ($pg, target = 'a')")
     shop.wait_upstream("select id from a", [(1,)])

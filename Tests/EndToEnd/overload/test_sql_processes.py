@@ -263,21 +263,25 @@ def test_a_burst_of_unread_results_leaves_other_queries_running(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("target", "key", "size"),
+    ("target", "key", "size", "sparse_count"),
     [
-        ("insert into copies", "i", 300_000),
-        ("create table copy_{} as", "i", 300_000),
-        ("insert into copies", "nextval('keys_{}')", 60_000),
+        ("insert into copies", "i", 300_000, 0),
+        ("insert into copies", "i", 300_000, 1280),
+        ("create table copy_{} as", "i", 300_000, 0),
+        ("insert into copies", "nextval('keys_{}')", 60_000, 0),
     ],
 )
-def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target, key, size):
+def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target, key, size, sparse_count):
+    """The sparse rows come first and in small batches, so that the change becomes large only later."""
+    numbers = f"range({-16 * sparse_count}, {size - sparse_count}) t(i) where i >= 0 or i % 16 = 0"
+
     def change(number):
         with connect(node) as session:
             # A statement that ran twice would exhaust it.
             session.execute(f"create sequence keys_{number} maxvalue {size * 3 // 2}")
             barrier.wait()
             try:
-                rows = f"select {number} as batch, {key.format(number)} as i, 'x' as body from range({size}) t(i)"
+                rows = f"select {number} as batch, {key.format(number)} as i, 'x' as body from {numbers}"
                 return session.execute(f"{target.format(number)} {rows}").rowcount
             except psycopg.OperationalError as error:
                 assert "retry" in str(error) or "try again" in str(error)
