@@ -205,6 +205,31 @@ def test_a_trigger_that_writes_other_rows_is_refused_or_reported(mirror, event, 
     assert mirror.is_equal("id") if code == 0 else sorted(mirror.postgres("select * from @")) == [(1, 0), (2, 0)]
 
 
+def test_a_trigger_that_keeps_deleted_rows_stops_a_new_copy(mirror):
+    mirror.deliver("create table @ (id int)", "insert into @ values (1), (2)")
+    mirror.postgres(
+        "create function keep() returns trigger language plpgsql as 'begin return null; end'",
+        "create trigger keep before delete on @ for each row execute function keep()",
+    )
+    assert "would have 4 rows instead of 2" in mirror.once("--recopy", code=1)
+    assert mirror.is_equal()
+
+
+def test_a_running_sink_notices_a_trigger_that_is_enabled(mirror):
+    mirror.deliver("create table @ (id int primary key, v text)")
+    mirror.postgres(
+        "create function tidy() returns trigger language plpgsql as 'begin new.v := lower(new.v); return new; end'",
+        "create trigger tidy before insert on @ for each row execute function tidy(); alter table @ disable trigger tidy",
+    )
+    with mirror.sink() as sink:
+        mirror.marble("insert into @ values (1, 'A')")
+        sink.wait_until(mirror.is_equal, "the first row")
+        mirror.postgres("alter table @ enable trigger tidy")
+        mirror.marble("insert into @ values (2, 'B')")
+        assert "has changed or removed it" in sink.wait_exit(1)
+    assert mirror.postgres("select * from @") == [(1, "A")]
+
+
 def test_a_trigger_of_an_inherited_target_causes_a_warning(mirror):
     mirror.postgres(
         "create table @ (id int); create table child () inherits (@)",

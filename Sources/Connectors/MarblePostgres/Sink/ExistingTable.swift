@@ -147,7 +147,7 @@ struct ExistingTable: Decodable {
         """
         SELECT md5(concat(ARRAY(SELECT (oid, relfilenode) FROM pg_class WHERE oid = ANY (tree) ORDER BY oid),
           ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = tree[1] ORDER BY 1),
-          ARRAY(SELECT oid FROM pg_trigger WHERE tgrelid = ANY (tree) ORDER BY 1),
+          ARRAY(SELECT (oid, tgenabled, tgtype) FROM pg_trigger WHERE tgrelid = ANY (tree) ORDER BY oid),
           ARRAY(SELECT (attname, atttypid, atttypmod) FROM pg_attribute WHERE attrelid = tree[1] AND attnum > 0 ORDER BY attnum)))
         FROM \(tree(of: name))
         """

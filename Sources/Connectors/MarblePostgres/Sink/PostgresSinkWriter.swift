@@ -8,6 +8,7 @@ final class PostgresSinkWriter: SinkWriter {
     /// The state at the last commit.
     private struct Stream {
         let plan: SinkPlan
+        let beginsWithSnapshot: Bool
         var isFirst: Bool = true
         var lacksIndex: Bool
         /// The number of rows that the target should have.
@@ -87,7 +88,7 @@ final class PostgresSinkWriter: SinkWriter {
             needsSnapshot = plan == nil || needsSnapshot && start.index == nil
             guard let plan else { return .needsSnapshot }
             stream = Stream(
-                plan: plan, lacksIndex: plan.lacksIndex,
+                plan: plan, beginsWithSnapshot: start.index == nil, lacksIndex: plan.lacksIndex,
                 rowCount: start.index == nil ? 0 : record?.rowCount ?? 0,
                 fingerprint: existing?.fingerprint, isRecopy: start == .recopy && !needsSnapshot)
             return .ready
@@ -205,21 +206,23 @@ final class PostgresSinkWriter: SinkWriter {
 
     /// Throws if triggers have added or removed rows, and warns of the writes that the sink cannot compare.
     private func checkTriggers(rowCount: Int) async throws {
-        let target: String = ledger.target.sql
-        if open.triggerWrites.mayChangeRowCount {
+        let (plan, target): (SinkPlan, String) = (prepared.plan, ledger.target.sql)
+        guard plan.rules.hasTriggers else { return }
+        // A snapshot deletes and copies rows in statements whose triggers the counters don't cover.
+        if open.triggerWrites.mayChangeRowCount || prepared.isFirst && prepared.beginsWithSnapshot {
             let count = try await connection.run("SELECT count(*) FROM \(target)")
             guard count == [["\(rowCount)"]] else {
                 throw ConnectorError(
-                    "a trigger of \(target) has inserted or deleted rows, so the table would have \(count.joined().joined()) rows instead of \(rowCount); let triggers set only columns that the source lacks, and filter the rows in a view"
+                    "a trigger of \(target) has added, removed or kept rows, so the table would have \(count.joined().joined()) rows instead of \(rowCount); let triggers set only columns that the source lacks, and filter the rows in a view"
                 )
             }
         }
-        if prepared.plan.rules.hasWriteTriggers, !open.verifies {
+        if plan.rules.hasWriteTriggers, !open.verifies {
             let cause: String =
-                prepared.plan.rules.redirectsRows
-                ? "other tables inherit from it" : "it has no index"
+                plan.rules.redirectsRows
+                ? "other tables inherit from it" : plan.table.missingIndex.description
             progress.notice(
-                "warning: the sink cannot check whether the triggers of \(target) change its rows, because \(cause); make sure that they set only columns that the source lacks"
+                "warning: the sink cannot check whether the triggers of \(target) change its rows, because \(cause)"
             )
         } else if open.triggerWrites.exist {
             progress.notice(
