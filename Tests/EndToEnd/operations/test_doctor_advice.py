@@ -73,6 +73,17 @@ def test_access_lists_are_compared_by_their_meaning_and_only_for_administrators(
 
 
 @pytest.mark.slow
+def test_a_node_without_an_access_list_causes_a_warning(secured):
+    secured.start()
+    last = secured.nodes[2]
+    last.kill()
+    secured.flags, last.flags = list(placement.FLAGS), []
+    last.start(wait=False)
+    wait_until(lambda: secured.finding()["severity"] == "warning", 60, "doctor warns")
+    assert "node 3 has no access list" in secured.finding()["text"] and summary(last) is None
+
+
+@pytest.mark.slow
 def test_every_change_of_a_loaded_access_list_is_a_difference(secured):
     def user(password):
         path = secured.directory / f"user-{len(password)}"

@@ -61,7 +61,9 @@ struct DiagnosticActions: Sendable {
 
     /// Callers other than administrators of the whole cluster get an empty object.
     private func writeAccessList(for access: TableAccess, to writer: inout JSONWriter) {
-        guard let list = credentials.accessList else { return }
+        guard let list = credentials.accessList else {
+            return writer.member("access_list", JSONValue.null)
+        }
         let isPermitted: Bool = (try? access.requireClusterWide(.admin, for: "the digest")) != nil
         writer.object("access_list") { writer in
             guard isPermitted else { return }

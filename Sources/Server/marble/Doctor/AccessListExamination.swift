@@ -10,13 +10,21 @@ struct AccessListExamination: Sendable {
 
     var findings: [Finding] {
         let reporting: [NodeStatus] = overview.ownStatuses.filter { $0.accessList != .unreported }
-        guard reporting.count > 1 else { return [] }
+        let lacking: [Int64] = reporting.filter { $0.accessList == .absent }.map(\.nodeID)
+        guard reporting.count > 1, lacking.count < reporting.count else { return [] }
         let groups: [Group] = Self.groups(of: reporting)
         let withholding: [Int64] = reporting.filter { $0.accessList == .withheld }.map(\.nodeID)
         var findings: [Finding] = []
+        if !lacking.isEmpty {
+            findings.append(
+                .warning(
+                    Self.subject,
+                    "unlike the other nodes, \(lacking.listed(as: "node", "has", "have")) no access list, so clients may need no credentials there",
+                    "set auth_tokens_path on all nodes"))
+        }
         if groups.count > 1 {
             findings.append(Self.difference(between: groups))
-        } else if let group = groups.first, withholding.isEmpty {
+        } else if let group = groups.first, withholding.isEmpty, lacking.isEmpty {
             let nodes: String = group.nodeIDs.listed(as: "node")
             findings.append(.good(Self.subject, "\(nodes) have the same access list"))
         }

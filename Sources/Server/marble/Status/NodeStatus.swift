@@ -33,8 +33,10 @@ struct NodeStatus: Sendable {
 
     /// What a node reveals about its access list.
     enum AccessList: Sendable, Equatable {
-        /// The node has no list, or runs a release that doesn't report it.
+        /// The node runs a release that doesn't report it.
         case unreported
+        /// The node has no list.
+        case absent
         /// The caller is not an administrator of the whole cluster.
         case withheld
         case loaded(AccessListSummary)
@@ -195,7 +197,7 @@ struct NodeStatus: Sendable {
                 accessList = .loaded(
                     AccessListSummary(digest: digest, entryCount: Int(clamping: count)))
             } else {
-                accessList = .withheld
+                accessList = list == .null ? .absent : .withheld
             }
         }
         for setting in text["settings"]?.members ?? [] {
