@@ -4,7 +4,7 @@ import argparse
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -13,7 +13,6 @@ from typing import Any
 import psycopg
 import pyarrow as pa
 from confluent_kafka import Consumer, TopicPartition
-from rig.client import act
 from rig.ingest import Ingest
 from rig.kafka import Kafka
 from rig.postgres import Database, Postgres
@@ -73,8 +72,9 @@ def has_rows(case: Case, table: str, count: int) -> bool:
     return any(each["table"] == table and each["rows"] >= count for each in case.fetch(system="tables").to_pylist())
 
 
-def has_delivered(case: Case) -> bool:
-    return any(each["position"] for each in act(case.cluster.nodes[0], "sinks")["sinks"])
+def has_copy(connection: psycopg.Connection[tuple[Any, ...]]) -> bool:
+    """The sink creates its target in the transaction that copies the rows."""
+    return connection.execute("select to_regclass('events') is not null").fetchall() == [(True,)]
 
 
 def require(found: object, expected: object) -> None:
@@ -138,9 +138,9 @@ def into_postgres(options: argparse.Namespace) -> dict[str, Any]:
     def side_of(case: Case, side: str) -> Sample:
         case.execute(FILL_EVENTS.format(options.rows))
         case.wait_for_files()
-        with new_database() as database:
+        with new_database() as database, database.connect() as reader:
             statement = f"create sink {NAME} from events into postgres (url = '{database.url}')"
-            flow = Flow(statement, Sink, ["postgres", database.url, "--table", "events"], lambda: has_delivered(case))
+            flow = Flow(statement, Sink, ["postgres", database.url, "--table", "events"], partial(has_copy, reader))
             sample = move(case, side, flow, options.limit_seconds)
             require(database.sql("select count(*), sum(id) from events"), [digest(case, "events")])
         return sample
@@ -148,25 +148,23 @@ def into_postgres(options: argparse.Namespace) -> dict[str, Any]:
     return compare(options, side_of)
 
 
-def message_count(kafka: Kafka, topic: str) -> int:
+def message_count(consumer: Consumer, topic: str) -> int:
     """Includes the messages that the mock no longer retains."""
-    consumer = Consumer({"bootstrap.servers": kafka.brokers, "group.id": "unused", "log_level": 0})
-    try:
-        return sum(consumer.get_watermark_offsets(TopicPartition(topic, each), 60)[1] for each in range(PARTITIONS))
-    finally:
-        consumer.close()
+    return sum(consumer.get_watermark_offsets(TopicPartition(topic, each), 60)[1] for each in range(PARTITIONS))
 
 
 def into_kafka(options: argparse.Namespace) -> dict[str, Any]:
     def side_of(case: Case, side: str) -> Sample:
         case.execute(FILL_EVENTS.format(options.rows))
         case.wait_for_files()
-        with Kafka(None) as kafka:
+        settings = {"group.id": "unused", "log_level": 0}
+        with Kafka(None) as kafka, closing(Consumer({"bootstrap.servers": kafka.brokers, **settings})) as reader:
             topic = kafka.create_topic(partitions=PARTITIONS)
             statement = f"create sink {NAME} from events into kafka (brokers = '{kafka.brokers}', topic = '{topic}', envelope = 'append')"
             arguments = ["kafka", kafka.brokers, "--topic", topic, "--table", "events", "--envelope", "append"]
-            sample = move(case, side, Flow(statement, Sink, arguments, lambda: has_delivered(case)), options.limit_seconds)
-            require(message_count(kafka, topic), options.rows)
+            flow = Flow(statement, Sink, arguments, lambda: message_count(reader, topic) >= options.rows)
+            sample = move(case, side, flow, options.limit_seconds)
+            require(message_count(reader, topic), options.rows)
         return sample
 
     return compare(options, side_of)
