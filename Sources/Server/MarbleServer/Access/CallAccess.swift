@@ -64,11 +64,11 @@ struct CallAccess: Sendable {
 
     // MARK: Actions
 
-    func check(_ kind: ServerAction, _ body: ByteBuffer) async throws {
+    func check(_ kind: ServerAction, _ body: ActionBody) async throws {
         let (role, what): (FlightRole, String) = (kind.requiredRole, "the action \(kind.rawValue)")
         if kind == .dropTable || kind == .alterTable,
             !router.node.database.catalog.connectors.isEmpty,
-            let request = try? JSONValue(parsing: body, subject: what),
+            let request = try? JSONValue(parsing: body.bytes, subject: what),
             let name = request["table"]?.stringValue,
             tables.allows(.admin, table: name)
         {
@@ -76,34 +76,31 @@ struct CallAccess: Sendable {
             if request["rename_to"] != nil { try ConnectorGuard(tables).checkRename(of: name) }
         }
         guard !tables.isUnrestricted else { return try tables.requireClusterWide(role, for: what) }
-        func members() throws -> JSONObjectReader {
-            try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
-        }
         switch kind {
         // These name no table, or filter their results. `PinKeeper` protects the pins of other callers.
         case .status, .health, .members, .balance, .metrics, .pin, .unpin: break
         case .tables, .session, .positions, .materializedViews, .sources, .sinks:
             try await requireCatalog()
         case .shardMap:
-            var reader: JSONObjectReader = try members()
+            var reader: JSONObjectReader = try body.members()
             if let table = try reader.string("table") {
                 try await require(role, table: table, for: what)
             }
         case .createTable, .dropTable, .truncateTable, .compact, .alterTable, .widenColumns:
-            var reader: JSONObjectReader = try members()
+            var reader: JSONObjectReader = try body.members()
             try await require(role, table: reader.requiredString("table"), for: what)
             if let name = try reader.string("rename_to") {
                 try await require(.writer, table: name, for: what)
             }
         case .resumeExpiry: try tables.requireClusterWide(role, for: what)
         case .holdChanges:
-            var reader = try members()
+            var reader = try body.members()
             let command = try HoldAction.request(&reader)
             try await require(role, table: ChangeHold.grantName(of: command.name), for: what)
             if case .create(_, let table) = command.step {
                 try await require(.reader, table: table, for: what)
             }
-        case .writeTables: try await checkWrites(members(), for: what)
+        case .writeTables: try await checkWrites(body.members(), for: what)
         case .settings, .changeSetting, .reloadSettings, .setLogLevel, .cancelStatement,
             .transferLeadership, .addMember, .promoteMember, .removeMember, .replaceMember,
             .pauseBalance, .resumeBalance, .recoverShards, .pinBackup, .unpinBackup, .recordBackup,

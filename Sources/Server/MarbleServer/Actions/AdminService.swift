@@ -16,17 +16,14 @@ struct AdminService: Sendable {
 
     private var tables: TableActions { TableActions(engine: engine) }
 
-    /// Runs `write_tables` on this node if it belongs to a transaction; nil for any other action.
-    func performInTransaction(
-        _ action: FlightAction, of session: SQLSession, _ context: FlightCallContext
+    /// Runs `write_tables` on this node if it belongs to a transaction; nil otherwise.
+    private func writeInTransaction(
+        _ body: ActionBody, of session: SQLSession, _ context: FlightCallContext
     ) async throws -> FlightResult? {
-        guard action.type == ServerAction.writeTables.rawValue else { return nil }
-        var reader: JSONObjectReader = try JSONObjectReader(
-            text: action.body, subject: "the body of write_tables")
         // Reading a member removes it, and the request needs it too.
-        var preview: JSONObjectReader = reader
+        var preview: JSONObjectReader = try body.members()
         guard let name = try preview.string("transaction") else { return nil }
-        try await CallAccess(context.identity, router: router).check(.writeTables, action.body)
+        var reader: JSONObjectReader = try body.takeMembers()
         let request: WriteTablesRequest = try WriteTablesRequest(
             &reader, memory: context.requestMemory)
         let rowCount: Int64 = try await TransactionWrites(session).add(
@@ -36,47 +33,57 @@ struct AdminService: Sendable {
 
     /// Runs a client's action.
     func perform(
-        _ action: FlightAction, _ context: FlightCallContext
+        _ action: FlightAction, of session: SQLSession, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         let kind = try ServerAction(type: action.type)
         let access: CallAccess = CallAccess(context.identity, router: router)
-        try await access.check(kind, action.body)
+        let given: ActionBody = ActionBody(action.body, of: kind)
+        try await access.check(kind, given)
+        if kind == .writeTables,
+            let result = try await writeInTransaction(given, of: session, context)
+        {
+            return [result]
+        }
         let permitted: FlightAction = try await access.filteringSchema(of: action, kind)
         // A forwarded creation has its marks already, or comes from SQL.
         let action: FlightAction =
             kind == .createTable && !context.isForwarded
             ? TableActions.markingCounters(in: permitted) : permitted
+        // The steps above may have rewritten a definition, but no rows.
+        let body: ActionBody = kind == .writeTables ? given : ActionBody(action.body, of: kind)
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
             return try await callLog.auditing(kind, action.body, by: context.origin) {
-                [try await perform(kind, action.body, context)]
+                [try await perform(kind, body, context)]
             }
         }
         // The node that the client has asked knows who it is, and has it in its log.
         if context.isForwarded, context.identity?.role ?? .peer == .peer {
-            return try await performOnLeader(kind, action, context)
+            return try await performOnLeader(kind, action, body, context)
         }
         return try await callLog.auditing(kind, action.body, by: context.origin) {
-            try await performOnLeader(kind, action, context)
+            try await performOnLeader(kind, action, body, context)
         }
     }
 
     private func performOnLeader(
-        _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext
+        _ kind: ServerAction, _ action: FlightAction, _ body: ActionBody,
+        _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         try await router.node.leader.perform(
             kind == .writeTables ? "the change" : kind.rawValue,
             remedy: kind.remedyForUnknownOutcome,
             isForwarded: context.isForwarded, isLengthy: kind.drainsNode
         ) { _ in
-            [try await perform(kind, action.body, context)]
+            [try await perform(kind, body, context)]
         } there: { leader in
             if kind == .createTable { try tables.checkForwardedCreation(action.body) }
             if kind == .holdChanges { try HoldAction(engine: engine).checkForwarded() }
+            body.releaseMembers()
             return try await router.peers.forward(action, to: leader)
         }
     }
 
-    private func perform(_ kind: ServerAction, _ body: ByteBuffer, _ context: FlightCallContext)
+    private func perform(_ kind: ServerAction, _ body: ActionBody, _ context: FlightCallContext)
         async throws -> FlightResult
     {
         let access = TableAccess(context.identity, engine.node.database)
@@ -84,7 +91,7 @@ struct AdminService: Sendable {
         let members = MemberActions(router: router)
         let balance = BalanceActions(router: router, observations: diagnostics.observations)
         let settings = SettingsActions(router: router, live: diagnostics.settings)
-        var reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
+        var reader = try body.takeMembers()
         let text: ByteBuffer =
             switch kind {
             case .tables: try await tables.listTables(&reader, for: access)

@@ -147,12 +147,7 @@ struct DatabaseFlightService: RefusingService {
         if action.type == "sql" {
             return [try await SQLAction(tickets).perform(action.body)]
         }
-        if let result = try await services.admin.performInTransaction(
-            action, of: tickets.session, context)
-        {
-            return [result]
-        }
-        return try await services.admin.perform(action, context)
+        return try await services.admin.perform(action, of: tickets.session, context)
     }
 
     func handshake(
