@@ -263,25 +263,21 @@ def test_a_burst_of_unread_results_leaves_other_queries_running(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("target", "key", "size", "sparse_count"),
+    ("target", "key", "size"),
     [
-        ("insert into copies", "i", 300_000, 0),
-        ("insert into copies", "i", 300_000, 1280),
-        ("create table copy_{} as", "i", 300_000, 0),
-        ("insert into copies", "nextval('keys_{}')", 60_000, 0),
+        ("insert into copies", "i", 300_000),
+        ("create table copy_{} as", "i", 300_000),
+        ("insert into copies", "nextval('keys_{}')", 60_000),
     ],
 )
-def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target, key, size, sparse_count):
-    """The sparse rows come first and in small batches, so that the change becomes large only later."""
-    numbers = f"range({-16 * sparse_count}, {size - sparse_count}) t(i) where i >= 0 or i % 16 = 0"
-
+def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target, key, size):
     def change(number):
         with connect(node) as session:
             # A statement that ran twice would exhaust it.
             session.execute(f"create sequence keys_{number} maxvalue {size * 3 // 2}")
             barrier.wait()
             try:
-                rows = f"select {number} as batch, {key.format(number)} as i, 'x' as body from {numbers}"
+                rows = f"select {number} as batch, {key.format(number)} as i, 'x' as body from range({size}) t(i)"
                 return session.execute(f"{target.format(number)} {rows}").rowcount
             except psycopg.OperationalError as error:
                 assert "retry" in str(error) or "try again" in str(error)
@@ -298,6 +294,20 @@ def test_a_burst_of_large_changes_leaves_other_queries_running(tmp_path, target,
         tables = [f"copy_{number}" for number, count in enumerate(counts) if count] if "{}" in target else ["copies"]
         found = [row for table in tables for row in sql(node, f"select batch, count(*) from {table} group by batch")]
         assert sorted(found) == [(number, count) for number, count in enumerate(counts) if count]
+
+
+@pytest.mark.slow
+def test_a_large_change_that_finds_no_room_is_refused(tmp_path):
+    # A change that uses a sequence takes its room before its first row.
+    stalled = "insert into t select nextval('keys') from range(400000) where pg_sleep(600 + range) is null"
+    with limited(Cluster(tmp_path, size=1)) as watch:
+        (node,) = watch.cluster.nodes
+        sql(node, "create table t (i bigint)")
+        sql(node, "create sequence keys")
+        with running(node, stalled, 24) as calls:
+            wait_until(lambda: any(call.done() for call in calls), 30, "the stalled changes have taken all room")
+            with connect(node) as session, pytest.raises(psycopg.OperationalError, match="changing many rows"):
+                session.execute("insert into t from range(-40960, 300000) where range >= 0 or range % 8 = 0")
 
 
 @pytest.mark.slow
