@@ -103,6 +103,34 @@ import Testing
     }
 
     @Test(arguments: [true, false])
+    func `a log is replaced once the missed pieces of other shards are secured`(isSecured: Bool)
+        async
+    {
+        commitRecord()
+        wait(seconds: 4)
+        root.applyAll()
+        shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
+        root.driver.custody.miss(1, at: 1)
+        var seconds = 0
+        let host = ScriptedShardHost(root: root, coordinator: coordinator) {
+            root.now = root.now.advanced(by: .seconds(1))
+            seconds += 1
+            guard isSecured else { return }
+            switch seconds {
+            case 2: _ = root.driver.custody.secure(through: [1, 1])
+            // The snapshot has begun, and takes longer than the wait for it.
+            case 3: root.driver.custody.miss(1, at: 2)
+            case 20: root.driver.snapshotMade(index: 1, now: root.now)
+            default: break
+            }
+        }
+        let prepared: Void? = try? await RootSnapshots(host).prepareToReplaceLogs(
+            of: ShardSet(shard: 0))
+        #expect((prepared != nil) == isSecured)
+        #expect(seconds == (isSecured ? 20 : 5))
+    }
+
+    @Test(arguments: [true, false])
     func `both ends of a move keep their copies recoverable`(isSource: Bool) {
         var members: RaftMembers = Self.members(replicas: [2])
         members.shardPool?.placements?[0].outgoing = isSource ? [1] : []

@@ -530,6 +530,11 @@ extension RaftDriver {
         return snapshotNumbers.demanded
     }
 
+    /// Whether a demanded snapshot has begun, and has neither failed nor become durable yet.
+    func isWritingSnapshot(_ number: UInt64) -> Bool {
+        isMakingSnapshot && snapshotNumbers.begun >= number
+    }
+
     /// Whether a demanded snapshot is durable. To be called until it is.
     package func hasSnapshot(_ number: UInt64, now: RaftInstant) -> Bool {
         self.now = now

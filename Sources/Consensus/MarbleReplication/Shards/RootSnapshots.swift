@@ -5,6 +5,8 @@ package struct RootSnapshots: Sendable {
     private let host: any ShardHost
 
     private static let pollInterval: Duration = .milliseconds(20)
+    /// Several rounds of the reports that secure a missed piece.
+    private static let securingTime: Duration = .seconds(5)
 
     package init(_ host: any ShardHost) { self.host = host }
 
@@ -12,17 +14,21 @@ package struct RootSnapshots: Sendable {
     ///
     /// - Parameters:
     ///   - regained: the shards whose missed pieces no longer keep the root from making one.
+    ///   - patience: how long to wait for other nodes to secure the missed pieces of other shards.
     ///   - isFutile: whether the state machine can't make a snapshot, however long the caller waits.
     /// - Throws: `unavailable` if none can begin, because of that or of the missed pieces of other shards.
     package func make(
-        forgettingMissesOf regained: ShardSet, unless isFutile: @Sendable () -> Bool = { false }
+        forgettingMissesOf regained: ShardSet, patience: Duration = .zero,
+        unless isFutile: @Sendable () -> Bool = { false }
     ) async throws {
-        let number: UInt64 = try await host.withDrivers { root, coordinator, _ in
+        let (number, deadline) = try await host.withDrivers { root, coordinator, now in
             coordinator?.forgetMisses(of: regained)
-            return root.demandSnapshot()
+            return (root.demandSnapshot(), now.advanced(by: patience))
         }
         while try await !host.withDrivers({ root, coordinator, now in
             if root.hasSnapshot(number, now: now) { return true }
+            // A piece that is missed later doesn't affect a snapshot that has begun.
+            if now < deadline || root.isWritingSnapshot(number) { return false }
             guard let missed = coordinator?.duties.missed, !missed.isEmpty else { return false }
             throw RaftError(
                 .unavailable,
@@ -44,7 +50,8 @@ package struct RootSnapshots: Sendable {
         guard isCurrent else {
             throw RaftError(.unavailable, "this node is still replaying the log of \(shards)")
         }
-        try await make(forgettingMissesOf: shards)
+        // Under steady writes, the other shards whose logs lag nearly always have a missed piece, so no log would ever be replaced.
+        try await make(forgettingMissesOf: shards, patience: Self.securingTime)
     }
 
     /// Returns once this node has a snapshot that is as new as a peer's: its own, or the peer's.
