@@ -130,6 +130,36 @@ import Testing
         #expect(seconds == (isSecured ? 20 : 5))
     }
 
+    @Test func `shards that miss pieces in turns do not delay a snapshot forever`() {
+        commitRecord()
+        wait(seconds: 4)
+        root.applyAll()
+        secure(through: 1)
+        let driver = root.driver
+        driver.custody.miss(1, at: 10)
+        driver.custody.miss(2, at: 11)
+        let number = driver.demandSnapshot()
+        // Each round secures the entry of two rounds before, and then misses a piece of both shards.
+        for index: RaftIndex in 12...13 {
+            #expect(!driver.hasSnapshot(number, now: root.now) && root.ports.snapshots.isEmpty)
+            driver.secure(through: [1, index - 2, index - 2], now: root.now)
+            for shard in 1...2 { driver.custody.miss(shard, at: index) }
+        }
+        #expect(!driver.hasSnapshot(number, now: root.now) && root.ports.snapshots == [1])
+        driver.custody.miss(1, at: 14)
+        #expect(coordinator.duties.missed == ShardSet(shard: 1))
+    }
+
+    @Test
+    func `a shard that was fetched again keeps a waiting snapshot from covering its next miss`() {
+        _ = root.driver.demandSnapshot()
+        root.driver.custody.miss(0, at: 1)
+        secure(through: 1)
+        coordinator.forgetMisses(of: ShardSet(shard: 0))
+        root.driver.custody.miss(0, at: 2)
+        #expect(coordinator.duties.missed == ShardSet(shard: 0))
+    }
+
     @Test(arguments: [true, false])
     func `both ends of a move keep their copies recoverable`(isSource: Bool) {
         var members: RaftMembers = Self.members(replicas: [2])

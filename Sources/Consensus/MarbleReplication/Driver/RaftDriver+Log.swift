@@ -571,6 +571,7 @@ extension RaftDriver {
         isMakingSnapshot = true
         byteCountSinceSnapshot = 0
         replay.beginSnapshot()
+        custody.beginSnapshot()
         snapshotNumbers.begun += 1
         snapshotMarks.append((index, appliedByteCount))
         ports.makeSnapshot(index: index, term: term)
@@ -663,7 +664,10 @@ extension RaftDriver {
     func secure(through indexes: [RaftIndex], now: RaftInstant) {
         self.now = now
         let before = custody.discardableIndex(in: members.shardPool)
-        guard custody.secure(through: indexes), before < snapshotIndex, installing == nil else {
+        let isWaiting: Bool = snapshotNumbers.demanded > snapshotNumbers.begun
+        guard custody.secure(through: indexes, isSnapshotWaiting: isWaiting),
+            before < snapshotIndex, installing == nil
+        else {
             return
         }
         trimLog()

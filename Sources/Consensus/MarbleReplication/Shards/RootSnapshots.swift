@@ -5,8 +5,8 @@ package struct RootSnapshots: Sendable {
     private let host: any ShardHost
 
     private static let pollInterval: Duration = .milliseconds(20)
-    /// Several rounds of the reports that secure a missed piece.
-    private static let securingTime: Duration = .seconds(5)
+    /// Several rounds of the reports that secure a missed piece, unless the election timeout is long.
+    private static let securingTimeMin: Duration = .seconds(5)
 
     package init(_ host: any ShardHost) { self.host = host }
 
@@ -14,9 +14,9 @@ package struct RootSnapshots: Sendable {
     ///
     /// - Parameters:
     ///   - regained: the shards whose missed pieces no longer keep the root from making one.
-    ///   - patience: how long to wait for other nodes to secure the missed pieces of other shards.
+    ///   - patience: how long to wait for other nodes to secure the pieces that this node has missed.
     ///   - isFutile: whether the state machine can't make a snapshot, however long the caller waits.
-    /// - Throws: `unavailable` if none can begin, because of that or of the missed pieces of other shards.
+    /// - Throws: `unavailable` if none can begin, because of that or of missed pieces that are not secured in time.
     package func make(
         forgettingMissesOf regained: ShardSet, patience: Duration = .zero,
         unless isFutile: @Sendable () -> Bool = { false }
@@ -50,8 +50,10 @@ package struct RootSnapshots: Sendable {
         guard isCurrent else {
             throw RaftError(.unavailable, "this node is still replaying the log of \(shards)")
         }
-        // Under steady writes, the other shards whose logs lag nearly always have a missed piece, so no log would ever be replaced.
-        try await make(forgettingMissesOf: shards, patience: Self.securingTime)
+        let timeout: Duration = try await host.duties { $0.root.configuration.core.electionTimeout }
+        // Under steady writes, some shard whose log lags nearly always has a missed piece. Without a wait, no log would be replaced.
+        try await make(
+            forgettingMissesOf: shards, patience: max(Self.securingTimeMin, timeout * 4))
     }
 
     /// Returns once this node has a snapshot that is as new as a peer's: its own, or the peer's.

@@ -15,6 +15,9 @@ struct ShardCustody {
     private var securedIndexes: [RaftIndex] = []
     /// By shard: the first root entry that this replica applied without its piece.
     private var missedIndexes: [Int: RaftIndex] = [:]
+    /// The shards whose missed piece was secured while a snapshot waited to begin. Further misses don't delay that snapshot, because
+    /// these copies are already stale. Otherwise, shards that take turns could delay it forever.
+    private var staleShards: ShardSet = []
     /// By shard: where its log ended when this node gave up waiting for it.
     private var stalledIndexes: [Int: RaftIndex] = [:]
     private var wait: Wait?
@@ -28,12 +31,15 @@ struct ShardCustody {
     }
 
     /// Returns whether an index has increased.
-    mutating func secure(through indexes: [RaftIndex]) -> Bool {
-        let before = securedIndexes
+    ///
+    /// - Parameter isSnapshotWaiting: whether a snapshot was demanded, and has yet to begin.
+    mutating func secure(through indexes: [RaftIndex], isSnapshotWaiting: Bool = false) -> Bool {
+        let (before, missed): ([RaftIndex], ShardSet) = (securedIndexes, missedShards)
         securedIndexes = (0..<max(indexes.count, before.count)).map {
             max(securedIndex(of: $0), indexes.indices.contains($0) ? indexes[$0] : 0)
         }
         missedIndexes = missedIndexes.filter { $0.value > securedIndex(of: $0.key) }
+        if isSnapshotWaiting { staleShards.formUnion(missed.subtracting(missedShards)) }
         return securedIndexes != before
     }
 
@@ -49,13 +55,17 @@ struct ShardCustody {
     var missedShards: ShardSet { ShardSet(shards: missedIndexes.keys) }
 
     mutating func miss(_ shard: Int, at index: RaftIndex) {
-        guard index > securedIndex(of: shard), missedIndexes[shard] == nil else { return }
+        guard index > securedIndex(of: shard), missedIndexes[shard] == nil, !staleShards[shard]
+        else { return }
         missedIndexes[shard] = index
     }
 
     mutating func forgetMisses(of shards: ShardSet) {
         for shard in shards.shards { missedIndexes[shard] = nil }
+        staleShards = staleShards.subtracting(shards)
     }
+
+    mutating func beginSnapshot() { staleShards = [] }
 
     // MARK: Waiting
 
