@@ -42,7 +42,8 @@ import Testing
         }
         func isRecognized() -> Bool {
             let sessions = database.sequencer.state.sessions
-            return sessions.last(of: "job 1") != nil || sessions.mayRepeat(session: "job 1", sequence: 0)
+            return sessions.last(of: "job 1") != nil
+                || sessions.mayRepeat(session: "job 1", sequence: 0)
         }
         for _ in 0..<2 * EvictedSessions.countMin { write() }
         #expect(isRecognized() && !database.takeHasForgottenSessions())
