@@ -11,8 +11,8 @@ from ..record import PATIENCE_SECONDS
 
 CONFLICT = "40001"
 _WITHOUT_EFFECT = (CONFLICT, "40000", "57P03")
-# An error without a SQLSTATE is a broken connection.
-_UNKNOWN_OUTCOME = (None, "08007")
+# An error without a SQLSTATE is a broken connection, and 57P01 precedes the end of one.
+_UNKNOWN_OUTCOME = (None, "08007", "57P01")
 _EXISTS_OR_IS_MISSING = ("42P07", "42710", "42701", "42703", "42P01")
 
 
