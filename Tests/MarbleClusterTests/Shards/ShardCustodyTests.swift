@@ -26,18 +26,20 @@ import Testing
         coordinator = ShardCoordinator(root: root.driver, shards: [shard.driver], now: root.now)
     }
 
-    private func commitRecord() {
+    /// - Parameter later: the entries that follow the record in the root's log.
+    private func commitRecord(_ piece: RaftLink? = nil, followedBy later: [RaftEntry] = []) {
         var entry = RaftEntry(
             index: 1, term: 1, kind: .command,
-            payload: RaftLinks(rootTerm: 1, links: [link]).appended(
+            payload: RaftLinks(rootTerm: 1, links: [piece ?? link]).appended(
                 to: ByteBuffer(string: "record")))
         entry.hasLinks = true
         root.hear(
             .appendRequest(
                 RaftAppend(
                     previousIndex: 0, previousTerm: 0,
-                    termRuns: [RaftTermRun(firstIndex: 1, term: 1)], lastIndex: 1, commitIndex: 1)),
-            entries: [entry])
+                    termRuns: [RaftTermRun(firstIndex: 1, term: 1)],
+                    lastIndex: RaftIndex(1 + later.count), commitIndex: 1)),
+            entries: [entry] + later)
         root.persist()
     }
 
@@ -61,6 +63,41 @@ import Testing
         #expect(root.ports.applying == nil)
         wait(seconds: 1)
         #expect(root.ports.applying?.first?.attachments == [link.placeholder])
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `a replica skips a piece at once only if its log and the root wait for each other`(
+        needsSnapshot: Bool, hasLaterPlacement: Bool
+    ) {
+        shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
+        if needsSnapshot {
+            shard.hear(.snapshotOffer(index: 5, term: 1))
+            shard.driver.snapshotInstallFailed(now: root.now)
+        }
+        let link = RaftLink(shard: 0, index: 6, term: 1)
+        let placement = RaftEntry(index: 2, term: 1, kind: .noop, payload: Self.members().payload)
+        commitRecord(link, followedBy: hasLaterPlacement ? [placement] : [])
+        let isSkipped = root.ports.applying?.first?.attachments == [link.placeholder]
+        #expect(isSkipped == (needsSnapshot && hasLaterPlacement))
+        #expect(coordinator.duties.missed[0] == isSkipped)
+    }
+
+    @Test(arguments: [true, false])
+    func `a replica waits for a piece that an installation or a new leader may still bring`(
+        hasNewLeader: Bool
+    ) {
+        shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
+        shard.hear(.snapshotOffer(index: 5, term: 1))
+        if hasNewLeader {
+            shard.driver.snapshotInstallFailed(now: root.now)
+            let heartbeat = RaftMessage(
+                from: 3, to: 1, term: 2, body: .heartbeat(commitIndex: 0, readSequence: 0))
+            shard.driver.receive(RaftBatch(messages: [heartbeat]), now: root.now)
+            shard.flush()
+        }
+        let placement = RaftEntry(index: 2, term: 1, kind: .noop, payload: Self.members().payload)
+        commitRecord(RaftLink(shard: 0, index: 6, term: 1), followedBy: [placement])
+        #expect(root.driver.awaitedLink?.index == 6)
     }
 
     @Test func `a piece in transit is neither given up nor taken for a stall`() {
@@ -102,10 +139,10 @@ import Testing
         #expect(root.driver.hasSnapshot(number, now: root.now))
     }
 
-    @Test(arguments: [true, false])
-    func `a log is replaced once the missed pieces of other shards are secured`(isSecured: Bool)
-        async
-    {
+    @Test(arguments: [true, false], [true, false])
+    func `a task gets its snapshot once the missed pieces of other shards are secured`(
+        isSecured: Bool, replacesLog: Bool
+    ) async {
         commitRecord()
         wait(seconds: 4)
         root.applyAll()
@@ -124,8 +161,11 @@ import Testing
             default: break
             }
         }
-        let prepared: Void? = try? await RootSnapshots(host).prepareToReplaceLogs(
-            of: ShardSet(shard: 0))
+        let (snapshots, own) = (RootSnapshots(host), ShardSet(shard: 0))
+        let prepared: Void? =
+            replacesLog
+            ? try? await snapshots.prepareToReplaceLogs(of: own)
+            : try? await snapshots.make(forgettingMissesOf: own)
         #expect((prepared != nil) == isSecured)
         #expect(seconds == (isSecured ? 20 : 5))
     }

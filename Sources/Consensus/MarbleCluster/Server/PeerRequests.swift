@@ -18,7 +18,8 @@ struct PeerRequests {
             let repairable = group.fileStateMachine as? any RaftRepairableStateMachine
             let isFutile: @Sendable () -> Bool = { repairable?.isIncomplete == true }
             guard !group.isShard, !isFutile(), let shards = peers.shards,
-                (try? await RootSnapshots(shards).make(forgettingMissesOf: [], unless: isFutile))
+                (try? await RootSnapshots(shards).make(
+                    forgettingMissesOf: [], awaitsSecuring: false, unless: isFutile))
                     != nil
             else { throw FlightError(.notFound, "this node can't write a snapshot now") }
         }

@@ -256,7 +256,9 @@ extension RaftDriver {
         if shards.indices.contains(link.shard), shards[link.shard].has(link) {
             return shards[link.shard].payload(of: link, now: now)
         }
-        guard skipped != nil, isUnobtainable(link) else { return nil }
+        let duties: ShardDuties = ShardDuties(root: self, shards: shards)
+        guard skipped != nil, isUnobtainable(link) || duties.isBlocked(link.shard, by: index)
+        else { return nil }
         if placement(of: link.shard)?.includes(core.nodeID) == true {
             custody.miss(link.shard, at: index)
         }

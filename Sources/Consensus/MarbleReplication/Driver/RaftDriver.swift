@@ -170,6 +170,8 @@ package final class RaftDriver {
     var applying: (entries: [RaftEntry], through: RaftIndex)?
     var isReadingToApply = false
     var installing: RaftIndex?
+    /// The last snapshot that the current leader has offered. The log can't continue while it is beyond the commit index.
+    private(set) var offeredIndex: RaftIndex = 0
 
     // Snapshots.
     /// Of the newest snapshot or checkpoint.
@@ -468,12 +470,14 @@ package final class RaftDriver {
         }
         // Read failures need nothing: every read is asked again until it is answered or too late.
         if let change = output.roleChange {
+            offeredIndex = 0
             if change.role != .leader { proposals.leadershipLost(deadline: graceDeadline) }
             if isStalled || nodeStalledSince != nil { updateImpairment() }
             if change.leader != nil { reads.leaderChanged(now: now, core: &core) }
             ports.roleChanged(role: change.role, term: change.term, leader: change.leader)
         }
         if let install = output.snapshotInstall, installing == nil {
+            offeredIndex = install.index
             if ShardDuties(root: self, shards: shards).mayInstallSnapshot(at: install.index) {
                 (installing, custody.declinedIndex) = (install.index, 0)
                 ports.installSnapshot(from: install.from, index: install.index, term: install.term)

@@ -14,16 +14,18 @@ package struct RootSnapshots: Sendable {
     ///
     /// - Parameters:
     ///   - regained: the shards whose missed pieces no longer keep the root from making one.
-    ///   - patience: how long to wait for other nodes to secure the pieces that this node has missed.
+    ///   - awaitsSecuring: whether to wait for other nodes to secure the pieces that this node has missed. Under steady writes, a
+    ///     shard whose log lags nearly always has such a piece. A peer's request can't wait, and uses an older snapshot instead.
     ///   - isFutile: whether the state machine can't make a snapshot, however long the caller waits.
     /// - Throws: `unavailable` if none can begin, because of that or of missed pieces that are not secured in time.
     package func make(
-        forgettingMissesOf regained: ShardSet, patience: Duration = .zero,
+        forgettingMissesOf regained: ShardSet, awaitsSecuring: Bool = true,
         unless isFutile: @Sendable () -> Bool = { false }
     ) async throws {
         let (number, deadline) = try await host.withDrivers { root, coordinator, now in
             coordinator?.forgetMisses(of: regained)
-            return (root.demandSnapshot(), now.advanced(by: patience))
+            let patience = max(Self.securingTimeMin, root.configuration.core.electionTimeout * 4)
+            return (root.demandSnapshot(), now.advanced(by: awaitsSecuring ? patience : .zero))
         }
         while try await !host.withDrivers({ root, coordinator, now in
             if root.hasSnapshot(number, now: now) { return true }
@@ -50,10 +52,7 @@ package struct RootSnapshots: Sendable {
         guard isCurrent else {
             throw RaftError(.unavailable, "this node is still replaying the log of \(shards)")
         }
-        let timeout: Duration = try await host.duties { $0.root.configuration.core.electionTimeout }
-        // Under steady writes, some shard whose log lags nearly always has a missed piece. Without a wait, no log would be replaced.
-        try await make(
-            forgettingMissesOf: shards, patience: max(Self.securingTimeMin, timeout * 4))
+        try await make(forgettingMissesOf: shards)
     }
 
     /// Returns once this node has a snapshot that is as new as a peer's: its own, or the peer's.

@@ -108,6 +108,16 @@ package struct ShardDuties {
         return !dependents(ofLog: shard).isSubset(of: skipped.subtracting(replayable))
     }
 
+    /// Whether a shard's log can't continue until the root has applied an entry, so that the entry would wait in vain for a piece.
+    ///
+    /// The log needs its leader's snapshot, which needs a root snapshot with the latest placement, which follows the entry.
+    func isBlocked(_ shard: Int, by index: RaftIndex) -> Bool {
+        // An installation that is still running may have begun before the placement arrived.
+        guard shards.indices.contains(shard), shards[shard].installing == nil else { return false }
+        return shards[shard].offeredIndex > shards[shard].core.commitIndex
+            && root.core.membershipIndex > index && needsRootSnapshot(beforeReplacing: shard)
+    }
+
     /// The shards that can have rows in a shard's log: itself, and those that may have been split from it.
     private func dependents(ofLog shard: Int) -> ShardSet {
         var earliestCount: Int = shards.count

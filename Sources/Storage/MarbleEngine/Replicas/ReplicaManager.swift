@@ -91,7 +91,8 @@ struct ReplicaManager: Sendable {
         }
         if !lost.isEmpty { try await RootSnapshots(host).make(forgettingMissesOf: lost) }
         let founder = RaftMembers(RaftMembership(voters: [node.id]))
-        for shard in lost.shards {
+        // Another node may have adopted a shard meanwhile.
+        for shard in lost.shards where try await host.duties({ $0.toRefound[shard] }) {
             guard let base = pool?.placements?[shard].base else { continue }
             try await host.emptyLog(of: shard, through: base, members: founder)
         }

@@ -100,7 +100,8 @@ struct SimulatedRepair: RepairPort, @unchecked Sendable {
     {
         try await ask(endpoint) { server in
             if name == .fresh {
-                try await RootSnapshots(SimulatedPlacement(server)).make(forgettingMissesOf: [])
+                try await RootSnapshots(SimulatedPlacement(server)).make(
+                    forgettingMissesOf: [], awaitsSecuring: false)
             }
             guard let replica = server.replica(of: shard) else { return nil }
             if shard != nil, let file = replica.driver.emptySnapshot(name) { return file }
