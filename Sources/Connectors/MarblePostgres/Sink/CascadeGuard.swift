@@ -33,15 +33,12 @@ struct CascadeGuard {
 
     /// An action runs in a statement of its own, so only the server's statistics include its rows.
     private func changeCount() async throws -> Int {
-        let row = try await connection.run(
-            "SELECT (\(ExistingTable.changeCount(of: target))) WHERE current_setting('track_counts')::bool"
-        ).first
-        guard let count = row?.first.flatMap({ Int($0) }) else {
+        guard let counts = try await WriteCounts.read(of: target, on: connection) else {
             throw ConnectorError(
                 "the action of a foreign key can change \(target.sql), and the sink cannot detect that without track_counts; enable that setting in PostgreSQL"
             )
         }
-        return count
+        return counts.changed
     }
 
     private func refusal(_ message: String) -> any Error {

@@ -119,19 +119,11 @@ struct ExistingTable: Decodable {
         }
     }
 
-    /// A query for a number that grows with each row of the table that this transaction updates or deletes.
-    static func changeCount(of name: RelationName) -> String {
-        """
-        SELECT sum(pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id))
-        FROM \(tree(of: name)), unnest(tree) AS id
-        """
-    }
-
-    /// A query for `TriggerWrites.Counts`, which has no row if the server keeps no statistics.
+    /// A query for `WriteCounts`, which has no row if the server keeps no statistics.
     static func writeCounts(of name: RelationName) -> String {
         """
-        SELECT sum(pg_stat_get_xact_tuples_inserted(id) + pg_stat_get_xact_tuples_updated(id)),
-          sum(pg_stat_get_xact_tuples_inserted(id) - pg_stat_get_xact_tuples_deleted(id))
+        SELECT sum(pg_stat_get_xact_tuples_inserted(id)), sum(pg_stat_get_xact_tuples_updated(id)),
+          sum(pg_stat_get_xact_tuples_deleted(id))
         FROM \(tree(of: name)), unnest(tree) AS id HAVING current_setting('track_counts')::bool
         """
     }

@@ -208,7 +208,7 @@ final class RowApplier {
             rules: plan.rules, target: table.name, connection: connection, isOneCommit: isOneCommit)
         // The stage has no statistics, and those of the target may be missing too.
         try await connection.run("SET LOCAL enable_seqscan = off")
-        let before: TriggerWrites.Counts? = try await triggerCounts()
+        let before: WriteCounts? = try await triggerCounts()
         let counts = try await guardian.check(stage.parts) {
             try await connection.run(
                 statement.text(parts: parts.map(\.key), stage: stage.query),
@@ -231,14 +231,14 @@ final class RowApplier {
         if verifies { try await verify(stage) }
         if plan.rules.hasTriggers {
             let written: Int = parts.filter { $0.key.kind != .delete }.reduce(0) { $0 + $1.value }
-            let after: TriggerWrites.Counts? = try await triggerCounts()
+            let after: WriteCounts? = try await triggerCounts()
             triggerWrites.note(
-                from: before, to: after, expecting: .init(written: written, growth: growth))
+                from: before, to: after, written: written, growth: growth)
         }
         return growth
     }
 
-    private func triggerCounts() async throws -> TriggerWrites.Counts? {
+    private func triggerCounts() async throws -> WriteCounts? {
         plan.rules.hasTriggers ? try await .read(of: table.name, on: connection) : nil
     }
 
