@@ -215,6 +215,22 @@ def test_a_trigger_that_keeps_deleted_rows_stops_a_new_copy(mirror):
     assert mirror.is_equal()
 
 
+def test_rows_that_a_policy_hides_are_not_blamed_on_a_trigger(mirror):
+    mirror.postgres(
+        "create table @ (id int primary key)",
+        "create role @ login password 'secret'; grant all on @ to @; grant create on schema public to @",
+    )
+    mirror.url = mirror.url.replace("postgres@", f"{mirror.name}:secret@")
+    mirror.deliver("create table @ (id int primary key)", "insert into @ values (1), (2)")
+    mirror.postgres(
+        "alter table @ enable row level security; create policy shown on @ using (id <> 2)",
+        f"create function spread() returns trigger language plpgsql as $$begin {UNDONE}; return null; end$$",
+        "create trigger spread after insert on @ for each row execute function spread()",
+    )
+    mirror.marble("insert into @ values (3)")
+    assert "row-level security" in (output := mirror.once(code=1)) and "a trigger" not in output
+
+
 def test_a_running_sink_notices_a_trigger_that_is_enabled(mirror):
     mirror.deliver("create table @ (id int primary key, v text)")
     mirror.postgres(
