@@ -138,7 +138,10 @@ class Faults:
             node.kill()
         yield "kill all nodes"
         for node in nodes:
-            if node in self.cluster.nodes and node is not self.leaving:
+            # A node that is being drained may still be needed for a shard's quorum.
+            if self.replacement and node is self.replacement.gone:
+                self.replacement.restart_gone()
+            elif node in self.cluster.nodes:
                 self._start(node)
 
     def _start(self, node: IsolatedNode) -> None:

@@ -145,14 +145,22 @@ class Replacement(threading.Thread):
         self.new = IsolatedNode(cluster, next(cluster.numbers), joined=through)
         #: The last refusal.
         self.reason = "it has not joined yet"
+        self._removal = threading.Lock()
+
+    def restart_gone(self) -> None:
+        """Starts the old node again, unless it has been replaced."""
+        with self._removal:
+            if self.gone in self.cluster.nodes and not self.gone.running:
+                self.gone.start(wait=False)
 
     def run(self) -> None:
         self.new.start(wait=False)
         self.cluster.nodes.append(self.new)
         while self.new.node_id is None or not self._is_done():
             time.sleep(0.5)
-        self.cluster.nodes.remove(self.gone)
-        self.gone.remove()
+        with self._removal:
+            self.cluster.nodes.remove(self.gone)
+            self.gone.remove()
         self.say(f"node {self.new.number} has replaced node {self.gone.number}")
 
     def _is_done(self) -> bool:
