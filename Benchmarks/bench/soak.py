@@ -28,7 +28,8 @@ FLAGS = ("--changes-memory-bytes", str(8 << 20))
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--minutes", type=float, default=120, help="the duration; only its second half is judged")
+    # The first half must cover the 70 minutes for which the rollup's state grows.
+    parser.add_argument("--minutes", type=float, default=150, help="the duration; only its second half is judged")
     parser.add_argument("--nodes", type=int, default=3, choices=(1, 3, 5), help="the size of the cluster")
 
 
