@@ -155,7 +155,8 @@ let package = Package(
         .target(
             name: "MarbleClient",
             dependencies: [
-                "MarbleArrow", "MarbleFlight", "MarbleJSON", "MarbleQuery", logging, nioCore,
+                "MarbleArrow", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleQuery",
+                logging, nioCore,
             ],
             swiftSettings: settings),
         .target(
@@ -305,12 +306,10 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB", "MarbleEngine",
                 "MarbleEnvironment", "MarbleFiles", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON",
-                "MarbleMetrics", "MarblePostgresWire", "MarbleRaft",
-                "MarbleConnector", "MarbleQuery", "MarbleSQLProcess", "MarbleSQLService",
-                "MarbleSQLSyntax",
-                "MarbleStore",
-                configuration,
-                coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
+                "MarbleMetrics", "MarblePostgresWire", "MarbleRaft", "MarbleConnector",
+                "MarbleQuery", "MarbleReplication", "MarbleSQLProcess", "MarbleSQLService",
+                "MarbleSQLSyntax", "MarbleStore", configuration, coreMetrics, lifecycle, locks,
+                logging, nioCore, nioPosix,
             ],
             resources: [
                 .embedInCode("Page/page.html"), .embedInCode("Page/page.css"),
@@ -459,10 +458,9 @@ let package = Package(
         .testTarget(
             name: "MarbleFlightTests",
             dependencies: [
-                "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
+                "MarbleArrow", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
                 "MarbleProtobuf", "TestCertificates", "TestLog", "TestTier", coreMetrics, embedded,
-                http1, inMemoryTracing,
-                lifecycle, logging, locks, nioCore, nioPosix, tracing, x509,
+                http1, inMemoryTracing, lifecycle, logging, locks, nioCore, nioPosix, tracing, x509,
             ] + http2 + tls,
             exclude: ["Peers"], swiftSettings: testSettings),
         .testTarget(
@@ -488,9 +486,9 @@ let package = Package(
         .testTarget(
             name: "MarbleSQLTests",
             dependencies: [
-                "MarbleArrow", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON", "MarbleProtobuf",
-                "MarbleSQLProcess",
-                "MarbleSQLService", "MarbleSQLSyntax", nioCore,
+                "MarbleArrow", "MarbleEnvironment", "MarbleFlight", "MarbleFlightSQL", "MarbleJSON",
+                "MarbleProtobuf", "MarbleSQLProcess", "MarbleSQLService", "MarbleSQLSyntax",
+                nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(
@@ -512,15 +510,15 @@ let package = Package(
         .testTarget(
             name: "MarbleDBTests",
             dependencies: [
-                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEnvironment", "MarbleRaft",
-                "MarbleStore", "TestTier", nioCore,
+                "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
+                "MarbleRaft", "MarbleReplication", "MarbleStore", "TestTier", nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleEngineTests",
             dependencies: [
-                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleStore",
-                nioCore,
+                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleRaft", "MarbleReplication",
+                "MarbleStore", nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(
@@ -533,16 +531,17 @@ let package = Package(
         .testTarget(
             name: "MarbleServerTests",
             dependencies: [
-                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleFlightSQL",
-                "MarbleJSON",
-                "MarbleRaft", "MarbleSQLProcess", "MarbleSQLService", "MarbleServer",
-                "TestPorts", locks, logging, nioCore, nioPosix,
+                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEngine", "MarbleEnvironment",
+                "MarbleFlight", "MarbleFlightSQL", "MarbleJSON", "MarbleRaft", "MarbleSQLProcess",
+                "MarbleSQLService", "MarbleSQLSyntax", "MarbleServer", "TestPorts", locks, logging,
+                nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleSimulatorTests",
             dependencies: [
-                "MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleSimulator", "TestTier",
+                "MarbleDB", "MarbleEngine", "MarbleEnvironment", "MarbleRaft", "MarbleReplication",
+                "MarbleSimulator", "TestTier",
             ],
             swiftSettings: testSettings),
     ]
@@ -584,7 +583,7 @@ let fuzzed: [Target.Dependency] =
     [
         "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
         "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleNetwork", "MarbleProtobuf",
-        "MarblePostgresDialect", "MarblePostgresWire", "MarbleSQLSyntax",
+        "MarblePostgresDialect", "MarblePostgresValues", "MarblePostgresWire", "MarbleSQLSyntax",
         "MarbleReplication",
         "MarbleStore", embedded, http1, locks, logging, nioCore,
     ] + http2

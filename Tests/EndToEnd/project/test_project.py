@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import pytest
+from module_table import IMPORT
 from rig.processes import ROOT
 
 
@@ -71,6 +72,20 @@ def package(tmp_path_factory):
 def test_the_product_marbledb_has_the_modules_that_programs_of_the_first_release_import(package):
     (product,) = [each for each in package["products"] if each["name"] == "MarbleDB"]
     assert {"MarbleDB", "MarbleCluster"} <= set(product["targets"])
+
+
+def test_each_target_declares_the_modules_that_it_imports(package):
+    """SwiftPM rebuilds a target only if a declared dependency has changed, so another import can leave stale code in a program."""
+    names = {each["name"] for each in package["targets"]}
+    missing = {}
+    for target in package["targets"]:
+        folder = ROOT / (target.get("path") or f"Tests/{target['name']}")
+        assert folder.is_dir()
+        files = [path for part in target.get("sources") or ["."] for path in (folder / part).rglob("*.swift")]
+        imported = {name for path in files for name in IMPORT.findall(path.read_text())}
+        declared = {details[0] for each in target["dependencies"] for details in each.values()}
+        missing[target["name"]] = imported & names - declared
+    assert {name: modules for name, modules in missing.items() if modules} == {}
 
 
 def test_exactly_the_modules_that_test_the_condition_security_have_it(package):
