@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 from data import EVENTS, events
 from rig import placement, sparse_files
-from rig.client import act, keyed, read, status_of, write
+from rig.client import act, drop_table, keyed, read, status_of, write
 from rig.placement import balance_of, wait_settled
 from rig.processes import wait_until
 from rig.releases import rows_as_json
@@ -170,7 +170,9 @@ def test_moves_free_disk_space_and_survive_a_restart_of_all_nodes(make_cluster, 
 
 
 @pytest.mark.slow
-def test_a_replica_that_was_down_past_the_start_of_the_logs_copies_its_shards(make_cluster):
+@pytest.mark.parametrize("changes_placement", [False, True])
+def test_a_replica_that_was_down_past_the_start_of_the_logs_copies_its_shards(make_cluster, changes_placement):
+    """A later placement keeps the node from replacing its shards' logs at once, so it misses pieces of the steady writes."""
     cluster = start_with_bulk_rows(make_cluster)
     before = placement.distribute(cluster, 4)
     absent, others = cluster.nodes[-1], cluster.nodes[:-1]
@@ -190,7 +192,22 @@ def test_a_replica_that_was_down_past_the_start_of_the_logs_copies_its_shards(ma
             return all(group["first_index"] > ends[group["group"]] + 1 for group in groups_of_others())
 
         wait_until(are_trimmed, 90, "the logs of the root and of all shards are trimmed")
-        absent.start()
+        rows = bulk_rows().slice(0, 3000)
+        write(others[0], "steady", rows)
+        if changes_placement:
+            write(others[0], "steady", rows)
+            act(others[0], "pause_balance")
+            act(others[0], "resume_balance")
+        absent.start(wait=False)
+
+        def has_caught_up():
+            write(others[0], "steady", rows)
+            with suppress(*placement.CALL_ERRORS):
+                return placement.is_settled(balance_of(absent), [node.number for node in cluster.nodes])
+            return False
+
+        wait_until(has_caught_up, 90, "the node holds its shards while all of them are written")
+        drop_table(others[0], "steady")
         after = wait_settled(cluster)
     assert replicas(after) == replicas(before)
     assert_all_rows(cluster, ledger)
