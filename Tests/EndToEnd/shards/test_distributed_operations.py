@@ -323,7 +323,9 @@ def test_a_small_commit_without_a_shard_s_quorum_survives_the_loss_of_its_last_r
     wait_until(has_all_rows, 120, "the returned replicas have the commit")
 
 
-def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster):
+@pytest.mark.parametrize("is_replaying", [False, True])
+def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster, is_replaying):
+    """While the node replays its log, it waits for the write that it lacks, and still reports a current copy."""
     cluster = make_cluster(size=1, flags=placement.FLAGS)
     before = distribute(cluster, 4)
     shard = next(each for each in before["shards"] if each["replicas"] == [2, 3, 4])
@@ -337,10 +339,13 @@ def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster
     refusal = marble("recover", *at(other), "--lost", "3,4", "--yes", code=1).stderr
     assert f"node {behind.number} is down and may have its best copy" in refusal
 
-    behind.start()
-    wait_until(lambda: gauge(behind, "shard_stale_copies") == 1, 60, "the copy is stale")
-    assert f"this node's copy of shard {shard['shard']} is stale, and no live" in shard_health(behind)["reason"]
-    assert f"node {behind.number} ({behind.endpoint}) has a stale copy" in finding(other, "shards", "reads")["text"]
+    behind.start(wait=not is_replaying)
+    if is_replaying:
+        wait_for_state(other, behind, "live")
+    else:
+        wait_until(lambda: gauge(behind, "shard_stale_copies") == 1, 60, "the copy is stale")
+        assert f"this node's copy of shard {shard['shard']} is stale, and no live" in shard_health(behind)["reason"]
+        assert f"node {behind.number} ({behind.endpoint}) has a stale copy" in finding(other, "shards", "reads")["text"]
     report = marble("recover", *at(other), "--lost", "3,4", "--yes").stdout
     assert f"stale copy on node {behind.number}: writes from index {index} on are lost" in report
     assert f"DATA LOSS in shard {shard['shard']}:" in report

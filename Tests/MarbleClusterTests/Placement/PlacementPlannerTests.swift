@@ -225,19 +225,47 @@ import Testing
         var model = PlacementModel(nodeCount: 3, shardCount: 1)
         for _ in 0..<2 { model.join() }
         model.remove(1)
-        #expect(model.planner.lostShards.isEmpty)
+        #expect(model.planner.lostShards(through: 0).isEmpty)
         model.remove(2)
-        #expect(model.planner.lostShards.map(\.survivor) == [3])
-        #expect(model.planner.lostShards.map(\.copy) == [.current])
+        #expect(model.planner.lostShards(through: 0).map(\.survivor) == [3])
+        #expect(model.planner.lostShards(through: 0).map(\.copy) == [.current])
         model.nodes[3]?.silence = .seconds(5)
-        #expect(model.planner.lostShards.isEmpty)
+        #expect(model.planner.lostShards(through: 0).isEmpty)
         model.nodes[3]?.silence = .seconds(60)
-        #expect(model.planner.lostShards.map(\.copy) == [.none])
+        #expect(model.planner.lostShards(through: 0).map(\.copy) == [.none])
         var (view, stale) = (model.view, NodeReport.Shard(shard: 0))
         stale.staleIndex = 7
         view.nodes[5]?.report?.shards = [stale]
-        #expect(model.planner(view).lostShards.map(\.survivor) == [5])
-        #expect(model.planner(view).lostShards.map(\.copy) == [.stale(7)])
+        #expect(model.planner(view).lostShards(through: 0).map(\.survivor) == [5])
+        #expect(model.planner(view).lostShards(through: 0).map(\.copy) == [.stale(7)])
+    }
+
+    /// Node 3 is the remaining replica, and node 4 reports a copy only while it replays the creation of a table.
+    @Test(arguments: [6, 14] as [RaftIndex], [6, 14] as [RaftIndex])
+    func `the best copy is not chosen from the report of a node that replays its log`(
+        replicaIndex: RaftIndex, otherIndex: RaftIndex
+    ) {
+        var model = PlacementModel(nodeCount: 3, shardCount: 1)
+        for _ in 0..<2 { model.join() }
+        for id: RaftNodeID in [1, 2] { model.remove(id) }
+        var view = model.view
+        view.nodes[3]?.report?.appliedIndex = replicaIndex
+        view.nodes[4]?.report?.appliedIndex = otherIndex
+        view.nodes[4]?.report?.held[0] = otherIndex < 14
+        let behind: [RaftNodeID] = replicaIndex == 14 ? [] : otherIndex == 14 ? [3] : [3, 4]
+        let planner = model.planner(view)
+        #expect(planner.recoveringNodes(behind: 14) == behind)
+        #expect(planner.lostShards(through: 14).map(\.survivor) == (behind.isEmpty ? [3] : []))
+    }
+
+    @Test func `a durable copy of a lost shard is preferred to one that was just fetched`() {
+        var model = PlacementModel(nodeCount: 3, shardCount: 1)
+        model.join()
+        for id: RaftNodeID in [1, 2] { model.remove(id) }
+        var view = model.view
+        view.nodes[4]?.report?.held[0] = true
+        view.nodes[4]?.report?.appliedIndex = 100
+        #expect(model.planner(view).lostShards(through: 0).map(\.survivor) == [3])
     }
 
     @Test func `a source stays until the new replicas have secured the switch`() {
@@ -262,8 +290,8 @@ import Testing
         model.pool.placements?[0] = ShardPlacement(replicas: [2, 3, 4], leader: 3)
         model.pool.placements?[0].outgoing = [1]
         for id: RaftNodeID in [1, 2] { model.remove(id) }
-        #expect(model.planner.lostShards.map(\.shard) == [0])
+        #expect(model.planner.lostShards(through: 0).map(\.shard) == [0])
         model.voters[0] = [2, 3, 4]
-        #expect(model.planner.lostShards.isEmpty)
+        #expect(model.planner.lostShards(through: 0).isEmpty)
     }
 }

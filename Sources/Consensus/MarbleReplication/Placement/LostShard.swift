@@ -14,13 +14,18 @@ package struct LostShard: Sendable, Equatable {
     package var survivor: RaftNodeID
     package var copy: Copy
 
-    /// Omits a shard while one of its remaining nodes is down or stalled, because that node may have the best copy.
-    static func find(in placements: [ShardPlacement], roster: NodeRoster, evidence: ShardEvidence)
-        -> [LostShard]
-    {
+    /// Omits a shard while one of its remaining nodes is down, stalled or behind, because that node may have the best copy.
+    ///
+    /// - Parameter index: a root index at or after the last write to the lost shards.
+    static func find(
+        in placements: [ShardPlacement], through index: RaftIndex, roster: NodeRoster,
+        evidence: ShardEvidence
+    ) -> [LostShard] {
         var lost: [LostShard] = []
         for (shard, placement) in placements.enumerated() {
             guard isLost(shard, placement, roster: roster, evidence: evidence),
+                nodes(behind: index, of: shard, placement, roster: roster, evidence: evidence)
+                    .isEmpty,
                 !(placement.replicas + placement.outgoing).contains(where: {
                     (roster[$0].health == .down || roster[$0].isStalled) && !roster[$0].isWitness
                 })
@@ -29,20 +34,48 @@ package struct LostShard: Sendable, Equatable {
                 roster[$0.key].health == .live && !roster[$0.key].isWitness
             }.map { id, report in
                 let staleIndex = report[shard: shard]?.staleIndex ?? 0
-                let (copy, quality, index): (Copy, Int, RaftIndex) =
-                    report.held[shard]
-                    ? (.current, 2, report.appliedIndex)
-                    : staleIndex > 0 ? (.stale(staleIndex), 1, staleIndex) : (.none, 0, 0)
+                // A durable copy is best, because the other nodes delete theirs.
+                let (copy, quality, lacked): (Copy, Int, RaftIndex) =
+                    if report.appliedIndex < index {
+                        (.none, 0, 0)
+                    } else if report.held[shard] {
+                        (.current, report.secured[shard] ? 3 : 2, 0)
+                    } else {
+                        staleIndex > 0 ? (.stale(staleIndex), 1, staleIndex) : (.none, 0, 0)
+                    }
                 let load =
                     placements.count { $0.replicas.contains(id) } + lost.count { $0.survivor == id }
                 return (
                     shard: LostShard(shard: shard, survivor: id, copy: copy),
-                    rank: (quality, index, roster[id].isDraining ? 0 : 1, -load, ~id)
+                    rank: (quality, lacked, roster[id].isDraining ? 0 : 1, -load, ~id)
                 )
             }
             if let best = candidates.max(by: { $0.rank < $1.rank }) { lost.append(best.shard) }
         }
         return lost
+    }
+
+    /// The nodes that may have the best copy of a shard, but have yet to report it as of a root index.
+    ///
+    /// A copy is current only as of its node's applied index. A node that replays its log may be about to miss a write, or report a
+    /// new table's empty copy of a shard that was never placed on it.
+    static func nodes(
+        behind index: RaftIndex, of shard: Int, _ placement: ShardPlacement, roster: NodeRoster,
+        evidence: ShardEvidence
+    ) -> [RaftNodeID] {
+        let hasCurrentCopy: Bool = evidence.reports.contains { id, report in
+            roster[id].health == .live && report.held[shard] && report.appliedIndex >= index
+        }
+        guard !hasCurrentCopy else { return [] }
+        return evidence.reports.filter { id, report in
+            let node: NodeRoster.Node = roster[id]
+            guard report.appliedIndex < index, !node.isWitness, node.health != .dead else {
+                return false
+            }
+            let hasCopy: Bool = report.held[shard] || report[shard: shard]?.staleIndex ?? 0 > 0
+            return (placement.replicas + placement.outgoing).contains(id)
+                || node.health == .live && (hasCopy || placement.incoming == id)
+        }.keys.sorted()
     }
 
     /// Whether the members that remain are no majority of the replicas, or of the former voters, which must agree to a switch.

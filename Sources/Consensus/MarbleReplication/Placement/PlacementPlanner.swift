@@ -98,8 +98,20 @@ package struct PlacementPlanner {
         } && remainingMoves(placements).isEmpty
     }
 
-    package var lostShards: [LostShard] {
-        LostShard.find(in: pool.placements ?? [], roster: roster, evidence: evidence)
+    /// The lost shards whose best copy is known.
+    ///
+    /// - Parameter index: a root index at or after the last write to those shards.
+    package func lostShards(through index: RaftIndex) -> [LostShard] {
+        LostShard.find(
+            in: pool.placements ?? [], through: index, roster: roster, evidence: evidence)
+    }
+
+    /// The nodes that must apply a root index before the best copies of all lost shards are known.
+    package func recoveringNodes(behind index: RaftIndex) -> [RaftNodeID] {
+        let nodes: [RaftNodeID] = (pool.placements ?? []).enumerated().filter {
+            LostShard.isLost($0, $1, roster: roster, evidence: evidence)
+        }.flatMap { LostShard.nodes(behind: index, of: $0, $1, roster: roster, evidence: evidence) }
+        return Set(nodes).sorted()
     }
 
     /// Whether no move, split or change of leaders is due, no data node is down, and no replica is dead or draining.

@@ -7,6 +7,8 @@ internal import NIOCore
 struct BalanceActions: Sendable {
     /// How long `recover_shards` waits for the shards to work again.
     private static let recoveryTimeout = Duration.seconds(45)
+    /// How long it waits for the nodes to report their copies.
+    private static let reportTimeout: Duration = .seconds(30)
     private static let pollInterval = Duration.milliseconds(100)
 
     let router: LeaderRouter
@@ -49,15 +51,31 @@ struct BalanceActions: Sendable {
         guard !lost.isEmpty, lost.count == given.arrayValue?.count else {
             throw FlightError(.invalidArgument, "\"lost\" must be an array of one or more node IDs")
         }
-        var recovery = try ShardRecovery(
-            lost: Set(lost).sorted(), PlacementState(router),
-            repairDelay: observations.settings.read(\.repairDelay))
+        var recovery = try await planRecovery(of: Set(lost).sorted())
         if !isDryRun {
             try await router.raft().shards?.removeLost(recovery.lost)
             try await waitUntilAvailable(recovery.shards.filter { $0.survivor != nil }.map(\.shard))
             recovery.recovered = true
         }
         return try ByteBuffer(json: recovery)
+    }
+
+    /// Waits for reports that include the latest writes, because an older one could hide a loss.
+    private func planRecovery(of lost: [RaftNodeID]) async throws -> ShardRecovery {
+        let index: RaftIndex = try await router.raft().readIndex()
+        let deadline = ContinuousClock.now + Self.reportTimeout
+        while true {
+            do throws(FlightError) {
+                return try ShardRecovery(
+                    lost: lost, through: index, PlacementState(router),
+                    repairDelay: observations.settings.read(\.repairDelay))
+            } catch {
+                guard error.code == .unavailable, ContinuousClock.now < deadline else {
+                    throw error
+                }
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
     }
 
     private func waitUntilAvailable(_ shards: [Int]) async throws {

@@ -37,8 +37,12 @@ package struct ShardRecovery: Codable, Sendable {
 extension ShardRecovery {
     /// Plans a recovery on the root's leader. Nodes that were removed already may be among the lost ones.
     ///
-    /// - Throws: if a lost node is running, or if a node that is down may have a better copy than any live node.
-    init(lost: [RaftNodeID], _ state: PlacementState, repairDelay: Duration) throws(FlightError) {
+    /// - Parameter index: a root index that includes all writes from before the request.
+    /// - Throws: if a lost node is running, or if a node that is down may have a better copy than any live node; `unavailable` while
+    ///   the nodes' reports are too old to tell.
+    init(
+        lost: [RaftNodeID], through index: RaftIndex, _ state: PlacementState, repairDelay: Duration
+    ) throws(FlightError) {
         guard let placements = state.pool?.placements else {
             throw FlightError(
                 .failedPrecondition,
@@ -50,7 +54,14 @@ extension ShardRecovery {
         var view = state.view
         for id in lost { view.nodes[id] = nil }
         let planner = PlacementPlanner(members: members, view: view, repairDelay: repairDelay)
-        let lostShards = planner.lostShards
+        let behind: [RaftNodeID] = planner.recoveringNodes(behind: index)
+        guard behind.isEmpty else {
+            throw FlightError(
+                .unavailable,
+                "the best copies are not known yet, because \(behind.listed(as: "node", "is", "are")) still applying the log; try again, and run marble doctor if this persists"
+            )
+        }
+        let lostShards = planner.lostShards(through: index)
         self.lost = lost
         shards = []
         for (number, placement) in placements.enumerated() {

@@ -63,9 +63,10 @@ struct ReplicaManager: Sendable {
         start("reporting", isReport: true) { host, _ in
             try await reporter.report(fetches.progress, host)
         }
-        jobs.start("balancing", every: interval, after: .zero, with: ()) { _ in
+        jobs.start("balancing", every: interval, after: .zero, with: nil) {
+            (barrier: inout ShardBalancer.Barrier?) in
             guard pool != nil else { return try await balancer.resetScale() }
-            if managesShards { try await balancer.step(node.replicas.host) }
+            if managesShards { try await balancer.step(node.replicas.host, barrier: &barrier) }
         }
         start("upkeep of shard logs") { host, round in
             // Freeing logs can need a snapshot, which should serve many moves at once.

@@ -13,18 +13,24 @@ struct ShardBalancer: Sendable {
     private var database: Database { node.database }
     private var logger: Logger { node.logger }
 
+    /// The end of the root's log after the last entry that may have changed the nodes' copies, and the leader's term at that time.
+    typealias Barrier = (term: RaftTerm, index: RaftIndex)
+
     /// Takes the next step, if one is due.
-    func step(_ host: any ShardHost) async throws {
+    ///
+    /// - Parameter barrier: kept between steps; nil if it has to be read again.
+    func step(_ host: any ShardHost, barrier: inout Barrier?) async throws {
         guard node.raft.isLeader, !node.raft.isWitness, let view = node.directory.view else {
             return
         }
-        try await pipeline.establishedTerm()
+        let term: RaftTerm = try await pipeline.establishedTerm()
         guard let members = node.raft.shards?.members, let pool = members.shardPool else { return }
         guard let layout = database.shardLayout else {
             return try await ShardSetup(pipeline).distributeIfDue(over: members, given: view)
         }
         // The groups of a split come first, so that they exist when the first pieces for them do.
         guard pool.count == layout.shardCount else {
+            barrier = nil
             try await splits.wait(for: layout)
             try await pipeline.setLayout(
                 ShardLayout(shardCount: pool.count, splitCount: layout.splitCount + 1))
@@ -34,10 +40,18 @@ struct ShardBalancer: Sendable {
             members: members, view: view, repairDelay: node.replicas.repairDelay,
             leaderZone: node.replicas.leaderZone)
         var next = pool
-        if case let lost = planner.lostShards, !lost.isEmpty {
+        // The membership's index is at or after the switches of all moves, and the removal that ended a lost shard's writes.
+        let (index, lastIndex): (RaftIndex, RaftIndex) = try await host.withDrivers { root, _, _ in
+            (root.core.membershipIndex, root.core.lastIndex)
+        }
+        if barrier?.term != term { barrier = (term, lastIndex) }
+        let lost: [LostShard] = planner.lostShards(through: max(index, barrier?.index ?? 0))
+        if !lost.isEmpty {
+            // An adoption deletes the other copies. If this step fails afterward, older reports must not select one of those.
+            barrier = nil
             try await recover(lost, in: &next)
         } else {
-            next = planner.next(after: try await switchIndex(of: pool, host))
+            next = planner.next(after: index)
             if next == pool, planner.wantsSplit { next.split() }
         }
         guard next != pool else { return try await scaleMemtables(for: pool, isPlanComplete: true) }
@@ -73,12 +87,6 @@ struct ShardBalancer: Sendable {
         logger.info(
             "scaled the memtables of partitioned tables",
             metadata: ["scale": "\(scale.numerator)/\(MemtableScale.denominator)"])
-    }
-
-    /// A root index at or after the switches of all running moves.
-    private func switchIndex(of pool: ShardPool, _ host: any ShardHost) async throws -> RaftIndex {
-        guard pool.placements?.contains(where: { !$0.outgoing.isEmpty }) == true else { return 0 }
-        return try await host.withDrivers { root, _, _ in root.core.membershipIndex }
     }
 
     private func logMoves(from old: ShardPool, to new: ShardPool) {
