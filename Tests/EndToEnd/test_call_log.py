@@ -4,7 +4,7 @@ import json
 
 import pytest
 from data import events
-from pyarrow import flight
+from pyarrow import ArrowException, flight
 from rig.client import act, connected, drop_table, write
 from rig.monitoring import lines
 
@@ -20,6 +20,13 @@ def test_a_change_of_tables_is_logged_once_with_what_was_asked(cluster, table):
     assert lines(cluster, "marble.audit", "action=set_log_level")
     # Rows aren't.
     assert not lines(cluster, "marble.audit", "write")
+
+
+def test_a_request_cannot_forge_a_line(cluster):
+    with connected(cluster.nodes[0]) as client, pytest.raises((flight.FlightError, ArrowException)):
+        list(client.do_action(flight.Action("drop_table", b'{"table":\n"marble.audit forged"}')))
+    (line,) = lines(cluster, "marble.audit", "forged")
+    assert 'request={"table":\\n"marble.audit forged"}' in line
 
 
 def test_a_slow_statement_is_logged(cluster):

@@ -38,6 +38,15 @@ import Testing
         NodeLogging(level: level, levels: levels) { [lines] in Handler(label: $0, lines: lines) }
     }
 
+    @Test func `no character of a message starts another line`() {
+        let scalars = (0...0x3000).compactMap { Unicode.Scalar(UInt32($0)) }
+        logging(.info, [:]).logger(.audit).info("\(String(String.UnicodeScalarView(scalars)))")
+        let line = lines.all.withLockedValue { $0.joined() }
+        #expect(!line.contains { $0.isNewline })
+        #expect(!line.unicodeScalars.contains { $0.properties.generalCategory == .control })
+        #expect(line.contains(#"\t\n\u{0B}"#) && line.contains("é"))
+    }
+
     @Test func `a component has its own level, the others the common one`() {
         let logging = logging(.warning, [.raft: .debug])
         logging.logger(.raft).debug("seen")

@@ -83,5 +83,5 @@ private struct ComponentLogHandler: LogHandler {
         set { base[metadataKey: key] = newValue }
     }
 
-    func log(event: LogEvent) { base.log(event: event) }
+    func log(event: LogEvent) { base.log(event: LogText.escaped(event)) }
 }
