@@ -29,7 +29,7 @@ struct ConnectorPlacement: Sendable {
     var surplus: ConnectorDefinition? {
         guard claims.isEmpty else { return nil }
         let loads = loads
-        return connectors.first { connector in
+        let movable: [ConnectorDefinition] = connectors.filter { connector in
             guard connector.phase == .running, !connector.isPaused, !connector.recopies,
                 let node = connector.node
             else { return false }
@@ -38,6 +38,8 @@ struct ConnectorPlacement: Sendable {
                     && reports[$0]?.count ?? 0 >= Self.steadyReportCount
             }
         }
+        // The fullest node goes first. Another one might have to take a connector back, and each move is a restart.
+        return movable.min { loads[$0.node ?? 0, default: 0] > loads[$1.node ?? 0, default: 0] }
     }
 
     /// Whether its node is alive, and can run it.
