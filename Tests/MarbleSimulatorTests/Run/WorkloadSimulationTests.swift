@@ -17,7 +17,8 @@ import Testing
             "refreshes of shards", "builds of shards", "partial results of shards",
             "round passed on", "compared watermarks", "watermarks with rows ahead",
         ])
-        for seed: UInt64 in 1...40 where !missing.isEmpty {
+        // Commits with reserved tables are rare, so the first seed is one that has some. `marble-sim --workload` finds others.
+        for seed: UInt64 in [42] + Array(1...40) where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
             #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
             // The unknown outcomes of these seeds have more explanations than the checker follows.
