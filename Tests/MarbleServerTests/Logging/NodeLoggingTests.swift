@@ -47,6 +47,12 @@ import Testing
         #expect(line.contains(#"\t\n\u{0B}"#) && line.contains("é"))
     }
 
+    @Test func `the metadata of a logger starts no other line`() {
+        var logger = logging(.info).logger(.node)
+        logger[metadataKey: "sink"] = "a\nb"
+        #expect(logger[metadataKey: "sink"] == #"a\nb"#)
+    }
+
     @Test func `a component has its own level, the others the common one`() {
         let logging = logging(.warning, [.raft: .debug])
         logging.logger(.raft).debug("seen")

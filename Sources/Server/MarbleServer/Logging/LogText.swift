@@ -5,12 +5,14 @@ enum LogText {
     static func escaped(_ event: LogEvent) -> LogEvent {
         var event = event
         event.message = "\(escaped(event.message.description))"
-        // Other values keep their structure for a program's own log handler.
-        event.metadata = event.metadata?.mapValues {
-            let text: String = $0.description
-            return text.unicodeScalars.contains(where: needsEscape) ? .string(escaped(text)) : $0
-        }
+        event.metadata = event.metadata?.mapValues(escaped(value:))
         return event
+    }
+
+    /// A value that needs no escapes keeps its structure for a program's own log handler.
+    static func escaped(value: Logger.Metadata.Value) -> Logger.Metadata.Value {
+        let text: String = value.description
+        return text.unicodeScalars.contains(where: needsEscape) ? .string(escaped(text)) : value
     }
 
     /// Replaces control characters and line separators by escape sequences, such as `\n`.

@@ -70,7 +70,7 @@ private struct ComponentLogHandler: LogHandler {
 
     var metadata: Logger.Metadata {
         get { base.metadata }
-        set { base.metadata = newValue }
+        set { base.metadata = newValue.mapValues(LogText.escaped(value:)) }
     }
 
     var metadataProvider: Logger.MetadataProvider? {
@@ -80,7 +80,7 @@ private struct ComponentLogHandler: LogHandler {
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { base[metadataKey: key] }
-        set { base[metadataKey: key] = newValue }
+        set { base[metadataKey: key] = newValue.map(LogText.escaped(value:)) }
     }
 
     func log(event: LogEvent) { base.log(event: LogText.escaped(event)) }
