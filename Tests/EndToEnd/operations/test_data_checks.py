@@ -253,7 +253,12 @@ CASES = {
     ),
     "JSON numbers stored as strings": Case("create table calls as from (values (null), ('9.5'), ('3')) v(ms)", finds=[["2|2"]]),
     "Damaged values copied by an update": Case(damage_in_the_log, CHANGED, BEFORE, finds=["^scrubbing found", ["2|bob|bob|20|99"]]),
-    "Rows lost by a recovery": Case(orders(rows="(1, 'ann', 10)"), BEFORE, finds=[["2"]]),
+    "Rows lost by a recovery": Case(
+        orders(rows="(1, 'ann', 9)"),
+        BEFORE,
+        finds=[["extra|1|ann|9", "missing|1|ann|10", "missing|2|bob|20"]],
+        repaired=["extra|1|ann|9", "missing|1|ann|10"],
+    ),
     "DDL repeated by a retry": Case(orders(rows="(1, 'ann', 1000), (2, 'bob', 200000)"), BEFORE, finds=[["2|200000|2000"]]),
     "Writes dropped or repeated by a session": Case(CHANGED, ORIGIN, finds=[DIFFERENCES]),
     "The wrong column altered": Case(twin_columns, CHANGED, ORIGIN, finds=[["twins|T_1"], ["2|99|20"]]),
