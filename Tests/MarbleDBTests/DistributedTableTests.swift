@@ -402,6 +402,43 @@ import Testing
         try cluster.check()
     }
 
+    /// Node 4 has shard 2. Node 1 gets it only for the table that is created while it fetches the shard.
+    @Test func `a stale copy lacks the writes of the older tables that don't have it`() throws {
+        let cluster = try Cluster()
+        let creationIndex = cluster.any.lastApplied
+        try cluster.distribute()
+        let (target, replica) = (cluster.nodes[0], cluster.nodes[3])
+        func create(_ name: String) throws {
+            let schema = ArrowSchema(
+                DatabaseFixtures.schema.fields, metadata: ["marble.partition_by": "id"])
+            try cluster.apply(
+                cluster.any.createTableCommand(
+                    name: name, schemaMessage: DatabaseFixtures.schemaMessage(schema),
+                    primaryKey: ["id"]))
+        }
+        func miss(_ name: String, on node: Node) throws -> UInt64 {
+            let batch = DatabaseFixtures.batch(Self.rows(0..<200))
+            let (header, body) = DatabaseFixtures.message(batch)
+            let record = try cluster.any.writer(
+                table: name, schemaMessage: DatabaseFixtures.schemaMessage(batch.schema)
+            ).pieces(
+                dataHeader: header, dataBody: body, appMetadata: ByteBuffer(),
+                streamID: cluster.any.lastApplied, seed: 7)!
+            try cluster.checkAndApply(record.command, pieces: record.pieces, losing: node)
+            return node.database.lastApplied
+        }
+        let replicaIndex = try miss("t", on: replica)
+        target.database.localShards.beginFetch(of: 2)
+        try create("u")
+        target.database.localShards.endFetch(of: 2)
+        #expect(target.database.localShards.inventory.lackedIndexes == [2: creationIndex])
+        let targetIndex = try miss("u", on: target)
+        #expect(target.database.localShards.inventory.staleIndexes[2] == targetIndex)
+        #expect(target.database.localShards.inventory.lackedIndexes[2] == creationIndex)
+        // The replica has no copy of the new table either, but lacks only later writes.
+        #expect(replica.database.localShards.inventory.lackedIndexes == [2: replicaIndex])
+    }
+
     @Test(arguments: [false, true])
     func `another node's snapshot keeps this node's copies only if they are current`(
         isChanged: Bool

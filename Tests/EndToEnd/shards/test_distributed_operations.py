@@ -347,7 +347,7 @@ def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster
         assert f"this node's copy of shard {shard['shard']} is stale, and no live" in shard_health(behind)["reason"]
         assert f"node {behind.number} ({behind.endpoint}) has a stale copy" in finding(other, "shards", "reads")["text"]
     report = marble("recover", *at(other), "--lost", "3,4", "--yes").stdout
-    assert f"stale copy on node {behind.number}: writes from index {index} on are lost" in report
+    assert f"stale copy on node {behind.number}: writes from index {index} on may be lost" in report
     assert f"DATA LOSS in shard {shard['shard']}:" in report
     for node in running(cluster):
         assert stored_ids(node) == IDS

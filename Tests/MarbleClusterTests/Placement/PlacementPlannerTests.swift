@@ -268,6 +268,31 @@ import Testing
         #expect(model.planner(view).lostShards(through: 0).map(\.survivor) == [3])
     }
 
+    @Test func `a copy that was just fetched waits for the report of a durable one`() {
+        var model = PlacementModel(nodeCount: 3, shardCount: 1)
+        model.join()
+        for id: RaftNodeID in [1, 2] { model.remove(id) }
+        var view = model.view
+        view.nodes[3]?.report?.appliedIndex = 13
+        view.nodes[4]?.report?.held[0] = true
+        view.nodes[4]?.report?.appliedIndex = 14
+        #expect(model.planner(view).recoveringNodes(behind: 14) == [3])
+        #expect(model.planner(view).lostShards(through: 14).isEmpty)
+        view.nodes[3]?.report?.appliedIndex = 14
+        #expect(model.planner(view).lostShards(through: 14).map(\.survivor) == [3])
+    }
+
+    @Test func `of two equally stale copies, that of a replica is adopted`() {
+        var model = PlacementModel(nodeCount: 3, shardCount: 1)
+        model.join()
+        for id: RaftNodeID in [1, 2] { model.remove(id) }
+        model.nodes[3]?.copies = []
+        var (view, stale) = (model.view, NodeReport.Shard(shard: 0))
+        stale.staleIndex = 7
+        for id: RaftNodeID in [3, 4] { view.nodes[id]?.report?.shards = [stale] }
+        #expect(model.planner(view).lostShards(through: 0).map(\.survivor) == [3])
+    }
+
     @Test func `a source stays until the new replicas have secured the switch`() {
         var model = PlacementModel(zones: ["", ""], shardCount: 1, replicaCount: 1)
         model.pool.placements?[0] = ShardPlacement(replicas: [2], leader: 2)

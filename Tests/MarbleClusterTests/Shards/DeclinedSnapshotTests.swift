@@ -43,6 +43,8 @@ import Testing
         for (id, (index, isSecured)) in nodes {
             var report = NodeReport(nodeID: id)
             (report.appliedIndex, report.secured) = (index, isSecured ? .all(1) : [])
+            report.shards = [NodeReport.Shard(shard: 0)]
+            report.shards[0].term = 1
             view.nodes[id] = ClusterView.Node(report: report)
         }
         return view
@@ -103,6 +105,26 @@ import Testing
         var view = Self.view([2: (20, true)])
         view.nodes[2]?.isStalled = true
         #expect(coordinator.waiveEntries(given: view, now: root.now) == .all(1))
+    }
+
+    @Test func `a copy on a node without the shard's log is no replacement`() {
+        var view = Self.view([2: (20, true)])
+        view.nodes[2]?.report?.shards[0].term = 0
+        #expect(coordinator.waiveEntries(given: view, now: root.now) == .all(1))
+    }
+
+    @Test(arguments: [1, 2] as [RaftNodeID])
+    func `only the survivor of a lost shard reports it before its log is founded`(
+        survivor: RaftNodeID
+    ) throws {
+        var members = root.driver.members
+        members.shardPool?.refound(0, on: survivor)
+        let root = DriverFixture { $0.members = members }
+        let coordinator = ShardCoordinator(root: root.driver, shards: [shard.driver], now: root.now)
+        coordinator.followPlacements()
+        #expect(shard.driver.isDormant)
+        #expect(coordinator.duties.reports.map(\.term) == (survivor == 1 ? [1] : []))
+        #expect(try #require(members.shardPool?.placements?[0]).base.term > 1)
     }
 
     @Test func `a waiver expires`() {

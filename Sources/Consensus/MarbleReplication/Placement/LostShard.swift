@@ -2,17 +2,21 @@ package import MarbleRaft
 
 /// A shard that can never have a quorum again, and the node on which to found its log again.
 package struct LostShard: Sendable, Equatable {
-    /// What the survivor has of the shard's rows.
-    package enum Copy: Sendable, Equatable {
-        case current
-        /// The rows as of a root index.
-        case stale(RaftIndex)
+    /// What the survivor has of the shard's rows. A greater copy has more of them.
+    package enum Copy: Sendable, Comparable {
         case none
+        /// The rows from before a root index.
+        case stale(RaftIndex)
+        case current
     }
 
     package var shard: Int
     package var survivor: RaftNodeID
     package var copy: Copy
+
+    package init(shard: Int, survivor: RaftNodeID, copy: Copy) {
+        (self.shard, self.survivor, self.copy) = (shard, survivor, copy)
+    }
 
     /// Omits a shard while one of its remaining nodes is down, stalled or behind, because that node may have the best copy.
     ///
@@ -34,20 +38,24 @@ package struct LostShard: Sendable, Equatable {
                 roster[$0.key].health == .live && !roster[$0.key].isWitness
             }.map { id, report in
                 let staleIndex = report[shard: shard]?.staleIndex ?? 0
-                // A durable copy is best, because the other nodes delete theirs.
-                let (copy, quality, lacked): (Copy, Int, RaftIndex) =
+                let copy: Copy =
                     if report.appliedIndex < index {
-                        (.none, 0, 0)
+                        .none
                     } else if report.held[shard] {
-                        (.current, report.secured[shard] ? 3 : 2, 0)
+                        .current
                     } else {
-                        staleIndex > 0 ? (.stale(staleIndex), 1, staleIndex) : (.none, 0, 0)
+                        staleIndex > 0 ? .stale(staleIndex) : .none
                     }
+                // A durable copy is best, because the other nodes delete theirs.
+                let durability: Int = copy == .current && report.secured[shard] ? 1 : 0
+                // Of two copies that lack the same old table, a replica's has more of the others than a move's target.
+                let isReplica: Bool = (placement.replicas + placement.outgoing).contains(id)
+                let seniority: Int = copy != .current && copy != .none && isReplica ? 1 : 0
                 let load =
                     placements.count { $0.replicas.contains(id) } + lost.count { $0.survivor == id }
                 return (
                     shard: LostShard(shard: shard, survivor: id, copy: copy),
-                    rank: (quality, lacked, roster[id].isDraining ? 0 : 1, -load, ~id)
+                    rank: (copy, durability + seniority, roster[id].isDraining ? 0 : 1, -load, ~id)
                 )
             }
             if let best = candidates.max(by: { $0.rank < $1.rank }) { lost.append(best.shard) }
@@ -63,10 +71,11 @@ package struct LostShard: Sendable, Equatable {
         behind index: RaftIndex, of shard: Int, _ placement: ShardPlacement, roster: NodeRoster,
         evidence: ShardEvidence
     ) -> [RaftNodeID] {
-        let hasCurrentCopy: Bool = evidence.reports.contains { id, report in
-            roster[id].health == .live && report.held[shard] && report.appliedIndex >= index
+        // A copy that a restart would lose is no reason to stop waiting for a durable one.
+        let hasBestCopy: Bool = evidence.reports.contains { id, report in
+            roster[id].health == .live && report.secured[shard] && report.appliedIndex >= index
         }
-        guard !hasCurrentCopy else { return [] }
+        guard !hasBestCopy else { return [] }
         return evidence.reports.filter { id, report in
             let node: NodeRoster.Node = roster[id]
             guard report.appliedIndex < index, !node.isWitness, node.health != .dead else {

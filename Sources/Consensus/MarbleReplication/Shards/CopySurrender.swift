@@ -17,9 +17,13 @@ struct CopySurrender {
         let working: [NodeReport] = view.liveReports.filter {
             $0.nodeID != nodeID && view.nodes[$0.nodeID]?.isWorking == true
         }
-        guard working.contains(where: { $0.secured[shard] && $0.appliedIndex > ownIndex }) else {
-            return false
-        }
+        // A node that replays the creation of a table has every shard until the next write, unless it follows the shard's log.
+        // This node's own placement is too old to tell which nodes do.
+        guard
+            working.contains(where: {
+                $0.secured[shard] && $0.appliedIndex > ownIndex && $0[shard: shard]?.term ?? 0 > 0
+            })
+        else { return false }
         let currentVoterCount: Int = working.count {
             membership.voters.contains($0.nodeID) && $0.isEligible
                 && $0.appliedIndex >= snapshotIndex

@@ -15,7 +15,7 @@ package struct NodeReport: Sendable, Equatable {
         /// Of this node's copy, over all tables.
         package var rowCount: UInt64 = 0
         package var byteCount: UInt64 = 0
-        /// The root index at which the copy became stale; 0 if it is current, or if there is none.
+        /// The first root entry that the copy may lack in any table; 0 if it is current, or if there is none.
         package var staleIndex: RaftIndex = 0
         /// The progress of copying the shard to this node; both are 0 unless that is in progress.
         package var copiedByteCount: UInt64 = 0

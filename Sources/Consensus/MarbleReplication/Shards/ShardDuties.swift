@@ -145,8 +145,14 @@ package struct ShardDuties {
 
     /// The Raft state of the shards that this node takes part in.
     package var reports: [NodeReport.Shard] {
-        shards.enumerated().filter { !$0.element.isDormant }.map { number, shard in
+        shards.enumerated().compactMap { number, shard in
             var report = NodeReport.Shard(shard: number)
+            guard !shard.isDormant else {
+                // The survivor of a lost shard is about to found its log. A term from before that lets `CopySurrender` trust its copy.
+                report.term = 1
+                return placements.dropFirst(number).first?.founders == [nodeID]
+                    && placements[number].includes(nodeID) ? report : nil
+            }
             (report.term, report.isLeader) = (shard.core.term, shard.core.role == .leader)
             (report.firstIndex, report.commitIndex) = (
                 shard.core.firstIndex, shard.core.commitIndex

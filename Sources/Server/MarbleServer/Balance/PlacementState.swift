@@ -13,7 +13,9 @@ struct PlacementState {
     let isViewCurrent: Bool
     /// This node, and the members that it is connected to.
     let reachable: Set<RaftNodeID>
+}
 
+extension PlacementState {
     /// Throws while the node is starting.
     init(_ router: LeaderRouter) throws(FlightError) {
         let raft = try router.raft()
@@ -98,10 +100,11 @@ struct PlacementState {
         return count > replicas.count / 2
     }
 
-    /// The shards whose copy on this node is stale.
+    /// The shards whose copy on this node is stale. The target of a move is expected to have an incomplete copy.
     var staleShards: [Int] {
         (view.nodes[nodeID]?.report?.shards ?? []).filter {
             $0.staleIndex > 0 && pool?.shards(of: nodeID)[$0.shard] == true
+                && pool?.placements?[$0.shard].incoming != nodeID
         }.map(\.shard)
     }
 

@@ -15,10 +15,18 @@ package struct ShardRecovery: Codable, Sendable {
         /// The node that becomes the only replica; nil if the shard keeps a majority of its replicas.
         @Nullable package var survivor: UInt64?
         package var copy: Copy
-        /// The root index of the first write that a stale copy lacks.
+        /// The root index of the first write that a stale copy may lack.
         @Nullable package var staleIndex: UInt64?
         /// According to the last report of a node with a current copy.
         @Nullable package var rowCount: UInt64?
+
+        fileprivate mutating func setCopy(_ best: LostShard.Copy) {
+            switch best {
+            case .current: (copy, staleIndex) = (.current, nil)
+            case .stale(let index): (copy, staleIndex) = (.stale, index)
+            case .none: (copy, staleIndex) = (.none, nil)
+            }
+        }
 
         private enum CodingKeys: String, CodingKey {
             case shard, remaining, down, survivor, copy
@@ -76,22 +84,44 @@ extension ShardRecovery {
             }
             let staleIndex =
                 view.liveReports.compactMap { $0[shard: number]?.staleIndex }.max() ?? 0
+            // Another node may have a new table's empty copy only because it is replaying its log.
+            let isHeld: Bool = view.holders(of: number).contains(where: nodes.contains)
             let best: LostShard.Copy =
-                found?.copy
-                ?? (!view.holders(of: number).isEmpty
-                    ? .current : staleIndex > 0 ? .stale(staleIndex) : .none)
+                found?.copy ?? (isHeld ? .current : staleIndex > 0 ? .stale(staleIndex) : .none)
             var shard = Shard(
                 shard: number, remaining: remaining,
                 down: remaining.filter { view.nodes[$0]?.isLive != true },
                 survivor: found?.survivor, copy: .none,
                 staleIndex: nil, rowCount: state.size(of: number)?.rowCount)
-            switch best {
-            case .current: shard.copy = .current
-            case .stale(let index): (shard.copy, shard.staleIndex) = (.stale, index)
-            case .none: break
-            }
+            shard.setCopy(best)
             shards.append(shard)
         }
+    }
+
+    /// Replaces the plan by what the leader has done, because a copy can disappear between the two.
+    ///
+    /// - Parameters:
+    ///   - adoptions: those of this node since it made the plan.
+    ///   - isSameLeader: whether this node has led ever since, so that there are no other adoptions.
+    /// - Throws: if another leader may have selected a copy.
+    mutating func complete(with adoptions: some Collection<LostShard>, isSameLeader: Bool)
+        throws(FlightError)
+    {
+        for position in shards.indices {
+            let own: [LostShard] = adoptions.filter { $0.shard == shards[position].shard }
+            // A repeated adoption finds the earlier one's copy current, whatever that lacked.
+            guard let worst = own.map(\.copy).min() else { continue }
+            shards[position].survivor = own.last?.survivor
+            shards[position].setCopy(worst)
+        }
+        let adopted: [Int] = shards.filter { $0.survivor != nil }.map(\.shard)
+        guard isSameLeader || adopted.isEmpty else {
+            throw FlightError(
+                .aborted,
+                "the lost nodes were removed and the shards are available, but the leader changed, so it is unknown whether \(adopted.listed(as: "shard")) lost data; the warnings \"recovering a shard\" in the logs of both leaders name the copies"
+            )
+        }
+        recovered = true
     }
 
     private static func check(lost: [RaftNodeID], _ state: PlacementState) throws(FlightError) {

@@ -47,7 +47,7 @@ extension ShardRecovery.Shard {
         return switch copy {
         case .current: "current copy on node \(survivor): no applied write is lost"
         case .stale:
-            "stale copy on node \(survivor): writes from index \(staleIndex ?? 0) on are lost"
+            "stale copy on node \(survivor): writes from index \(staleIndex ?? 0) on may be lost"
         case .none:
             "no copy: all rows are lost" + (rowCount.map { " (\($0) at the last report)" } ?? "")
         }

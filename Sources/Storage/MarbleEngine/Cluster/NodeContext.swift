@@ -21,6 +21,9 @@ package final class NodeContext: Sendable {
     package let barrier: ReadBarrier
     package let directory: ShardDirectory
     let scrubStatus = NIOLockedValueBox(ScrubStatus())
+    /// The copies from which this node, as the leader, has continued lost shards, oldest first. Only an operator's removal of
+    /// lost nodes adds any.
+    let adoptionLog = NIOLockedValueBox<[LostShard]>([])
     /// See `LoggedChangeReader`.
     let logReadTurns: TurnQueue = TurnQueue()
     /// See `RemoteChanges.answer`.
@@ -47,6 +50,9 @@ package final class NodeContext: Sendable {
     }
 
     package var id: RaftNodeID { raft.nodeID }
+
+    /// See `adoptionLog`.
+    package var adoptions: [LostShard] { adoptionLog.withLockedValue { $0 } }
 
     /// What the node knows to be wrong with itself. It never waits.
     package var condition: NodeCondition {

@@ -86,7 +86,7 @@ final class NodeReporter: Sendable {
         for (position, var copy) in report.shards.enumerated() {
             let size = inventory.sizes.dropFirst(copy.shard).first ?? (0, 0)
             (copy.rowCount, copy.byteCount) = (UInt64(size.rowCount), UInt64(size.byteCount))
-            copy.staleIndex = inventory.staleIndexes[copy.shard] ?? 0
+            copy.staleIndex = inventory.lackedIndexes[copy.shard] ?? 0
             (copy.copiedByteCount, copy.copyByteCount) = fetches[copy.shard] ?? (0, 0)
             report.shards[position] = copy
         }

@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
 internal import MarbleStore
+internal import NIOConcurrencyHelpers
 
 /// Carries out the planner's decisions, on the root's leader.
 struct ShardBalancer: Sendable {
@@ -103,18 +104,20 @@ struct ShardBalancer: Sendable {
     }
 
     private func recover(_ lost: [LostShard], in pool: inout ShardPool) async throws {
-        for survivor in Set(lost.map(\.survivor)).sorted() {
-            let shards = ShardSet(shards: lost.filter { $0.survivor == survivor }.map(\.shard))
-            try await pipeline.commit(
-                database.commands.adoptShardsCommand(shards, nodeID: survivor))
-        }
+        // The choice is recorded first, because a commit that fails may still take effect.
+        node.adoptionLog.withLockedValue { $0 += lost }
         for shard in lost {
-            pool.refound(shard.shard, on: shard.survivor)
             logger.warning(
                 "recovering a shard that has lost a majority of its replicas",
                 metadata: [
                     "shard": "\(shard.shard)", "node": "\(shard.survivor)", "copy": "\(shard.copy)",
                 ])
         }
+        for survivor in Set(lost.map(\.survivor)).sorted() {
+            let shards = ShardSet(shards: lost.filter { $0.survivor == survivor }.map(\.shard))
+            try await pipeline.commit(
+                database.commands.adoptShardsCommand(shards, nodeID: survivor))
+        }
+        for shard in lost { pool.refound(shard.shard, on: shard.survivor) }
     }
 }

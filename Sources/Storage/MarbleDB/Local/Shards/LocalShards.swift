@@ -21,6 +21,8 @@ package struct LocalShards: Sendable {
         package var fetched: ShardSet = []
         /// By shard: the first entry that a stale copy lacks.
         package var staleIndexes: [Int: RaftIndex] = [:]
+        /// By shard that is present but not held: the first entry that it may lack. A table without a copy lacks all its writes.
+        package var lackedIndexes: [Int: RaftIndex] = [:]
         /// By shard.
         package var sizes: [(rowCount: Int, byteCount: Int)] = []
 
