@@ -154,6 +154,7 @@ def test_a_small_refresh_does_not_scan_its_view(db, layout, is_flushed):
     db.check()
 
 
+@pytest.mark.slow
 def test_a_large_refresh_deletes_rows_by_value_and_survives_a_restart(make_cluster):
     """A third of the message limit is the most that a refresh logs directly. The view has identical rows."""
     node = make_cluster(size=1, flags=["--max-message-bytes", str(1 << 20)]).nodes[0]
