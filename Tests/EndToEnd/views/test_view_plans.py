@@ -102,6 +102,47 @@ def test_intermediate_results_can_exceed_their_memory(make_cluster, queries):
         )
 
 
+#: Views of wide rows, each with an equivalent query that needs no memory. Consecutive rows share their `pair` and their `k`.
+WIDE = {
+    "top": (
+        "select id, pair, note from t qualify row_number() over (partition by pair order by id desc) = 1",
+        "select id, pair, note from t where id % 2 = 1",
+    ),
+    "top_with_a_stage": (
+        "select id, k, note from t qualify row_number() over (partition by k order by id desc) = 1",
+        "select id, k, note from t where id % 2 = 1",
+    ),
+    "groups": ("select note, count(*) as c from t group by note", "select note, 1::bigint from t"),
+    "running": (
+        "select id, note, count(*) over (partition by k order by id) as c from t",
+        "select id, note, id % 2 + 1 from t",
+    ),
+    "sessions": (
+        "select note, window_start, count(*) as c from session(t partition by note, taken, interval 1 second) group by all",
+        "select note, taken, 1::bigint from t",
+    ),
+}
+
+
+@pytest.mark.quick_cases("top")
+@pytest.mark.parametrize("name", WIDE)
+def test_a_build_can_exceed_what_duckdb_can_spill(make_cluster, name):
+    flags = ["--sql-memory-bytes", 128 << 20, "--sql-spill-bytes", 8 << 20]
+    query, equivalent = WIDE[name]
+    digest = "select count(*), sum(hash(r)) from ({}) r"
+    with session(make_cluster(size=1, flags=flags).nodes[0]) as db:
+        db.run("create table t (id bigint primary key, pair bigint, k double, taken timestamp, note varchar)")
+        for start in range(0, 120_000, 10_000):
+            # Both zeros are one key, as are the nulls.
+            db.run(
+                "insert into t select range, range // 2, case when range = 1 then '-0.0'::double else nullif(range // 2, 1) end,"
+                f" '2024-01-01', repeat(md5(range::varchar), 32) from range({start}, {start + 10_000})"
+            )
+        db.refuses(digest.format(query), "Out of Memory")
+        db.create(query=query, clauses=RARELY)
+        assert db.sql(digest.format("from v")) == db.sql(digest.format(equivalent))
+
+
 @pytest.mark.parametrize(("kind", "old", "new"), [("interval", "1 month", "30 days"), ("double", "-0.0", "0.0")])
 def test_an_extreme_follows_an_update_to_an_equal_value(db, kind, old, new):
     db.run(f"create table t (id int primary key, d {kind})", f"insert into t values (1, '{old}')")

@@ -30,10 +30,18 @@ final class ViewBuildWorkspace: FrozenWorkspace {
 
     /// The result of a query whose last column is a weight.
     func rows(of query: String, from source: StatementSource) async throws -> WeightedRows {
+        try await rows(ofAll: [query], from: source)
+    }
+
+    private func rows(ofAll queries: [String], from source: StatementSource) async throws
+        -> WeightedRows
+    {
         var rows: WeightedRows?
-        try await read(query, from: source) { batch in
-            if rows == nil { rows = try WeightedRows(schema: batch.schema, in: database) }
-            try rows?.append(batch)
+        for query in queries {
+            try await read(query, from: source) { batch in
+                if rows == nil { rows = try WeightedRows(schema: batch.schema, in: database) }
+                try rows?.append(batch)
+            }
         }
         try rows?.finish()
         guard let rows else { throw FlightError(.internal, "the SQL process returned no result") }
@@ -51,12 +59,17 @@ final class ViewBuildWorkspace: FrozenWorkspace {
         return name
     }
 
-    func store(_ query: String, orElse lean: () -> String?) async throws -> String {
-        do {
-            return try await store(query)
-        } catch let error as FlightError where error.reason == .outOfMemory {
-            guard let lean = lean() else { throw error }
-            return try await store(lean)
+    func store(_ query: String, orElse alternatives: () -> [[String]]) async throws -> String {
+        var queries: [String] = [query]
+        var remaining: ArraySlice<[String]>?
+        while true {
+            do {
+                return try store(await rows(ofAll: queries, from: source))
+            } catch let error as FlightError where error.reason == .outOfMemory {
+                remaining = remaining ?? alternatives()[...]
+                guard let next = remaining?.popFirst() else { throw error }
+                queries = next
+            }
         }
     }
 

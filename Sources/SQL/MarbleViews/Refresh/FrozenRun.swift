@@ -75,9 +75,8 @@ package struct FrozenRun {
             )
         }
         for stage in StageSQL.all(of: plan) {
-            let rows = try await workspace.store(
-                (stage.lean ?? stage).computing(from: narrowed.rows(of: plan[stage.node].inputs[0]))
-            )
+            let rows = try await (stage.lean ?? stage).build(
+                from: narrowed.rows(of: plan[stage.node].inputs[0]), in: workspace)
             narrowed = narrowed.reading(sql.table(of: stage.node), from: rows)
         }
         return try await run.change(

@@ -30,9 +30,7 @@ package struct PlanRun {
         for stage in StageSQL.all(of: plan) {
             // DuckDB can run out of memory if several operators of one query spill.
             let input = sql.rows(of: plan[stage.node].inputs[0])
-            let rows = try await workspace.store(stage.computing(from: input)) {
-                stage.lean?.computing(from: input)
-            }
+            let rows = try await stage.build(from: input, in: workspace)
             var kept = "SELECT \(stage.columns.list) FROM \(rows)"
             if let freeze = plan.freeze, let time = pruningMicroseconds {
                 kept +=
@@ -43,7 +41,16 @@ package struct PlanRun {
                 sql.table(of: stage.node), with: kept, key: stage.primaryKey)
         }
         let result = try await rollup?.rows(of: self, sql: sql, at: microseconds, in: workspace)
-        let rows = result?.query ?? sql.rows(of: plan.root)
+        var rows = result?.query ?? sql.rows(of: plan.root)
+        let last = plan.result.node
+        if case .window(let window) = plan[last].kind, window.isStoredInView == true {
+            // Its rows are stored first, because an attempt can fail after some of them.
+            let top = try await StageSQL(plan: plan, node: last)
+                .build(from: sql.rows(of: window.input), in: workspace)
+            rows = sql.projecting(
+                OperatorSQL.select(plan[last].columns, weight: "1", from: top), of: last,
+                to: plan.root)
+        }
         try await workspace.replace(view.name, with: "SELECT \(columns.list) FROM (\(rows))")
         return result?.findings
     }

@@ -37,7 +37,7 @@ package struct StageSQL {
 
     /// Its queries return exhausted reserves, and so need far less memory for each group; nil if the stage has no reserves.
     var lean: StageSQL? {
-        guard case .aggregate(_, _, let states) = plan[node].kind,
+        guard computesReserves, case .aggregate(_, _, let states) = plan[node].kind,
             states.contains(where: { $0.merge == .reserve })
         else { return nil }
         return StageSQL(plan: plan, node: node, computesReserves: false)
@@ -47,11 +47,29 @@ package struct StageSQL {
     var keys: [Column] { plan[node].stageKeys ?? [] }
 
     /// It admits nulls, and is equal for the values that SQL equates. Times come first, so recent groups are stored together.
-    var key: String {
+    var key: String { "hex(\(sortKey)) AS marble_key" }
+
+    private var sortKey: String {
         let terms: [String] = (keys.filter(plan.isTime) + keys.filter { !plan.isTime($0) }).map {
             plan.type(of: $0) == "INTERVAL" ? "normalized_interval(\($0))" : $0
         }
-        return "hex(\(terms.map { OrderTerm($0) }.sortKey)) AS marble_key"
+        return terms.map { OrderTerm($0) }.sortKey
+    }
+
+    /// Stores the table's rows for a whole input, and returns their name.
+    ///
+    /// DuckDB spills only up to a multiple of its memory. Beyond that, each query computes one hash partition of the keys.
+    func build(from input: String, in workspace: any BuildWorkspace) async throws -> String {
+        try await workspace.store(computing(from: input)) {
+            let partitioned: [[String]] = (keys.isEmpty ? [] : [8, 64]).map { count in
+                (0..<count).map {
+                    (lean ?? self).computing(
+                        from: OperatorSQL.filtering(
+                            input, by: ["hash(\(sortKey)) % \(count) = \($0)"]))
+                }
+            }
+            return (lean.map { [[$0.computing(from: input)]] } ?? []) + partitioned
+        }
     }
 
     /// The table's rows for all rows of some groups or partitions.

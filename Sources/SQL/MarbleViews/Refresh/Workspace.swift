@@ -49,8 +49,8 @@ package protocol BuildWorkspace {
     /// Stores the result of a query whose last column is a weight, and returns the name of its table.
     func store(_ query: String) async throws -> String
 
-    /// The same, with a query that replaces the first if DuckDB lacks the memory for that.
-    func store(_ query: String, orElse lean: () -> String?) async throws -> String
+    /// The same, with alternatives to try in order while DuckDB lacks the memory. The queries of each return the rows together.
+    func store(_ query: String, orElse alternatives: () -> [[String]]) async throws -> String
 
     /// Replaces all rows of a table. The query sees the earlier ones.
     func replace(_ table: String, with query: String) async throws

@@ -51,9 +51,7 @@ package struct WindowBuild {
             if let sessions, let earlier {
                 input = earlier.punctualRows(among: input, for: sessions, by: sql)
             }
-            let rows = try await workspace.store(stage.computing(from: input)) {
-                stage.lean?.computing(from: input)
-            }
+            let rows = try await stage.build(from: input, in: workspace)
             let all =
                 sessions.flatMap { earlier?.keepingClosed(in: rows, for: $0, by: sql) } ?? rows
             var kept = "SELECT \(stage.columns.list) FROM \(all)"
@@ -177,7 +175,7 @@ package struct WindowBuild {
             }
             sql = sql.reading(
                 sql.table(of: stage.node),
-                from: try await workspace.store((stage.lean ?? stage).computing(from: input)))
+                from: try await (stage.lean ?? stage).build(from: input, in: workspace))
         }
         return try await run.change(
             replacing: conditions,
