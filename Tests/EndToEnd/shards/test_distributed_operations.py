@@ -369,6 +369,8 @@ def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
 
     report = marble("recover", *at(first), "--lost", 2, "--yes").stdout
     assert f"DATA LOSS in {listed('shard', missing)}:" in report
+    for repetition in ([], ["--yes"]):
+        assert f"DATA LOSS in {listed('shard', missing)}:" in marble("recover", *at(first), "--lost", 2, *repetition).stdout
     kept = [key for key in IDS if shard_map.shard(key) not in missing]
     assert sum(map(int, re.findall(r"all rows are lost \((\d+) ", report))) == len(IDS) - len(kept)
     assert stored_ids(first) == kept

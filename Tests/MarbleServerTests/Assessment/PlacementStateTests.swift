@@ -1,3 +1,4 @@
+import MarbleCluster
 import Testing
 
 @testable import MarbleServer
@@ -6,6 +7,20 @@ import Testing
     @Test func aSplitCountsOnceANodeHasAppliedIt() {
         #expect(PlacementState.shardCount(groupCount: 24, reported: [12, 12, 0]) == 12)
         #expect(PlacementState.shardCount(groupCount: 24, reported: [12, 24, 0]) == 24)
+    }
+
+    @Test func `a stale copy counts on a replica and on a move's target, but not on other nodes`() {
+        var members = RaftMembers(founding: Array(repeating: "", count: 3))
+        var placement = ShardPlacement(replicas: [1], leader: 1)
+        placement.incoming = 2
+        members.shardPool = ShardPool([placement], root: members.membership)
+        let stale = ([1, 2, 3] as [RaftNodeID]).map {
+            PlacementState(
+                nodeID: $0, members: members, view: ClusterView(), viewAge: .zero,
+                isViewCurrent: true, reachable: [], staleCopies: .all(1)
+            ).staleShards
+        }
+        #expect(stale == [[0], [0], []])
     }
 
     @Test func theGroupsCountIfNoReportShowsFewerShards() {

@@ -19,7 +19,7 @@ import Testing
         }
         let state = PlacementState(
             nodeID: 5, members: members, view: view, viewAge: .zero, isViewCurrent: true,
-            reachable: Set(1...5).subtracting(lost))
+            reachable: Set(1...5).subtracting(lost), staleCopies: [])
         return try ShardRecovery(lost: lost, through: 10, state, repairDelay: .seconds(60))
     }
 
@@ -28,24 +28,36 @@ import Testing
         #expect(try plan(lost: [1], holders: [4]).shards.map(\.copy) == [.none])
     }
 
+    private func adoptions(_ copies: [LostShard.Copy], of shard: Int = 0) -> [LostShard] {
+        copies.map { LostShard(shard: shard, survivor: 3, copy: $0, removed: [1, 2]) }
+    }
+
     @Test func `the result names the worst copy that was adopted, not the planned one`() throws {
         var recovery = try plan(lost: [1, 2], holders: [4])
         #expect(recovery.shards[0].survivor == 4 && recovery.shards[0].copy == .current)
-        try recovery.complete(
-            with: [.stale(7), .current].map { LostShard(shard: 0, survivor: 3, copy: $0) },
-            isSameLeader: true)
+        recovery.include(adoptions([.stale(7), .current]))
         let shard = recovery.shards[0]
-        #expect(recovery.recovered && shard.survivor == 3)
-        #expect(shard.copy == .stale && shard.staleIndex == 7)
+        #expect(shard.survivor == 3 && shard.copy == .stale && shard.staleIndex == 7)
     }
 
-    @Test(arguments: [[], [LostShard(shard: 0, survivor: 3, copy: .current)]])
-    func `no copy is reported if a later leader may have selected another`(own: [LostShard]) throws
-    {
+    @Test func `the result includes earlier adoptions only for the same nodes`() throws {
+        var recovery = try plan(lost: [1], holders: [2])
+        let other = LostShard(shard: 2, survivor: 3, copy: .none, removed: [9])
+        recovery.include(adoptions([.none], of: 1) + [other])
+        #expect(recovery.shards.map(\.copy) == [.current, .none])
+    }
+
+    @Test(arguments: [[1, 2], [1, 2, 3]] as [[RaftNodeID]])
+    func `an earlier adoption doesn't hide a later loss`(lost: [RaftNodeID]) throws {
+        var recovery = try plan(lost: lost, holders: [])
+        recovery.include(adoptions([.current]) + adoptions([.current], of: 1))
+        #expect(recovery.shards.map(\.copy) == [.none])
+    }
+
+    @Test func `no copy is reported if a later leader may have selected another`() throws {
         var recovery = try plan(lost: [1, 2], holders: [3])
-        let error = #expect(throws: FlightError.self) {
-            try recovery.complete(with: own, isSameLeader: false)
-        }
+        recovery.include(adoptions([.current]))
+        let error = #expect(throws: FlightError.self) { try recovery.complete(isSameLeader: false) }
         #expect(error?.code == .aborted && !recovery.recovered)
     }
 }

@@ -13,9 +13,11 @@ package struct LostShard: Sendable, Equatable {
     package var shard: Int
     package var survivor: RaftNodeID
     package var copy: Copy
+    /// The shard's nodes that are no members any more.
+    package var removed: [RaftNodeID]
 
-    package init(shard: Int, survivor: RaftNodeID, copy: Copy) {
-        (self.shard, self.survivor, self.copy) = (shard, survivor, copy)
+    package init(shard: Int, survivor: RaftNodeID, copy: Copy, removed: [RaftNodeID]) {
+        (self.shard, self.survivor, self.copy, self.removed) = (shard, survivor, copy, removed)
     }
 
     /// Omits a shard while one of its remaining nodes is down, stalled or behind, because that node may have the best copy.
@@ -34,6 +36,8 @@ package struct LostShard: Sendable, Equatable {
                     (roster[$0].health == .down || roster[$0].isStalled) && !roster[$0].isWitness
                 })
             else { continue }
+            let known: [RaftNodeID] = placement.replicas + placement.outgoing
+            let removed: [RaftNodeID] = known.filter { !roster[$0].isMember }
             let candidates = evidence.reports.filter {
                 roster[$0.key].health == .live && !roster[$0.key].isWitness
             }.map { id, report in
@@ -46,16 +50,19 @@ package struct LostShard: Sendable, Equatable {
                     } else {
                         staleIndex > 0 ? .stale(staleIndex) : .none
                     }
-                // A durable copy is best, because the other nodes delete theirs.
-                let durability: Int = copy == .current && report.secured[shard] ? 1 : 0
-                // Of two copies that lack the same old table, a replica's has more of the others than a move's target.
-                let isReplica: Bool = (placement.replicas + placement.outgoing).contains(id)
-                let seniority: Int = copy != .current && copy != .none && isReplica ? 1 : 0
+                let isPreferred: Bool =
+                    switch copy {
+                    // A durable copy is best, because the other nodes delete theirs.
+                    case .current: report.secured[shard]
+                    // Of two copies that lack the same old table, a replica's has more of the others than a move's target.
+                    case .stale: known.contains(id)
+                    case .none: false
+                    }
                 let load =
                     placements.count { $0.replicas.contains(id) } + lost.count { $0.survivor == id }
                 return (
-                    shard: LostShard(shard: shard, survivor: id, copy: copy),
-                    rank: (copy, durability + seniority, roster[id].isDraining ? 0 : 1, -load, ~id)
+                    shard: LostShard(shard: shard, survivor: id, copy: copy, removed: removed),
+                    rank: (copy, isPreferred ? 1 : 0, roster[id].isDraining ? 0 : 1, -load, ~id)
                 )
             }
             if let best = candidates.max(by: { $0.rank < $1.rank }) { lost.append(best.shard) }

@@ -17,8 +17,8 @@ struct CopySurrender {
         let working: [NodeReport] = view.liveReports.filter {
             $0.nodeID != nodeID && view.nodes[$0.nodeID]?.isWorking == true
         }
-        // A node that replays the creation of a table has every shard until the next write, unless it follows the shard's log.
-        // This node's own placement is too old to tell which nodes do.
+        // A node that replays the creation of a table has every shard, but loses those whose logs it lacks with the next write.
+        // It reports a term only for the others. This node's own placement may be too old to tell which those are.
         guard
             working.contains(where: {
                 $0.secured[shard] && $0.appliedIndex > ownIndex && $0[shard: shard]?.term ?? 0 > 0

@@ -52,14 +52,15 @@ struct BalanceActions: Sendable {
         guard !lost.isEmpty, lost.count == given.arrayValue?.count else {
             throw FlightError(.invalidArgument, "\"lost\" must be an array of one or more node IDs")
         }
-        let (term, adoptionCount) = (try router.raft().leadingTerm, router.node.adoptions.count)
+        let term: RaftTerm? = try router.raft().leadingTerm
         var recovery = try await planRecovery(of: Set(lost).sorted())
         if !isDryRun {
             try await router.raft().shards?.removeLost(recovery.lost)
             try await waitUntilAvailable(recovery.shards.filter { $0.survivor != nil }.map(\.shard))
-            try recovery.complete(
-                with: router.node.adoptions.dropFirst(adoptionCount),
-                isSameLeader: term != nil && router.raft().leadingTerm == term)
+        }
+        recovery.include(router.node.adoptions)
+        if !isDryRun {
+            try recovery.complete(isSameLeader: term != nil && router.raft().leadingTerm == term)
         }
         return try ByteBuffer(json: recovery)
     }

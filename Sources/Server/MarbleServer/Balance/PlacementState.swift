@@ -13,6 +13,8 @@ struct PlacementState {
     let isViewCurrent: Bool
     /// This node, and the members that it is connected to.
     let reachable: Set<RaftNodeID>
+    /// See `NodeContext.staleCopies`.
+    let staleCopies: ShardSet
 }
 
 extension PlacementState {
@@ -44,7 +46,7 @@ extension PlacementState {
             view.nodes[id] = node
         }
         (nodeID, self.members, self.view) = (router.nodeID, members, view)
-        (viewAge, isViewCurrent) = (age, isCurrent)
+        (viewAge, isViewCurrent, staleCopies) = (age, isCurrent, router.node.staleCopies)
     }
 
     var pool: ShardPool? { members.shardPool }
@@ -100,13 +102,8 @@ extension PlacementState {
         return count > replicas.count / 2
     }
 
-    /// The shards whose copy on this node is stale. The target of a move is expected to have an incomplete copy.
-    var staleShards: [Int] {
-        (view.nodes[nodeID]?.report?.shards ?? []).filter {
-            $0.staleIndex > 0 && pool?.shards(of: nodeID)[$0.shard] == true
-                && pool?.placements?[$0.shard].incoming != nodeID
-        }.map(\.shard)
-    }
+    /// The shards that are placed on this node, and whose copy here has missed a write.
+    var staleShards: [Int] { staleCopies.intersection(pool?.shards(of: nodeID) ?? []).shards }
 
     /// The best report of a shard's size: that of a live holder, or else the last one of any holder.
     func size(of shard: Int) -> NodeReport.Shard? {

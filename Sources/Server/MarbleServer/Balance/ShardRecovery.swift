@@ -20,11 +20,15 @@ package struct ShardRecovery: Codable, Sendable {
         /// According to the last report of a node with a current copy.
         @Nullable package var rowCount: UInt64?
 
-        fileprivate mutating func setCopy(_ best: LostShard.Copy) {
-            switch best {
-            case .current: (copy, staleIndex) = (.current, nil)
-            case .stale(let index): (copy, staleIndex) = (.stale, index)
-            case .none: (copy, staleIndex) = (.none, nil)
+        /// `copy` and `staleIndex` together.
+        fileprivate var best: LostShard.Copy {
+            get { copy == .current ? .current : staleIndex.map { .stale($0) } ?? .none }
+            set {
+                switch newValue {
+                case .current: (copy, staleIndex) = (.current, nil)
+                case .stale(let index): (copy, staleIndex) = (.stale, index)
+                case .none: (copy, staleIndex) = (.none, nil)
+                }
             }
         }
 
@@ -93,27 +97,40 @@ extension ShardRecovery {
                 down: remaining.filter { view.nodes[$0]?.isLive != true },
                 survivor: found?.survivor, copy: .none,
                 staleIndex: nil, rowCount: state.size(of: number)?.rowCount)
-            shard.setCopy(best)
+            shard.best = best
             shards.append(shard)
         }
     }
 
-    /// Replaces the plan by what the leader has done, because a copy can disappear between the two.
+    /// Adds what the leader has done about the lost nodes, for this request or an earlier one. It never makes a loss smaller.
     ///
-    /// - Parameters:
-    ///   - adoptions: those of this node since it made the plan.
-    ///   - isSameLeader: whether this node has led ever since, so that there are no other adoptions.
-    /// - Throws: if another leader may have selected a copy.
-    mutating func complete(with adoptions: some Collection<LostShard>, isSameLeader: Bool)
-        throws(FlightError)
-    {
-        for position in shards.indices {
-            let own: [LostShard] = adoptions.filter { $0.shard == shards[position].shard }
-            // A repeated adoption finds the earlier one's copy current, whatever that lacked.
-            guard let worst = own.map(\.copy).min() else { continue }
-            shards[position].survivor = own.last?.survivor
-            shards[position].setCopy(worst)
+    /// A copy can disappear before its adoption. Afterward, the adopted copy counts as current, whatever it lacked.
+    mutating func include(_ adoptions: [LostShard]) {
+        let own: [LostShard] = adoptions.filter {
+            $0.removed.contains(where: lost.contains) && !lost.contains($0.survivor)
         }
+        for (number, attempts) in Dictionary(grouping: own, by: \.shard) {
+            guard let survivor = attempts.last?.survivor, let worst = attempts.map(\.copy).min()
+            else { continue }
+            if let position = shards.firstIndex(where: { $0.shard == number }) {
+                let planned: Shard = shards[position]
+                shards[position].survivor = survivor
+                shards[position].best = planned.survivor == nil ? worst : min(planned.best, worst)
+            } else if worst != .current {
+                // The shard has left the lost nodes. Only a loss is certain, because an earlier leader may have adopted it first.
+                var shard = Shard(
+                    shard: number, remaining: [], down: [], survivor: survivor, copy: .none,
+                    staleIndex: nil, rowCount: nil)
+                shard.best = worst
+                shards.append(shard)
+            }
+        }
+        shards.sort { $0.shard < $1.shard }
+    }
+
+    /// - Parameter isSameLeader: whether this node has led since the plan, so that there are no other adoptions.
+    /// - Throws: if another leader may have selected a copy.
+    mutating func complete(isSameLeader: Bool) throws(FlightError) {
         let adopted: [Int] = shards.filter { $0.survivor != nil }.map(\.shard)
         guard isSameLeader || adopted.isEmpty else {
             throw FlightError(

@@ -24,6 +24,8 @@ package final class NodeContext: Sendable {
     /// The copies from which this node, as the leader, has continued lost shards, oldest first. Only an operator's removal of
     /// lost nodes adds any.
     let adoptionLog = NIOLockedValueBox<[LostShard]>([])
+    /// As of the latest inventory.
+    let staleShards = NIOLockedValueBox<ShardSet>([])
     /// See `LoggedChangeReader`.
     let logReadTurns: TurnQueue = TurnQueue()
     /// See `RemoteChanges.answer`.
@@ -53,6 +55,9 @@ package final class NodeContext: Sendable {
 
     /// See `adoptionLog`.
     package var adoptions: [LostShard] { adoptionLog.withLockedValue { $0 } }
+
+    /// The shards whose copy here has missed a write. Unlike the node's report, it omits copies that are only incomplete.
+    package var staleCopies: ShardSet { staleShards.withLockedValue { $0 } }
 
     /// What the node knows to be wrong with itself. It never waits.
     package var condition: NodeCondition {

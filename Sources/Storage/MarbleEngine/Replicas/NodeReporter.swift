@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 internal import Synchronization
 
@@ -38,6 +39,9 @@ final class NodeReporter: Sendable {
             (node.database.localShards.inventory, node.replicas.disk)
         }
         (report.diskByteCount, report.diskFreeByteCount) = disk ?? (0, 0)
+        node.staleShards.withLockedValue {
+            $0 = ShardSet(shards: Array(inventory.staleIndexes.keys))
+        }
         latest.withLock { $0 = (report, (inventory, placed)) }
         return (inventory, placed)
     }
