@@ -1,5 +1,6 @@
 """Clusters of real `marble serve` processes on loopback, each node with a directory of its own."""
 
+import os
 import shutil
 import signal
 from pathlib import Path
@@ -80,7 +81,10 @@ class Node:
         return self.process.terminate(seconds)
 
     def pause(self):
+        """Waits, because the other threads keep answering until one of them has been scheduled to take the signal."""
         self.process.signal(signal.SIGSTOP)
+        flags = os.WSTOPPED | os.WNOHANG | os.WNOWAIT
+        wait_until(lambda: not self.process.alive or os.waitid(os.P_PID, self.process.pid, flags), 30, "the node is stopped")
 
     def resume(self):
         self.process.signal(signal.SIGCONT)
