@@ -23,6 +23,18 @@ import Testing
         #expect(stale == [[0], [0], []])
     }
 
+    @Test func `a node's own earlier report is no replacement for its stale copy`() {
+        var members = RaftMembers(founding: [""])
+        members.shardPool = ShardPool(
+            [ShardPlacement(replicas: [1], leader: 1)], root: members.membership)
+        var report = NodeReport(nodeID: 1)
+        report.held = .all(1)
+        let state = PlacementState(
+            nodeID: 1, members: members, view: ClusterView(nodes: [1: .init(report: report)]),
+            viewAge: .zero, isViewCurrent: true, reachable: [], staleCopies: .all(1))
+        #expect(state.localFaults.map { $0.contains("no live node has a current one") } == [true])
+    }
+
     @Test func theGroupsCountIfNoReportShowsFewerShards() {
         #expect(PlacementState.shardCount(groupCount: 12, reported: []) == 12)
         #expect(PlacementState.shardCount(groupCount: 12, reported: [0, 0]) == 12)

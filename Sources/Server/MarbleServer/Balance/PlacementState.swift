@@ -77,7 +77,10 @@ extension PlacementState {
     /// What is wrong with this node's own part in a distributed cluster.
     var localFaults: [String] {
         guard isDistributed else { return [] }
-        let orphaned: [Int] = staleShards.filter { view.holders(of: $0).isEmpty }
+        // The view can still have this node's report from before its copy became stale.
+        let orphaned: [Int] = staleShards.filter {
+            view.holders(of: $0).allSatisfy { $0 == nodeID }
+        }
         let outlooks: [([Int], String)] = [
             (
                 orphaned,
