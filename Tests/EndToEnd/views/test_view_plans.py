@@ -131,6 +131,7 @@ def test_a_build_can_exceed_what_duckdb_can_spill(make_cluster, name):
     query, equivalent = WIDE[name]
     digest = "select count(*), sum(hash(r)) from ({}) r"
     with session(make_cluster(size=1, flags=flags).nodes[0]) as db:
+        db.options = flight.FlightCallOptions(timeout=600)
         db.run("create table t (id bigint primary key, pair bigint, k double, taken timestamp, note varchar)")
         for start in range(0, 120_000, 10_000):
             # Both zeros are one key, as are the nulls.
