@@ -49,7 +49,8 @@ def test_punctual_rows_survive_a_stalled_upstream_view_and_their_expiry(db, clau
     db.run(
         f"insert into raw values (null, '{first}')",
         "insert into raw select now(), '1' from range(100)",
-        "insert into raw values (now() - interval 1 hour, '1')",
+        # Before a late row expires, the leader refreshes a healthy chain, which then no longer lags.
+        *([] if clauses == RARELY else ["insert into raw values (now() - interval 1 hour, '1')"]),
         "insert into canary values (now() + interval 1 second, '')",
     )
     db.wait_count("canary", 0)
