@@ -370,12 +370,19 @@ def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
     report = marble("recover", *at(first), "--lost", 2, "--yes").stdout
     assert f"DATA LOSS in {listed('shard', missing)}:" in report
     for repetition in ([], ["--yes"]):
-        assert f"DATA LOSS in {listed('shard', missing)}:" in marble("recover", *at(first), "--lost", 2, *repetition).stdout
+        repeated = marble("recover", *at(first), "--lost", 2, *repetition).stdout
+        assert f"DATA LOSS in {listed('shard', missing)}:" in repeated and "POSSIBLE" not in repeated
     kept = [key for key in IDS if shard_map.shard(key) not in missing]
     assert sum(map(int, re.findall(r"all rows are lost \((\d+) ", report))) == len(IDS) - len(kept)
     assert stored_ids(first) == kept
     write(first, "orders", rows(IDS))
     assert stored_ids(first) == IDS
+
+    first.kill()
+    first.start()
+    for repetition in ([], ["--yes"]):
+        repeated = marble("recover", *at(first), "--lost", 2, *repetition).stdout
+        assert "POSSIBLE DATA LOSS: node 2 was removed earlier" in repeated
 
 
 def test_a_dead_node_is_repaired_within_its_zone_once_balancing_resumes(make_cluster):

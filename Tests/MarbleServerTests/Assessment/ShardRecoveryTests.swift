@@ -54,6 +54,23 @@ import Testing
         #expect(recovery.shards.map(\.copy) == [.none])
     }
 
+    @Test func `a copy that an earlier leader may have adopted is not called current`() throws {
+        var recovery = try plan(lost: [1, 2], holders: [3])
+        recovery.include(adoptions([.current]) + adoptions([.stale(7)], of: 1))
+        recovery.include(removedEarlier: [])
+        #expect(recovery.shards.map(\.copy) == [.current, .stale])
+        recovery.include(removedEarlier: [1])
+        #expect(recovery.shards.map(\.copy) == [.unknown, .stale])
+    }
+
+    @Test func `a leader knows a removal only within the term in which the node was a member`() {
+        var log = RemovalLog()
+        #expect(log.record(lost: [1, 2], removed: [1], term: 3) == [1])
+        #expect(log.record(lost: [1, 2], removed: [1, 2], term: 3) == [1])
+        #expect(log.record(lost: [2], removed: [2], term: nil) == [2])
+        #expect(log.record(lost: [2], removed: [2], term: 5) == [2])
+    }
+
     @Test func `no copy is reported if a later leader may have selected another`() throws {
         var recovery = try plan(lost: [1, 2], holders: [3])
         recovery.include(adoptions([.current]))

@@ -3,6 +3,7 @@ internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// Runs a node's actions, here or on the leader, and records them in the audit log.
@@ -13,6 +14,7 @@ struct AdminService: Sendable {
     let backups: BackupMonitor
     let callLog: CallLog
     let widener: TableWidener
+    private let removals: NIOLockedValueBox<RemovalLog> = NIOLockedValueBox(RemovalLog())
 
     private var tables: TableActions { TableActions(engine: engine) }
 
@@ -89,7 +91,8 @@ struct AdminService: Sendable {
         let access = TableAccess(context.identity, engine.node.database)
         let pins = PinActions(engine: engine, context: context)
         let members = MemberActions(router: router)
-        let balance = BalanceActions(router: router, observations: diagnostics.observations)
+        let balance = BalanceActions(
+            router: router, observations: diagnostics.observations, removals: removals)
         let settings = SettingsActions(router: router, live: diagnostics.settings)
         var reader = try body.takeMembers()
         let text: ByteBuffer =

@@ -2,6 +2,7 @@ internal import MarbleCluster
 internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// The actions that show and control the placement of shards.
@@ -14,6 +15,7 @@ struct BalanceActions: Sendable {
 
     let router: LeaderRouter
     let observations: NodeObservations
+    let removals: NIOLockedValueBox<RemovalLog>
 
     /// `balance`: `{}` → `BalanceReport`.
     func balance(_ reader: JSONObjectReader) async throws -> ByteBuffer {
@@ -53,12 +55,19 @@ struct BalanceActions: Sendable {
             throw FlightError(.invalidArgument, "\"lost\" must be an array of one or more node IDs")
         }
         let term: RaftTerm? = try router.raft().leadingTerm
-        var recovery = try await planRecovery(of: Set(lost).sorted())
+        var (recovery, members) = try await planRecovery(of: Set(lost).sorted())
+        let isSameLeader: Bool = try router.raft().leadingTerm == term
+        let removedEarlier: [RaftNodeID] = removals.withLockedValue { log in
+            log.record(
+                lost: recovery.lost, removed: recovery.lost.filter { members[$0] == nil },
+                term: isSameLeader ? term : nil)
+        }
         if !isDryRun {
             try await router.raft().shards?.removeLost(recovery.lost)
             try await waitUntilAvailable(recovery.shards.filter { $0.survivor != nil }.map(\.shard))
         }
         recovery.include(router.node.adoptions)
+        recovery.include(removedEarlier: removedEarlier)
         if !isDryRun {
             try recovery.complete(isSameLeader: term != nil && router.raft().leadingTerm == term)
         }
@@ -66,14 +75,18 @@ struct BalanceActions: Sendable {
     }
 
     /// Waits for reports that include the latest writes, because an older one could hide a loss.
-    private func planRecovery(of lost: [RaftNodeID]) async throws -> ShardRecovery {
+    ///
+    /// - Returns: the plan, and the members for which it was made.
+    private func planRecovery(of lost: [RaftNodeID]) async throws -> (ShardRecovery, RaftMembers) {
         let index: RaftIndex = try await router.raft().readIndex()
         let deadline = ContinuousClock.now + Self.reportTimeout
         while true {
             do throws(FlightError) {
-                return try ShardRecovery(
-                    lost: lost, through: index, PlacementState(router),
+                let state = try PlacementState(router)
+                let recovery = try ShardRecovery(
+                    lost: lost, through: index, state,
                     repairDelay: observations.settings.read(\.repairDelay))
+                return (recovery, state.members)
             } catch {
                 guard error.code == .unavailable, ContinuousClock.now < deadline else {
                     throw error

@@ -5,7 +5,11 @@ internal import MarbleFlight
 package struct ShardRecovery: Codable, Sendable {
     package struct Shard: Codable, Sendable {
         /// The best copy on a live node.
-        package enum Copy: String, Codable, Sendable { case current, stale, none }
+        package enum Copy: String, Codable, Sendable {
+            case current, stale, none
+            /// The copy counts as current, but an earlier leader may have made it so by adopting it.
+            case unknown
+        }
 
         package var shard: Int
         /// The replicas that are not lost.
@@ -44,6 +48,14 @@ package struct ShardRecovery: Codable, Sendable {
     package var recovered = false
     /// The shards that have a replica on a lost node.
     package var shards: [Shard]
+    /// The lost nodes whose shards an earlier leader may have recovered, with losses that `shards` omits. Nodes before 0.6.0
+    /// don't report it.
+    package var removedEarlier: [UInt64]?
+
+    private enum CodingKeys: String, CodingKey {
+        case lost, recovered, shards
+        case removedEarlier = "removed_earlier"
+    }
 }
 
 extension ShardRecovery {
@@ -126,6 +138,18 @@ extension ShardRecovery {
             }
         }
         shards.sort { $0.shard < $1.shard }
+    }
+
+    /// Withdraws the claim that an adopted copy is current, if an earlier leader may have adopted it first.
+    ///
+    /// - Parameter nodes: see `removedEarlier`.
+    mutating func include(removedEarlier nodes: [RaftNodeID]) {
+        removedEarlier = nodes
+        guard !nodes.isEmpty else { return }
+        for (position, shard) in shards.enumerated()
+        where shard.survivor != nil && shard.copy == .current {
+            shards[position].copy = .unknown
+        }
     }
 
     /// - Parameter isSameLeader: whether this node has led since the plan, so that there are no other adoptions.

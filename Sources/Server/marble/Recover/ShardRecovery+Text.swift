@@ -15,14 +15,21 @@ extension ShardRecovery {
             shards.isEmpty
             ? ["no shard has a replica on \(lost.listed(as: "node"))"]
             : TextTable(rows: [["SHARD", "REMAINING", "QUORUM", "DATA"]] + rows).lines
-        return table + [loss, next].compactMap(\.self)
+        return table + [loss, earlierLoss, next].compactMap(\.self)
     }
 
     private var loss: String? {
-        let damaged = shards.filter { $0.survivor != nil && $0.copy != .current }.map(\.shard)
+        let damaged = shards.filter { $0.survivor != nil && [.stale, .none].contains($0.copy) }
+            .map(\.shard)
         guard !damaged.isEmpty else { return nil }
         return
             "DATA LOSS in \(damaged.listed(as: "shard")): every partitioned table may lack rows or changes there, even parts of a batch. Restore them from a backup."
+    }
+
+    private var earlierLoss: String? {
+        guard let nodes = removedEarlier, !nodes.isEmpty else { return nil }
+        return
+            "POSSIBLE DATA LOSS: \(nodes.listed(as: "node", "was", "were")) removed earlier, and the current leader doesn't know what was lost then. The warnings \"recovering a shard\" in the nodes' logs name the copies that were used."
     }
 
     private var next: String {
@@ -48,6 +55,7 @@ extension ShardRecovery.Shard {
         case .current: "current copy on node \(survivor): no applied write is lost"
         case .stale:
             "stale copy on node \(survivor): writes from index \(staleIndex ?? 0) on may be lost"
+        case .unknown: "copy on node \(survivor): an earlier recovery may have lost writes"
         case .none:
             "no copy: all rows are lost" + (rowCount.map { " (\($0) at the last report)" } ?? "")
         }
