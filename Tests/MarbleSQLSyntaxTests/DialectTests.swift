@@ -150,4 +150,11 @@ struct DialectTests {
     func `listings lack credentials`(text: String, shown: String?) {
         #expect(SQLCredentials.hidden(in: text) == shown ?? text)
     }
+
+    @Test(
+        arguments: ["CREATE", "alter"],
+        ["secret", "SOURCE", "sink", "server", "subscription", "Connection"])
+    func `every kind of object with credentials is recognized`(verb: String, kind: String) {
+        #expect(SQLCredentials.hidden(in: "\(verb) \(kind) x 'key'") == "\(verb) \(kind) x …")
+    }
 }

@@ -5,10 +5,12 @@ package enum SQLCredentials {
     /// The text may be the beginning of a script, or a request that encloses a statement in JSON or Protobuf.
     package static func hidden(in text: String) -> String {
         // The regular expression is too slow to try on every statement of a listing.
-        guard case let lowercase = text.lowercased().utf8,
-            ["secret", "password", "token", "attach", "create", "alter"].contains(where: {
-                lowercase.contains($0.utf8)
-            })
+        let lowercase = text.lowercased().utf8
+        func has(_ words: String...) -> Bool { words.contains { lowercase.contains($0.utf8) } }
+        guard
+            has("secret", "password", "token", "attach")
+                || has("create", "alter")
+                    && has("source", "sink", "server", "subscription", "connection")
         else { return text }
         let statement =
             #/
