@@ -47,6 +47,7 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Shows the effective settings and their sources.")
         @OptionGroup var target: Target
 
@@ -70,6 +71,7 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "set",
             abstract: "Changes a setting until the node restarts.",
             discussion:
                 "Affects only the node at --endpoint. marble config shows which settings can change at run time."
@@ -97,6 +99,7 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Reload: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "reload",
             abstract: "Reloads a node's configuration file.",
             discussion:
                 "Applies the settings that can change at run time; the others take effect at the next restart. Changes made with marble config set are reverted."

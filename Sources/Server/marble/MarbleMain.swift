@@ -45,6 +45,7 @@ enum MarbleMain {
     }
 }
 
+/// Every subcommand specifies its `commandName`. The argument parser would otherwise derive it by reflection in every run.
 struct MarbleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "marble",

@@ -171,9 +171,11 @@ struct ServeCommand: AsyncParsableCommand {
         node.limitProcessMemory { ProcessRestart.run() }
         if stopsWithInput { Self.stopWithInput() }
         do {
-            try await ServiceGroup(
-                services: [service], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger
-            ).run()
+            // Without a name, the group would describe the node's whole configuration by reflection.
+            let group = ServiceGroupConfiguration(
+                services: [.init(service: service, serviceName: "node")],
+                gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
+            try await ServiceGroup(configuration: group).run()
             logger.info("marble has stopped")
         } catch let error as ServerError {
             throw error

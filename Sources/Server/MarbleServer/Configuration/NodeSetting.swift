@@ -107,7 +107,9 @@ extension NodeSetting {
 
     /// The flag's name, without hyphens in front.
     package var flagName: String {
-        self == .nodeEndpoints ? "nodes" : rawValue.replacing("_", with: "-")
+        guard self != .nodeEndpoints else { return "nodes" }
+        let bytes = rawValue.utf8.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "-") : $0 }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// What the setting is for, with the flags of others.
@@ -154,11 +156,16 @@ extension NodeSetting {
     }
 
     private func filled(_ name: (NodeSetting) -> String) -> String {
-        // Every start of a node makes the help of all its flags.
-        guard declaration.text.utf8.contains(UInt8(ascii: "{")) else { return declaration.text }
-        return NodeSetting.allCases.reduce(declaration.text) { text, setting in
-            text.replacing("{\(setting.rawValue)}", with: name(setting))
+        // Every start of a node generates the help of all its flags, so the text is scanned only once.
+        var (result, rest) = ("", declaration.text[...])
+        while let open = rest.utf8.firstIndex(of: UInt8(ascii: "{")),
+            let close = rest.utf8[open...].firstIndex(of: UInt8(ascii: "}"))
+        {
+            let key = String(rest[open..<close].dropFirst())
+            result += rest[..<open] + (NodeSetting(rawValue: key).map(name) ?? "{\(key)}")
+            rest = rest[close...].dropFirst()
         }
+        return result + rest
     }
 }
 

@@ -16,6 +16,7 @@ struct BalanceCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "status",
             abstract: "Shows the nodes' shares of the shards, and the planned and running moves.",
             discussion: """
                 With --wait, exits with code 2 if the timeout expires, or if the remaining moves \
@@ -85,6 +86,7 @@ struct BalanceCommand: AsyncParsableCommand {
 
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "pause",
             abstract: "Stops the cluster from starting moves and splits, including repairs.")
         @OptionGroup var target: MembersCommand.Target
         func run() async throws {
@@ -96,6 +98,7 @@ struct BalanceCommand: AsyncParsableCommand {
 
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "resume",
             abstract: "Lets the cluster start moves and splits again.")
         @OptionGroup var target: MembersCommand.Target
         func run() async throws {

@@ -116,13 +116,16 @@ struct MembersCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Lists the members.")
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "Lists the members.")
         @OptionGroup var target: Target
         func run() async throws { try await target.run("members") }
     }
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Adds a node as a non-voting learner.",
             discussion: "marble serve --join does this automatically when the node starts.")
         @Argument(help: "The new node's endpoint: HOST:PORT.") var newEndpoint: String
@@ -141,6 +144,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "promote",
             abstract: "Promotes a learner that has caught up to a voter.")
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
@@ -151,6 +155,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "remove",
             abstract: "Permanently removes a node, which then shuts down.",
             discussion: """
                 If shards are distributed, the command first waits until the node's shards have \
@@ -166,6 +171,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "replace",
             abstract: "Promotes a learner and removes another node in one step.")
         @Argument(help: "The ID of the node to remove.") var node: Int64
         @Argument(help: "The ID of the learner that replaces it.") var successor: Int64
@@ -180,6 +186,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Transfer: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "transfer",
             abstract: "Transfers leadership to another node.")
         @Argument(
             help: "The ID of the new leader; by default, the most up-to-date node.")

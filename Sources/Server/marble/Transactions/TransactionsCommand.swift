@@ -18,6 +18,7 @@ struct TransactionsCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list",
             abstract: "Lists the open transactions of all nodes, the oldest first.")
 
         @OptionGroup var cluster: ClusterAddress
@@ -46,6 +47,7 @@ struct TransactionsCommand: AsyncParsableCommand {
 
     struct Rollback: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "rollback",
             abstract: "Rolls back a transaction, on whichever node it is open.")
 
         @Argument(help: "The transaction's ID, as the list shows it.")
