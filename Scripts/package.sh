@@ -14,11 +14,7 @@ rm -rf "$packages"
 mkdir -p "$packages"
 
 say "linking marble with Swift's libraries"
-# An import, compiled for these libraries, names all that they need themselves.
-echo 'import Foundation' >"$packages/libraries.swift"
-swiftc -static-stdlib -parse-as-library "$packages/libraries.swift" -o "$packages/marble" \
-    -Xlinker --gc-sections -Xlinker --defsym -Xlinker main=marble_main \
-    "@${MARBLE_BIN:-.build/release}/marble.product/Objects.LinkFileList" -lz -llz4 -lzstd
+Scripts/link-static.sh "${MARBLE_BIN:-.build/release}" "$packages/marble"
 version=$("$packages/marble" --version | cut -d ' ' -f 2)
 
 # What belongs below /usr or /usr/local.
@@ -84,7 +80,7 @@ sed -i 's|/usr/bin/|/usr/local/bin/|' "$files"/lib/systemd/system/*.service
 # Without folders: those that are there stay as they are.
 (cd "$packages" && find "$name" ! -type d -print0 | sort -z |
     tar --create --gzip --file "$name.tar.gz" --owner=0 --group=0 --null --files-from=-)
-rm -r "$files" "$packages/libraries.swift"
+rm -r "$files"
 # For debuggers: the packages' program has no symbols.
 mv "$packages/marble" "$packages/marble.debug"
 ls -sh "$packages"

@@ -72,6 +72,15 @@ unit_tests() {
 
 end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-); }
 
+# The end-to-end tests start thousands of processes, each of which would otherwise resolve the symbols of Swift's libraries.
+# The packages are linked in the same way.
+link_statically() {
+    [ "$(uname)" = Linux ] || return 0
+    # shellcheck disable=SC2046
+    Scripts/link-static.sh "$MARBLE_BIN" "$MARBLE_BIN/marble" $(linker_flag) -lswiftSwiftOnoneSupport
+}
+build_everything() { build_for_tests --build-tests && link_statically; }
+
 # includes AREA…: whether the run includes one of these areas.
 includes() { [ -z "$area" ] || [[ " $* " == *" $area "* ]]; }
 
@@ -206,7 +215,7 @@ fi
 
 echo "The output of each step goes to ${results#"$PWD"/}. On two cores, the first build can take over half an hour."
 beside prepare
-step "build" build_for_tests --build-tests
+step "build" build_everything
 built=$?
 join || exit 1
 [ $built -eq 0 ] || summary

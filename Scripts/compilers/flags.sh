@@ -13,6 +13,11 @@ marble marble_bench marble_sim counter notes flight_echo serve_table write_table
 demo_unoptimized="MarbleCluster MarbleDB MarblePostgresDialect MarblePostgresFunctions \
 MarblePostgresValues MarblePostgresWire MarbleSQLProcess MarbleSQLSyntax MarbleViews"
 
+toolchain_folder() { swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p'; }
+
+# linker_flag: prints the flag for lld if the toolchain has it, because it links in a third of gold's time.
+linker_flag() { [ ! -x "$(toolchain_folder)/bin/ld.lld" ] || echo -use-ld=lld; }
+
 # quick_build SCRATCH [ARGUMENT OF swift build]…: builds in that absolute folder, with the compilers of this folder.
 quick_build() (
     scratch=$1
@@ -20,7 +25,7 @@ quick_build() (
     flags=(-c release -debug-info-format none --scratch-path "$scratch" -Xswiftc -enable-testing)
     # Otherwise each test module is parsed twice, and the system's modules are indexed for the discovery of tests.
     flags+=(-Xswiftc -no-emit-module-separately-wmo -Xswiftc -index-ignore-system-modules)
-    real=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
+    real=$(toolchain_folder)
     if [ "$(uname)" = Linux ] && [ -x "$real/bin/swift-frontend" ]; then
         export MARBLE_SWIFT_FRONTEND=$real/bin/swift-frontend MARBLE_CLANG=${CC:-$real/bin/clang}
         export CC=$scratch/toolchain/clang
@@ -30,8 +35,7 @@ quick_build() (
         cp Scripts/compilers/swift-frontend "$scratch/toolchain/bin"
         cp Scripts/compilers/clang "$CC"
         flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$scratch/toolchain/bin/swift-frontend")
-        # It links in a third of gold's time.
-        [ ! -x "$real/bin/ld.lld" ] || flags+=(-Xswiftc -use-ld=lld)
+        for flag in $(linker_flag); do flags+=(-Xswiftc "$flag"); done
         forget_changed_modules "$scratch"
         # clang refuses a precompiled header once the system's headers have changed.
         rm -f "$scratch"/release/*.build/precompiled.h.pch
