@@ -6,12 +6,11 @@ export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms
 CryptoBoringWrapper CryptoExtras Histogram InMemoryTracing JWTKit NIOEmbedded NIOHTTP1 NIOHTTP2 NIOSSL NIOTLS OrderedCollections \
 ServiceLifecycle SwiftASN1 SystemPackage X509 \
 MarbleAuth MarbleBackup MarbleClient MarbleEmbedded MarbleEngine MarbleConnector MarbleKafka MarbleNetwork MarblePostgres MarbleSink \
-MarbleFlightSQL MarbleServer MarbleSQLService \
+MarbleFlightSQL MarblePostgresDialect MarblePostgresFunctions MarblePostgresWire MarbleServer MarbleSQLService \
 marble marble_bench marble_sim counter notes flight_echo serve_table write_table TestCertificates TestLog TestPorts TestTier"
 # The demo also spends little time in these, but the tests' many requests and simulations would cost more than optimizing does.
 # shellcheck disable=SC2034
-demo_unoptimized="MarbleCluster MarbleDB MarblePostgresDialect MarblePostgresFunctions \
-MarblePostgresValues MarblePostgresWire MarbleSQLProcess MarbleSQLSyntax MarbleViews"
+demo_unoptimized="MarbleCluster MarbleDB MarblePostgresValues MarbleSQLProcess MarbleSQLSyntax MarbleViews"
 
 toolchain_folder() { swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p'; }
 
