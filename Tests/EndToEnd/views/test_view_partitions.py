@@ -133,6 +133,7 @@ def test_a_replacement_changes_the_partition_columns(db):
     assert explained(db, "refresh materialized view v")["Partitioned by"] == '"n"'
 
 
+@pytest.mark.quick_cases("False-", "True-partitioned*")
 @pytest.mark.parametrize("layout", ["", "partitioned by (*)"])
 @pytest.mark.parametrize("is_flushed", [False, True])
 def test_a_small_refresh_does_not_scan_its_view(db, layout, is_flushed):
