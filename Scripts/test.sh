@@ -76,6 +76,11 @@ end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-)
 # The packages are linked in the same way.
 link_statically() {
     [ "$(uname)" = Linux ] || return 0
+    local backtracer
+    backtracer=$(toolchain_folder)/libexec/swift/linux/swift-backtrace-static
+    [ -x "$backtracer" ] || return 0
+    # Swift's runtime then looks for this beside the program, to print the stacks after a crash.
+    ln -sf "$backtracer" "$MARBLE_BIN/swift-backtrace"
     # shellcheck disable=SC2046
     Scripts/link-static.sh "$MARBLE_BIN" "$MARBLE_BIN/marble" $(linker_flag) -lswiftSwiftOnoneSupport
 }
