@@ -6,12 +6,15 @@ import Testing
 
 /// One shard on nodes 1, 2 and 3 of five.
 @Suite struct ShardRecoveryTests {
-    private func plan(lost: [RaftNodeID], holders: [RaftNodeID]) throws -> ShardRecovery {
+    private func plan(lost: [RaftNodeID], holders: [RaftNodeID], removed: [RaftNodeID] = []) throws
+        -> ShardRecovery
+    {
         var members = RaftMembers(founding: Array(repeating: "", count: 5))
         members.shardPool = ShardPool(
             [ShardPlacement(replicas: [1, 2, 3], leader: 1)], root: members.membership)
+        members = removed.reduce(members) { $0.removing($1) }
         var view = ClusterView()
-        for id: RaftNodeID in 1...5 {
+        for id: RaftNodeID in 1...5 where !removed.contains(id) {
             var report = NodeReport(nodeID: id)
             (report.shardCount, report.appliedIndex, report.isEligible) = (1, 10, true)
             (report.held[0], report.secured[0]) = (holders.contains(id), holders.contains(id))
@@ -19,7 +22,7 @@ import Testing
         }
         let state = PlacementState(
             nodeID: 5, members: members, view: view, viewAge: .zero, isViewCurrent: true,
-            reachable: Set(1...5).subtracting(lost), staleCopies: [])
+            reachable: Set(1...5).subtracting(lost + removed), staleCopies: [])
         return try ShardRecovery(lost: lost, through: 10, state, repairDelay: .seconds(60))
     }
 
@@ -54,13 +57,28 @@ import Testing
         #expect(recovery.shards.map(\.copy) == [.none])
     }
 
-    @Test func `a copy that an earlier leader may have adopted is not called current`() throws {
-        var recovery = try plan(lost: [1, 2], holders: [3])
-        recovery.include(adoptions([.current]) + adoptions([.stale(7)], of: 1))
+    @Test(arguments: [[1, 2], [2]] as [[RaftNodeID]])
+    func `a copy that an earlier leader may have adopted is not called current`(lost: [RaftNodeID])
+        throws
+    {
+        var recovery = try plan(lost: lost, holders: [3], removed: [1])
+        #expect(recovery.removed == [1])
         recovery.include(removedEarlier: [])
-        #expect(recovery.shards.map(\.copy) == [.current, .stale])
+        #expect(recovery.shards.map(\.copy) == [.current])
         recovery.include(removedEarlier: [1])
-        #expect(recovery.shards.map(\.copy) == [.unknown, .stale])
+        #expect(recovery.shards.map(\.copy) == [.stale] && recovery.shards[0].staleIndex == nil)
+    }
+
+    @Test func `an earlier removal casts no doubt on a shard that was not on that node`() throws {
+        var recovery = try plan(lost: [1, 2, 4], holders: [3], removed: [4])
+        recovery.include(removedEarlier: recovery.removed)
+        #expect(recovery.removedEarlier == [4] && recovery.shards.map(\.copy) == [.current])
+    }
+
+    @Test func `a loss is still reported after its survivor was lost too`() throws {
+        var recovery = try plan(lost: [1, 4, 5], holders: [2], removed: [4, 5])
+        recovery.include([LostShard(shard: 0, survivor: 1, copy: .stale(7), removed: [4, 5])])
+        #expect(recovery.shards.map(\.staleIndex) == [7] && recovery.shards[0].survivor != nil)
     }
 
     @Test func `a leader knows a removal only within the term in which the node was a member`() {

@@ -55,11 +55,11 @@ struct BalanceActions: Sendable {
             throw FlightError(.invalidArgument, "\"lost\" must be an array of one or more node IDs")
         }
         let term: RaftTerm? = try router.raft().leadingTerm
-        var (recovery, members) = try await planRecovery(of: Set(lost).sorted())
+        var recovery = try await planRecovery(of: Set(lost).sorted())
         let isSameLeader: Bool = try router.raft().leadingTerm == term
         let removedEarlier: [RaftNodeID] = removals.withLockedValue { log in
             log.record(
-                lost: recovery.lost, removed: recovery.lost.filter { members[$0] == nil },
+                lost: recovery.lost, removed: recovery.removed,
                 term: isSameLeader ? term : nil)
         }
         if !isDryRun {
@@ -75,18 +75,14 @@ struct BalanceActions: Sendable {
     }
 
     /// Waits for reports that include the latest writes, because an older one could hide a loss.
-    ///
-    /// - Returns: the plan, and the members for which it was made.
-    private func planRecovery(of lost: [RaftNodeID]) async throws -> (ShardRecovery, RaftMembers) {
+    private func planRecovery(of lost: [RaftNodeID]) async throws -> ShardRecovery {
         let index: RaftIndex = try await router.raft().readIndex()
         let deadline = ContinuousClock.now + Self.reportTimeout
         while true {
             do throws(FlightError) {
-                let state = try PlacementState(router)
-                let recovery = try ShardRecovery(
-                    lost: lost, through: index, state,
+                return try ShardRecovery(
+                    lost: lost, through: index, PlacementState(router),
                     repairDelay: observations.settings.read(\.repairDelay))
-                return (recovery, state.members)
             } catch {
                 guard error.code == .unavailable, ContinuousClock.now < deadline else {
                     throw error

@@ -298,7 +298,7 @@ extension ServerAction {
                 details:
                     "Used by `marble recover`, and can lose data. With `dry_run` set to `true`, it only reports what remains of each shard. Rejected if one of the nodes is running",
                 result:
-                    #"`{"lost", "recovered", "shards": [{"shard", "remaining", "down", "survivor", "copy", "stale_index", "rows"}], "removed_earlier"}`. `copy` is `current`, `stale`, `none` or `unknown`. `survivor` is null if the shard keeps a majority of its replicas. The result, even of a dry run, includes the losses of this leader's earlier recoveries from the same nodes. `removed_earlier` lists the nodes whose shards another leader may have recovered. Those losses are omitted, and a survivor's copy is then `unknown` instead of `current`"#
+                    #"`{"lost", "recovered", "shards": [{"shard", "remaining", "down", "survivor", "copy", "stale_index", "rows"}], "removed_earlier"}`. `copy` is `current`, `stale` or `none`. `survivor` is null if the shard keeps a majority of its replicas. A [repetition](../operations/recovery.md#repeat-a-recovery) reports earlier losses, or lists the nodes in `removed_earlier`"#
             )
         case .shardMap:
             Declaration(

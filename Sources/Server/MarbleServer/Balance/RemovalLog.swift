@@ -8,9 +8,9 @@ struct RemovalLog: Sendable {
     /// The last term in which this node led and was asked to recover from each node while that was a member.
     private var terms: [RaftNodeID: RaftTerm] = [:]
 
-    /// Records a request, and returns those of its nodes whose shards another leader may have recovered.
+    /// Records a request, and returns the removed nodes whose shards another leader may have recovered.
     ///
-    /// - Parameter removed: the lost nodes that are no members any more.
+    /// - Parameter removed: the nodes that concern the request, and are no longer members.
     /// - Parameter term: the term in which this node has led since before it read the members; nil if there is none.
     mutating func record(lost: [RaftNodeID], removed: [RaftNodeID], term: RaftTerm?)
         -> [RaftNodeID]

@@ -5,11 +5,7 @@ internal import MarbleFlight
 package struct ShardRecovery: Codable, Sendable {
     package struct Shard: Codable, Sendable {
         /// The best copy on a live node.
-        package enum Copy: String, Codable, Sendable {
-            case current, stale, none
-            /// The copy counts as current, but an earlier leader may have made it so by adopting it.
-            case unknown
-        }
+        package enum Copy: String, Codable, Sendable { case current, stale, none }
 
         package var shard: Int
         /// The replicas that are not lost.
@@ -19,10 +15,12 @@ package struct ShardRecovery: Codable, Sendable {
         /// The node that becomes the only replica; nil if the shard keeps a majority of its replicas.
         @Nullable package var survivor: UInt64?
         package var copy: Copy
-        /// The root index of the first write that a stale copy may lack.
+        /// The root index of the first write that a stale copy may lack; nil if only an earlier leader knew whether it lacks any.
         @Nullable package var staleIndex: UInt64?
         /// According to the last report of a node with a current copy.
         @Nullable package var rowCount: UInt64?
+        /// The shard's nodes that were no longer members before the request. It is not part of the result.
+        var removed: [UInt64] = []
 
         /// `copy` and `staleIndex` together.
         fileprivate var best: LostShard.Copy {
@@ -48,9 +46,12 @@ package struct ShardRecovery: Codable, Sendable {
     package var recovered = false
     /// The shards that have a replica on a lost node.
     package var shards: [Shard]
-    /// The lost nodes whose shards an earlier leader may have recovered, with losses that `shards` omits. Nodes before 0.6.0
+    /// The removed nodes whose shards an earlier leader may have recovered, with losses that `shards` omits. Nodes before 0.6.0
     /// don't report it.
     package var removedEarlier: [UInt64]?
+    /// The lost nodes, and the other nodes of their shards, that were no longer members before the request. It is not part of
+    /// the result.
+    var removed: [UInt64] = []
 
     private enum CodingKeys: String, CodingKey {
         case lost, recovered, shards
@@ -110,23 +111,29 @@ extension ShardRecovery {
                 survivor: found?.survivor, copy: .none,
                 staleIndex: nil, rowCount: state.size(of: number)?.rowCount)
             shard.best = best
+            shard.removed = nodes.filter { state.members[$0] == nil }
             shards.append(shard)
         }
+        removed = Set(lost.filter { state.members[$0] == nil } + shards.flatMap(\.removed)).sorted()
     }
 
     /// Adds what the leader has done about the lost nodes, for this request or an earlier one. It never makes a loss smaller.
     ///
     /// A copy can disappear before its adoption. Afterward, the adopted copy counts as current, whatever it lacked.
     mutating func include(_ adoptions: [LostShard]) {
+        let gone: [RaftNodeID] = lost + removed
+        // An adoption by a node that was lost afterward says nothing about the present copies, but its loss remains.
         let own: [LostShard] = adoptions.filter {
-            $0.removed.contains(where: lost.contains) && !lost.contains($0.survivor)
+            $0.removed.contains(where: gone.contains)
+                && (!gone.contains($0.survivor) || $0.copy != .current)
         }
         for (number, attempts) in Dictionary(grouping: own, by: \.shard) {
             guard let survivor = attempts.last?.survivor, let worst = attempts.map(\.copy).min()
             else { continue }
             if let position = shards.firstIndex(where: { $0.shard == number }) {
                 let planned: Shard = shards[position]
-                shards[position].survivor = survivor
+                shards[position].survivor =
+                    gone.contains(survivor) ? planned.survivor ?? survivor : survivor
                 shards[position].best = planned.survivor == nil ? worst : min(planned.best, worst)
             } else if worst != .current {
                 // The shard has left the lost nodes. Only a loss is certain, because an earlier leader may have adopted it first.
@@ -145,10 +152,10 @@ extension ShardRecovery {
     /// - Parameter nodes: see `removedEarlier`.
     mutating func include(removedEarlier nodes: [RaftNodeID]) {
         removedEarlier = nodes
-        guard !nodes.isEmpty else { return }
         for (position, shard) in shards.enumerated()
         where shard.survivor != nil && shard.copy == .current {
-            shards[position].copy = .unknown
+            // Earlier releases can decode no other kind of copy.
+            if shard.removed.contains(where: nodes.contains) { shards[position].copy = .stale }
         }
     }
 

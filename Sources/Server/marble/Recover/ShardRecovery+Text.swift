@@ -19,7 +19,7 @@ extension ShardRecovery {
     }
 
     private var loss: String? {
-        let damaged = shards.filter { $0.survivor != nil && [.stale, .none].contains($0.copy) }
+        let damaged = shards.filter { $0.survivor != nil && $0.copy != .current && !$0.isUncertain }
             .map(\.shard)
         guard !damaged.isEmpty else { return nil }
         return
@@ -29,7 +29,7 @@ extension ShardRecovery {
     private var earlierLoss: String? {
         guard let nodes = removedEarlier, !nodes.isEmpty else { return nil }
         return
-            "POSSIBLE DATA LOSS: \(nodes.listed(as: "node", "was", "were")) removed earlier, and the current leader doesn't know what was lost then. The warnings \"recovering a shard\" in the nodes' logs name the copies that were used."
+            "POSSIBLE DATA LOSS: \(nodes.listed(as: "node", "was", "were")) removed earlier, and the current leader can't tell whether data was lost then. If shards were recovered, the warnings \"recovering a shard\" in the nodes' logs name the copies that were used."
     }
 
     private var next: String {
@@ -41,6 +41,9 @@ extension ShardRecovery {
 }
 
 extension ShardRecovery.Shard {
+    /// Whether only an earlier leader knew if the copy lacks writes.
+    fileprivate var isUncertain: Bool { copy == .stale && staleIndex == nil }
+
     fileprivate var outcome: String {
         guard let survivor else {
             guard down.isEmpty else {
@@ -53,9 +56,10 @@ extension ShardRecovery.Shard {
         }
         return switch copy {
         case .current: "current copy on node \(survivor): no applied write is lost"
+        case .stale where isUncertain:
+            "copy on node \(survivor): an earlier recovery may have lost writes"
         case .stale:
             "stale copy on node \(survivor): writes from index \(staleIndex ?? 0) on may be lost"
-        case .unknown: "copy on node \(survivor): an earlier recovery may have lost writes"
         case .none:
             "no copy: all rows are lost" + (rowCount.map { " (\($0) at the last report)" } ?? "")
         }
