@@ -12,7 +12,7 @@ build() {
     fi
     if ! has_security .build/quick; then
         [ -e .build/quick/release/marble ] ||
-            echo "demo: building MarbleDB without TLS and authentication (make build includes them); on two cores, this can take 15 minutes"
+            echo "demo: building MarbleDB without TLS and authentication (make build includes them); on two cores, this can take 20 minutes"
         local -x MARBLE_DEMO_BUILD=1 MARBLE_UNOPTIMIZED="$MARBLE_UNOPTIMIZED $demo_unoptimized"
     fi
     quick_build "$PWD/.build/quick" --product marble && mkdir -p .build/release && ln -f .build/quick/release/marble .build/release
