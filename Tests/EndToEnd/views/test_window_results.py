@@ -38,7 +38,7 @@ def compare(db, workload):
 def test_a_window_has_the_result_of_the_commit_that_closes_it(db, seed):
     workload, draw = Workload(db, seed, **LAYOUTS[seed % 4]), random.Random(seed)
     create_final_views(db)
-    for _ in range(35 if seed == FIRST else 60):
+    for _ in range(60):
         workload.step()
         if draw.random() < [0.5, 0.03, 0.15][seed % 3]:
             compare(db, workload)

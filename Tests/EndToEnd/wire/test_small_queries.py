@@ -122,8 +122,8 @@ def test_a_generated_query_returns_the_rows_of_an_ordinary_statement(client, tab
         texts = ", ".join(literal(None if value is None else str(value)) for value in values)
         client.execute(f"insert into {table} values ({key}, {texts})")
     client.execute(f"set timezone = '{['UTC', 'Europe/Berlin'][seed % 2]}'")
-    count, answered = 200 if seed == 1 else 500, 0
-    for _ in range(count):
+    answered = 0
+    for _ in range(500):
         parameters = draw.choice([None, None, []])
         conditions = [comparison(draw, parameters) for _ in range(draw.choice([1, 1, 2]))]
         conditions += draw.sample(OTHER_CONDITIONS, draw.choice([0, 0, 1]))
@@ -137,7 +137,7 @@ def test_a_generated_query_returns_the_rows_of_an_ordinary_statement(client, tab
         if expected is not None or len(conditions) == 1:
             assert actual == expected, (text, parameters)
         answered += bool(expected and expected[1])
-    assert answered > count / 5
+    assert answered > 100
 
 
 @pytest.fixture
