@@ -85,6 +85,8 @@ class Flink:
     ) -> None:
         self.process, self.settings, self.folder, self.events = process, settings, folder, events
         self.limit_seconds = limit_seconds
+        #: For each measured query and step, the result's digest and the cheaper size of mini-batches.
+        self.prepared: dict[tuple[Query, int], tuple[tuple[int, int], int]] = {}
 
     def call(self, request: dict[str, Any]) -> dict[str, Any]:
         """Kills the JVM if it exceeds the time limit."""
@@ -141,11 +143,21 @@ class Flink:
         return {**result, **times, "mini_batch_rows": mini_batch_rows}
 
     def measure(self, query: Query, step: int) -> dict[str, Any]:
-        """The first job warms up and computes the digest. Of the next two, the one with less CPU time counts."""
-        first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
-        runs = [self.run(query, {"connector": "blackhole"}, rows) for rows in (0, step)]
-        best = min(each["cpu_seconds"] for each in runs)
-        return {"cpu_seconds": best, "digest": (first["rows"], first["hash"] % 2**64), "warm_up": first, "runs": runs}
+        """One round of a query.
+
+        In its first round, one job warms up and computes the digest. The next two run without and with mini-batches,
+        and the one with less CPU time counts. Later rounds repeat only that job.
+        """
+        if (query, step) in self.prepared:
+            digest, cheaper = self.prepared[query, step]
+            sizes = [cheaper]
+        else:
+            first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
+            digest, sizes = (first["rows"], first["hash"] % 2**64), [0, step]
+        runs = [self.run(query, {"connector": "blackhole"}, rows) for rows in sizes]
+        best = min(runs, key=lambda each: each["cpu_seconds"])
+        self.prepared[query, step] = digest, best["mini_batch_rows"]
+        return {"cpu_seconds": best["cpu_seconds"], "digest": digest, "runs": runs}
 
 
 @contextmanager

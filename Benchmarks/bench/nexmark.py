@@ -1,7 +1,6 @@
 """Nexmark on one node and on Flink: events per CPU second, and both results against DuckDB's."""
 
 import argparse
-import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -187,8 +186,10 @@ def report(number: int, row: dict[str, Any]) -> None:
     )
 
 
-def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
-    events, rows = events_of(options.events), {}
+def measure_rounds(options: argparse.Namespace) -> list[dict[str, Any]]:
+    """Returns each round's rows by query. A query's rounds are consecutive, so that Flink warms up only once for them."""
+    events = events_of(options.events)
+    runs: list[dict[str, Any]] = [{} for _ in range(options.rounds)]
     peers: dict[str, flink.Flink] = {}
     print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
     with ExitStack() as stack:
@@ -205,23 +206,20 @@ def measure_queries(options: argparse.Namespace) -> dict[str, Any]:
         rates = ("MarbleDB", "Flink, heap", "Flink, RocksDB", "Ratio, heap", "Ratio, RocksDB")
         print_header("Query", *rates, "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
-            rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
-            report(number, row)
+            for rows in runs:
+                rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
+                report(number, row)
     print()
-    return rows
+    return runs
 
 
 def run(options: argparse.Namespace) -> dict[str, Any]:
-    """Only MarbleDB's failures invalidate the result, and cancel the later rounds. The table names those of Flink."""
-    runs: list[dict[str, Any]] = []
-    failures: list[str] = []
+    """Only MarbleDB's failures invalidate the result. The table names those of Flink."""
     if BACKENDS.keys() & options.sides:
         flink.install()
-    while len(runs) < options.rounds and not failures:
-        print(f"  round {len(runs) + 1}", file=sys.stderr)
-        runs.append(measure_queries(options))
-        rows = runs[-1].items()
-        failures = [f"q{number}: {row['marble']['failure']}" for number, row in rows if "failure" in row["marble"]]
+    runs = measure_rounds(options)
+    ours = [(number, row["marble"]) for rows in runs for number, row in rows.items()]
+    failures = list(dict.fromkeys(f"q{number}: {each['failure']}" for number, each in ours if "failure" in each))
     omissions = [f"q{number}" for number in QUERIES if number not in options.queries]
     for key, name in (("ratio", "Flink"), ("rocksdb_ratio", "Flink with RocksDB")):
         if not any(all(key in each[number] for each in runs) for number in runs[0]):

@@ -324,9 +324,8 @@ def test_nexmark_names_a_failure_of_flink_and_refuses_one_of_marbledb(bench, mon
         failed = {"marble": {"rate": 1}, "flink": {"rate": 1}, side: {"failure": "it has exited"}}
         return {str(number): failed if (number, ratio) == (23, 2) else compared for number in nexmark.QUERIES}
 
-    rounds = map(queries, (1, 2, 4))
     monkeypatch.setattr(nexmark.flink, "install", lambda: None)
-    monkeypatch.setattr(nexmark, "measure_queries", lambda _: next(rounds))
+    monkeypatch.setattr(nexmark, "measure_rounds", lambda _: [queries(ratio) for ratio in (1, 2, 4)])
     with pytest.raises(SystemExit) if side == "marble" else nullcontext():
         bench("views --scenarios nexmark")
     renewal = page.renew(marked("views nexmark"), tmp_path)

@@ -270,11 +270,30 @@ def test_flink_is_restarted_only_after_a_query_that_ends_its_jvm(monkeypatch, tm
 
     monkeypatch.setattr(flink.Flink, "measure", measure)
     parser = argparse.ArgumentParser()
-    parser.set_defaults(limit_seconds=60)
+    parser.set_defaults(limit_seconds=60, rounds=1)
     nexmark.add_options(parser)
-    measured = nexmark.measure_queries(parser.parse_args("--sides flink --queries 0 1 2 3".split()))
+    [measured] = nexmark.measure_rounds(parser.parse_args("--sides flink --queries 0 1 2 3".split()))
     assert [number for number, row in measured.items() if "failure" in row["flink"]] == ["1"]
     assert flink.LOG.read_text().split() == ["started"] * start_count
+
+
+@pytest.mark.parametrize("cheaper", [0, 500])
+def test_later_rounds_of_flink_repeat_the_cheaper_job(tmp_path, cheaper):
+    peer, jobs = flink.Flink(MagicMock(), {}, tmp_path, {}, 60), []
+
+    def run(query, sink, mini_batch_rows):
+        jobs.append((query.title, sink["connector"], mini_batch_rows))
+        seconds = len(jobs) + (0 if mini_batch_rows == cheaper else 100)
+        return {"rows": len(jobs), "hash": -1, "cpu_seconds": seconds, "mini_batch_rows": mini_batch_rows}
+
+    peer.run = run
+    one, other = (nexmark.Query(title, "") for title in ("one", "other"))
+    rounds = [peer.measure(query, 500) for query in (one, one, one, other)]
+    first_round = [("peer", 500), ("blackhole", 0), ("blackhole", 500)]
+    assert jobs[:5] == [("one", *job) for job in [*first_round, *2 * [("blackhole", cheaper)]]]
+    assert jobs[5:] == [("other", *job) for job in first_round]
+    assert [each["cpu_seconds"] for each in rounds[:3]] == [3 if cheaper else 2, 4, 5]
+    assert [each["digest"] for each in rounds] == [(rows, 2**64 - 1) for rows in (1, 1, 1, 6)]
 
 
 @pytest.mark.parametrize(("server_seconds", "verdict"), [(4, "90 µs per entry; goal ≤ 90 µs: reached"), (5, "NOT")])
