@@ -189,7 +189,7 @@ unit)
     exit
     ;;
 e2e)
-    Scripts/setup.sh test && build_for_tests && end_to_end_tests "$@"
+    Scripts/setup.sh test && build_for_tests && link_statically && end_to_end_tests "$@"
     exit
     ;;
 usual)
