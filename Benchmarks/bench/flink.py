@@ -46,6 +46,8 @@ SETTINGS = {
     "execution.checkpointing.incremental": "true",
     "table.local-time-zone": "UTC",
 }
+#: A job that needs more than this multiple of the other's CPU time in the first round is not repeated.
+CLEARLY_SLOWER = 1.25
 JVM_FLAGS = [
     "-XX:+UseParallelGC",
     "-XX:+AlwaysPreTouch",
@@ -85,8 +87,8 @@ class Flink:
     ) -> None:
         self.process, self.settings, self.folder, self.events = process, settings, folder, events
         self.limit_seconds = limit_seconds
-        #: For each measured query and step, the result's digest and the cheaper size of mini-batches.
-        self.prepared: dict[tuple[Query, int], tuple[tuple[int, int], int]] = {}
+        #: For each measured query and step, the result's digest and the sizes of mini-batches to repeat; 0 means none.
+        self.prepared: dict[tuple[Query, int], tuple[tuple[int, int], list[int]]] = {}
 
     def call(self, request: dict[str, Any]) -> dict[str, Any]:
         """Kills the JVM if it exceeds the time limit."""
@@ -143,21 +145,20 @@ class Flink:
         return {**result, **times, "mini_batch_rows": mini_batch_rows}
 
     def measure(self, query: Query, step: int) -> dict[str, Any]:
-        """One round of a query.
+        """One round of a query: a job without and a job with mini-batches, of which the one with less CPU time counts.
 
-        In its first round, one job warms up and computes the digest. The next two run without and with mini-batches,
-        and the one with less CPU time counts. Later rounds repeat only that job.
+        Before the first round, another job warms up and computes the digest. Later rounds omit a clearly slower job.
         """
         if (query, step) in self.prepared:
-            digest, cheaper = self.prepared[query, step]
-            sizes = [cheaper]
+            digest, sizes = self.prepared[query, step]
         else:
             first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
             digest, sizes = (first["rows"], first["hash"] % 2**64), [0, step]
         runs = [self.run(query, {"connector": "blackhole"}, rows) for rows in sizes]
-        best = min(runs, key=lambda each: each["cpu_seconds"])
-        self.prepared[query, step] = digest, best["mini_batch_rows"]
-        return {"cpu_seconds": best["cpu_seconds"], "digest": digest, "runs": runs}
+        best = min(each["cpu_seconds"] for each in runs)
+        contenders = [each["mini_batch_rows"] for each in runs if each["cpu_seconds"] <= CLEARLY_SLOWER * best]
+        self.prepared.setdefault((query, step), (digest, contenders))
+        return {"cpu_seconds": best, "digest": digest, "runs": runs}
 
 
 @contextmanager

@@ -191,7 +191,7 @@ def measure_rounds(options: argparse.Namespace) -> list[dict[str, Any]]:
     events = events_of(options.events)
     runs: list[dict[str, Any]] = [{} for _ in range(options.rounds)]
     peers: dict[str, flink.Flink] = {}
-    print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}.\n")
+    print(f"Events per CPU second, for {options.events:,} events in steps of {options.step:,}; one row per round.\n")
     with ExitStack() as stack:
 
         def peer(side: str) -> flink.Flink:
@@ -206,9 +206,13 @@ def measure_rounds(options: argparse.Namespace) -> list[dict[str, Any]]:
         rates = ("MarbleDB", "Flink, heap", "Flink, RocksDB", "Ratio, heap", "Ratio, RocksDB")
         print_header("Query", *rates, "Refreshes", "CPU in refreshes", "CPU in DuckDB", "Result")
         for number in options.queries:
+            row: dict[str, Any] = {"marble": {}}
             for rows in runs:
-                rows[str(number)] = row = compare(QUERIES[number], events, peer, options)
-                report(number, row)
+                # After a failure of MarbleDB, the report is invalid, and each further round could last until the time limit.
+                if "failure" not in row["marble"]:
+                    row = compare(QUERIES[number], events, peer, options)
+                    report(number, row)
+                rows[str(number)] = row
     print()
     return runs
 

@@ -277,23 +277,30 @@ def test_flink_is_restarted_only_after_a_query_that_ends_its_jvm(monkeypatch, tm
     assert flink.LOG.read_text().split() == ["started"] * start_count
 
 
-@pytest.mark.parametrize("cheaper", [0, 500])
-def test_later_rounds_of_flink_repeat_the_cheaper_job(tmp_path, cheaper):
+@pytest.mark.parametrize(("batched_seconds", "repeated"), [(70, [500]), (90, [0, 500]), (120, [0, 500]), (130, [0])])
+def test_later_rounds_of_flink_omit_only_a_clearly_slower_job(tmp_path, batched_seconds, repeated):
     peer, jobs = flink.Flink(MagicMock(), {}, tmp_path, {}, 60), []
 
     def run(query, sink, mini_batch_rows):
         jobs.append((query.title, sink["connector"], mini_batch_rows))
-        seconds = len(jobs) + (0 if mini_batch_rows == cheaper else 100)
-        return {"rows": len(jobs), "hash": -1, "cpu_seconds": seconds, "mini_batch_rows": mini_batch_rows}
+        seconds = batched_seconds if mini_batch_rows else 100
+        return {"rows": len(query.title), "hash": -1, "cpu_seconds": seconds, "mini_batch_rows": mini_batch_rows}
 
     peer.run = run
     one, other = (nexmark.Query(title, "") for title in ("one", "other"))
     rounds = [peer.measure(query, 500) for query in (one, one, one, other)]
-    first_round = [("peer", 500), ("blackhole", 0), ("blackhole", 500)]
-    assert jobs[:5] == [("one", *job) for job in [*first_round, *2 * [("blackhole", cheaper)]]]
-    assert jobs[5:] == [("other", *job) for job in first_round]
-    assert [each["cpu_seconds"] for each in rounds[:3]] == [3 if cheaper else 2, 4, 5]
-    assert [each["digest"] for each in rounds] == [(rows, 2**64 - 1) for rows in (1, 1, 1, 6)]
+    first_round, later_round = [("peer", 500), ("blackhole", 0), ("blackhole", 500)], [("blackhole", n) for n in repeated]
+    assert jobs == [("one", *job) for job in first_round + 2 * later_round] + [("other", *job) for job in first_round]
+    assert [each["cpu_seconds"] for each in rounds] == 4 * [min(100, batched_seconds)]
+    assert [each["digest"] for each in rounds] == [(count, 2**64 - 1) for count in (3, 3, 3, 5)]
+
+
+def test_a_query_that_marbledb_fails_is_not_repeated(monkeypatch):
+    outcomes = iter([{}, {"failure": "wrong"}, {}, {}, {}])
+    monkeypatch.setattr(nexmark, "events_of", lambda _: {})
+    monkeypatch.setattr(nexmark, "compare", lambda *_: {"marble": next(outcomes), "flink": {}, "rocksdb": {}})
+    result = nexmark.run(argparse.Namespace(sides=["marble"], queries=[0, 1], rounds=3, events=50, step=50))
+    assert result["failures"] == ["q0: wrong"] and next(outcomes, None) is None
 
 
 @pytest.mark.parametrize(("server_seconds", "verdict"), [(4, "90 µs per entry; goal ≤ 90 µs: reached"), (5, "NOT")])
