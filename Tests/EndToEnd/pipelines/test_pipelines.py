@@ -24,7 +24,7 @@ DECLARED = {
 }
 
 
-@pytest.mark.quick_cases("1-5", "2-1", "4-1", "10-1")
+@pytest.mark.quick_cases("1-5", "2-1")
 @pytest.mark.parametrize(("seed", "size"), PINNED)
 def test_a_pinned_seed_passes_and_reaches_its_situations(seed, size, tmp_path, server):
     assert PINNED[seed, size] - run_seed(seed, size, tmp_path, server, until=PINNED[seed, size]) == set()
