@@ -1,5 +1,6 @@
 """Apache Flink from PyPI, in one JVM on loopback, driven through peers/flink/FlinkPeer.java."""
 
+import itertools
 import json
 import shutil
 import subprocess
@@ -48,6 +49,8 @@ SETTINGS = {
 }
 #: A job that needs more than this multiple of the other's CPU time in the first round is not repeated.
 CLEARLY_SLOWER = 1.25
+#: The JVM needs about this long to compile a query's code. Before that, a short job can take four times its final CPU time.
+WARM_UP_SECONDS = 10
 JVM_FLAGS = [
     "-XX:+UseParallelGC",
     "-XX:+AlwaysPreTouch",
@@ -144,16 +147,23 @@ class Flink:
         times = {"cpu_seconds": used - compiler, "compiler_seconds": compiler, "seconds": time.perf_counter() - began}
         return {**result, **times, "mini_batch_rows": mini_batch_rows}
 
+    def warm_up(self, query: Query, step: int) -> tuple[int, int]:
+        """Runs jobs with and without mini-batches for `WARM_UP_SECONDS`, and returns the digest of the first one's result."""
+        first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
+        seconds, sizes = first["seconds"], itertools.cycle((0, step))
+        while seconds < WARM_UP_SECONDS:
+            seconds += self.run(query, {"connector": "blackhole"}, next(sizes))["seconds"]
+        return first["rows"], first["hash"] % 2**64
+
     def measure(self, query: Query, step: int) -> dict[str, Any]:
         """One round of a query: a job without and a job with mini-batches, of which the one with less CPU time counts.
 
-        Before the first round, another job warms up and computes the digest. Later rounds omit a clearly slower job.
+        The first round begins with a warm-up. Later rounds omit a clearly slower job.
         """
         if (query, step) in self.prepared:
             digest, sizes = self.prepared[query, step]
         else:
-            first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
-            digest, sizes = (first["rows"], first["hash"] % 2**64), [0, step]
+            digest, sizes = self.warm_up(query, step), [0, step]
         runs = [self.run(query, {"connector": "blackhole"}, rows) for rows in sizes]
         best = min(each["cpu_seconds"] for each in runs)
         contenders = [each["mini_batch_rows"] for each in runs if each["cpu_seconds"] <= CLEARLY_SLOWER * best]
