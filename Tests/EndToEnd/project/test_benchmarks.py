@@ -284,7 +284,7 @@ def test_later_rounds_of_flink_omit_only_a_clearly_slower_job(tmp_path, batched_
     def run(query, sink, mini_batch_rows):
         jobs.append((query.title, sink["connector"], mini_batch_rows))
         seconds = batched_seconds if mini_batch_rows else 100
-        return {"rows": len(query.title), "hash": -1, "cpu_seconds": seconds, "mini_batch_rows": mini_batch_rows}
+        return {"rows": len(query.title), "hash": -1, "seconds": 60, "cpu_seconds": seconds, "mini_batch_rows": mini_batch_rows}
 
     peer.run = run
     one, other = (nexmark.Query(title, "") for title in ("one", "other"))
@@ -293,6 +293,19 @@ def test_later_rounds_of_flink_omit_only_a_clearly_slower_job(tmp_path, batched_
     assert jobs == [("one", *job) for job in first_round + 2 * later_round] + [("other", *job) for job in first_round]
     assert [each["cpu_seconds"] for each in rounds] == 4 * [min(100, batched_seconds)]
     assert [each["digest"] for each in rounds] == [(count, 2**64 - 1) for count in (3, 3, 3, 5)]
+
+
+def test_flink_is_not_measured_before_short_jobs_have_warmed_it_up(tmp_path):
+    peer, jobs = flink.Flink(MagicMock(), {}, tmp_path, {}, 60), []
+
+    def run(query, sink, mini_batch_rows):
+        is_warm = len(jobs) >= flink.WARM_UP_SECONDS
+        jobs.append(mini_batch_rows)
+        return {"rows": 1, "hash": 1, "seconds": 1, "cpu_seconds": 1 if is_warm else 4, "mini_batch_rows": mini_batch_rows}
+
+    peer.run = run
+    assert [each["cpu_seconds"] for each in peer.measure(nexmark.Query("short", ""), 500)["runs"]] == [1, 1]
+    assert len(jobs) == flink.WARM_UP_SECONDS + 2 and set(jobs[1:-2]) == {0, 500}
 
 
 def test_a_query_that_marbledb_fails_is_not_repeated(monkeypatch):
