@@ -148,7 +148,7 @@ class Flink:
         return {**result, **times, "mini_batch_rows": mini_batch_rows}
 
     def warm_up(self, query: Query, step: int) -> tuple[int, int]:
-        """Runs jobs with and without mini-batches for `WARM_UP_SECONDS`, and returns the digest of the first one's result."""
+        """Runs jobs until they total at least `WARM_UP_SECONDS`, and returns the digest of the first one's result."""
         first = self.run(query, {"connector": "peer", "ignored": ",".join(query.tied_columns)}, step)
         seconds, sizes = first["seconds"], itertools.cycle((0, step))
         while seconds < WARM_UP_SECONDS:
