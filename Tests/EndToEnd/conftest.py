@@ -175,6 +175,18 @@ def pytest_itemcollected(item):
         item.add_marker(pytest.mark.skip(reason=reason))
 
 
+@pytest.hookimpl(specname="pytest_runtest_makereport", wrapper=True)
+def pytest_report_without_collector():
+    """Python 3.11 raises SystemError if a finalizer parses code while pytest does, which would abort the whole run."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
 def pytest_runtest_makereport(item, call):
     """A failed test shows the last lines that its nodes logged."""
     if call.excinfo is None or call.when != "call":
