@@ -44,6 +44,8 @@ PATIENCE_S = 300
 DISTANT_MS = 2
 #: A node passes its measured round trips to Raft at least this often.
 UPKEEP_S = 1
+#: The part of a larger entry that the leader receives first.
+FIRST_PART_BYTES = 64 << 10
 
 
 @dataclass(frozen=True)
@@ -65,7 +67,9 @@ class Load:
 #: The warm-up of single entries outlasts the 32 entries after which a leader begins thrifty rounds.
 LOADS = (
     Load("single", 1024, entries_per_round=1, warm_up_rounds=40, rounds_per_interval=50),
-    Load("pipelined", 1024, entries_per_round=64, warm_up_rounds=10, rounds_per_interval=15),
+    # The first two loads must write less than 8 MiB together. After that, a timer writes zeros ahead of the log, and its
+    # system calls would count in several intervals; see SegmentFiller.swift.
+    Load("pipelined", 1024, entries_per_round=64, warm_up_rounds=10, rounds_per_interval=9),
     # Timing decides how many reads and writes move 1 MiB through a socket.
     Load("large", 1 << 20, entries_per_round=1, warm_up_rounds=4, rounds_per_interval=6, checked_metrics=METRICS[:1]),
     # The nodes take turns only at the start of the first of two consensus rounds.
@@ -206,7 +210,11 @@ def _measure(load: Load, nodes: Sequence[Node], directory: Path) -> list[list[Pr
 
     for _ in range(load.warm_up_rounds):
         _commit(stream, next_round(), nodes)
-    commit = _commit if load.entries_per_round == 1 else _commit_in_turns
+    commit = _commit
+    if load.entries_per_round > 1:
+        commit = _commit_in_turns
+    elif load.value_bytes > FIRST_PART_BYTES:
+        commit = _commit_in_two_parts
     intervals = []
     for interval in range(1, INTERVALS + 1):
         callgrind.zero(_pids(nodes))
@@ -223,6 +231,15 @@ def _measure(load: Load, nodes: Sequence[Node], directory: Path) -> list[list[Pr
 
 def _commit(stream: PutStream, messages: Sequence[bytes], nodes: Sequence[Node]) -> None:
     stream.send(messages)
+    stream.wait_for_results()
+    _wait_idle(nodes)
+
+
+def _commit_in_two_parts(stream: PutStream, messages: Sequence[bytes], nodes: Sequence[Node]) -> None:
+    """Limits the size of the leader's first read, which it copies. It reads the rest of the message into place."""
+    (message,) = messages
+    with stream.sending_in_two_parts(message, FIRST_PART_BYTES):
+        _wait_idle(nodes)
     stream.wait_for_results()
     _wait_idle(nodes)
 

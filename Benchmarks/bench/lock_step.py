@@ -6,7 +6,8 @@ HTTP/2 itself.
 
 import socket
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 import hpack
 import pyarrow as pa
@@ -77,6 +78,17 @@ class PutStream:
         self.outstanding += len(messages)
         self._send(b"".join(messages))
 
+    @contextmanager
+    def sending_in_two_parts(self, message: bytes, first_bytes: int) -> Iterator[None]:
+        """Sends at most `first_bytes` of a message's frames, runs the caller's block, and then sends the rest."""
+        self.outstanding += 1
+        allowed = max(self._window(), 0)
+        frames = self._data_frames(message[:allowed])
+        self._socket.sendall(frames[:first_bytes])
+        yield
+        self._socket.sendall(frames[first_bytes:])
+        self._send(message[allowed:])
+
     def wait_for_results(self) -> None:
         while self.outstanding:
             self.receive()
@@ -96,11 +108,14 @@ class PutStream:
             while self._window() <= 0:
                 self.receive()
             part, data = data[: self._window()], data[self._window() :]
-            size = self._settings[MAX_FRAME_SIZE]
-            frames = (_frame(DATA, 0, STREAM, part[start : start + size]) for start in range(0, len(part), size))
-            self._socket.sendall(b"".join(frames))
-            for stream in self._credit:
-                self._credit[stream] -= len(part)
+            self._socket.sendall(self._data_frames(part))
+
+    def _data_frames(self, data: bytes) -> bytes:
+        """Frames the data, and subtracts it from the flow-control windows."""
+        for stream in self._credit:
+            self._credit[stream] -= len(data)
+        size = self._settings[MAX_FRAME_SIZE]
+        return b"".join(_frame(DATA, 0, STREAM, data[start : start + size]) for start in range(0, len(data), size))
 
     def fileno(self) -> int:
         return self._socket.fileno()

@@ -186,6 +186,16 @@ def test_the_warm_up_of_single_entries_outlasts_the_start_of_thrifty_rounds():
     assert min(load.warm_up_rounds for load in cost.LOADS if load.name.endswith("single")) > streak
 
 
+def test_system_calls_are_counted_before_the_log_needs_more_zeros():
+    ahead = swift_constant("SegmentFiller.swift", r"var aheadByteCount\b.* = (\d+) << 20") << 20
+    # An entry also stores Arrow's metadata and a header, which take about 240 bytes.
+    written, record_overhead = 0, 256
+    for load in cost.LOADS:
+        rounds = load.warm_up_rounds + cost.INTERVALS * load.rounds_per_interval
+        written += rounds * load.entries_per_round * (load.value_bytes + record_overhead)
+        assert written < ahead // 2 or "system_calls" not in load.checked_metrics, load.name
+
+
 def test_the_clocks_are_slowed_only_after_every_node_has_measured_short_round_trips(monkeypatch, tmp_path):
     def status(*peers):
         return {"network": {"peers": peers}}
@@ -358,6 +368,22 @@ def test_the_lock_step_client_commits_its_rounds(single):
         stream.wait_for_results()
         written += values
         assert read(single, "rounds")["value"].to_pylist() == written
+    stream.finish()
+
+
+def test_the_lock_step_client_pauses_within_a_frame(single, monkeypatch):
+    stream = PutStream(single.endpoint, "parts", cost.SCHEMA)
+    monkeypatch.setattr(stream, "_socket", MagicMock(wraps=stream._socket))
+    # The first message exceeds the window that applies until the node's settings arrive.
+    values = [b"a" * (128 << 10), b"b" * (256 << 10)]
+    for value in values:
+        with stream.sending_in_two_parts(flight_data(pa.record_batch([[value]], cost.SCHEMA)), cost.FIRST_PART_BYTES):
+            (first,) = stream._socket.sendall.call_args.args
+        stream.wait_for_results()
+    # After the end of a frame, the node would copy its next read as well.
+    assert len(first) == cost.FIRST_PART_BYTES < int.from_bytes(first[:3], "big")
+    assert read(single, "parts")["value"].to_pylist() == values
+    monkeypatch.undo()
     stream.finish()
 
 
