@@ -3,6 +3,7 @@
 import subprocess
 import sys
 
+import pytest
 from rig.processes import ROOT
 
 # The formatting of a traceback parses source code, as pytest does for an exception in a finalizer.
@@ -25,6 +26,7 @@ def test_fails():
 """
 
 
+@pytest.mark.slow
 def test_a_finalizer_that_parses_code_does_not_hide_a_failure(tmp_path):
     (tmp_path / "test_failing.py").write_text(FAILING_TEST)
     options = ["-c", "pytest.ini", "-p", "conftest", "-p", "no:cacheprovider", "--basetemp", tmp_path / "runs"]
