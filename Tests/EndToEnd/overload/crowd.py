@@ -31,6 +31,10 @@ class CrowdRun:
     def is_active(self):
         return any(thread.is_alive() for thread in self.threads)
 
+    @property
+    def answer_count(self):
+        return sum(map(len, list(self.outcomes.values())))
+
     def stop_growing(self):
         self.unstarted = iter(())
 

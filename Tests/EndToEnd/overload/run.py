@@ -82,14 +82,21 @@ class Run:
         self.call("the rows are counted after a restart", self.check_rows)
         return outcomes
 
-    def wait(self, what, condition):
-        def holds():
+    def wait(self, what, condition, progress=lambda: 0):
+        """Returns the condition's first true value. The deadline restarts whenever the value of `progress` changes."""
+        result, reached = None, None
+
+        def has_advanced():
+            nonlocal result
             self.watch.check()
             if self.modest.failure:
                 raise AssertionError(f"the modest client failed while {self.modest.step}") from self.modest.failure
-            return condition()
+            result = condition()
+            return result or progress() != reached
 
-        result = wait_until(holds, PATIENCE, what)
+        while not result:
+            reached = progress()
+            wait_until(has_advanced, PATIENCE, what)
         print(
             f"{time.monotonic() - self.started:5.1f} s, peaks of {[each >> 20 for each in self.watch.peaks.values()]} MiB: {what}"
         )
@@ -156,7 +163,12 @@ class Run:
     def finish(self, crowds):
         for crowd in crowds:
             crowd.release()
-        self.wait("every greedy client has an answer", lambda: not any(each.is_active for each in crowds))
+        # DuckDB needs minutes of CPU time for the long statements of one wave.
+        self.wait(
+            "every greedy client has an answer",
+            lambda: not any(each.is_active for each in crowds),
+            progress=lambda: sum(each.answer_count for each in crowds),
+        )
         faults = [
             f"{each.crowd.kind}: {each.outcomes[Outcome.FAULT][0]}" for each in crowds if Outcome.FAULT in each.outcomes
         ]

@@ -2,13 +2,15 @@
 
 import os
 import sys
+from contextlib import nullcontext
+from unittest.mock import MagicMock
 
 import pytest
 
 from .client import Outcome
 from .greedy import KINDS
 from .plan import Crowd, Plan, draw
-from .run import run_plan
+from .run import Run, run_plan
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the memory limit requires Linux")
 
@@ -22,6 +24,21 @@ def test_a_node_keeps_working_beside_greedy_clients_of_every_kind(tmp_path):
     light = [Crowd(kind, 1, 32) for kind in KINDS]
     outcomes = run_plan(Plan([light + heavy], wave_seconds=4), tmp_path)
     assert Outcome.DONE in outcomes and outcomes & {Outcome.BUSY, Outcome.TOO_LARGE}
+
+
+@pytest.mark.parametrize(("answer_counts", "hangs"), [([0, 1, 2, 3], False), ([0, 1, 1, 3], True)])
+def test_a_wave_fails_only_if_no_client_gets_an_answer_in_time(monkeypatch, answer_counts, hangs):
+    monkeypatch.setattr("overload.run.PATIENCE", -1)
+    crowd, watch, counts = MagicMock(outcomes={}, answer_count=answer_counts[0]), MagicMock(), iter(answer_counts[1:])
+
+    def poll():
+        crowd.answer_count = next(counts)
+        crowd.is_active = crowd.answer_count < 3
+
+    watch.check = poll
+    with pytest.raises(TimeoutError) if hangs else nullcontext():
+        Run(draw(0), watch, pool=None).finish([crowd])
+    assert crowd.is_active == hangs
 
 
 FIRST_SEED = int(os.environ.get("SEED", "0"))
