@@ -176,8 +176,8 @@ def pytest_itemcollected(item):
 
 
 @pytest.hookimpl(specname="pytest_runtest_makereport", wrapper=True)
-def pytest_report_without_collector():
-    """Python 3.11 raises SystemError if a finalizer parses code while pytest does, which would abort the whole run."""
+def pytest_report_without_gc():
+    """Disables garbage collection, because Python 3.11.7 aborts the run if a finalizer parses code while pytest does."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:

@@ -32,7 +32,7 @@ class CrowdRun:
         return any(thread.is_alive() for thread in self.threads)
 
     @property
-    def answer_count(self):
+    def finished_count(self):
         return sum(map(len, list(self.outcomes.values())))
 
     def stop_growing(self):

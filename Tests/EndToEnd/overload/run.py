@@ -167,7 +167,7 @@ class Run:
         self.wait(
             "every greedy client has an answer",
             lambda: not any(each.is_active for each in crowds),
-            progress=lambda: sum(each.answer_count for each in crowds),
+            progress=lambda: sum(each.finished_count for each in crowds),
         )
         faults = [
             f"{each.crowd.kind}: {each.outcomes[Outcome.FAULT][0]}" for each in crowds if Outcome.FAULT in each.outcomes

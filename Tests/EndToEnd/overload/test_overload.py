@@ -8,6 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from .client import Outcome
+from .crowd import CrowdRun
 from .greedy import KINDS
 from .plan import Crowd, Plan, draw
 from .run import Run, run_plan
@@ -26,16 +27,14 @@ def test_a_node_keeps_working_beside_greedy_clients_of_every_kind(tmp_path):
     assert Outcome.DONE in outcomes and outcomes & {Outcome.BUSY, Outcome.TOO_LARGE}
 
 
-@pytest.mark.parametrize(("answer_counts", "hangs"), [([0, 1, 2, 3], False), ([0, 1, 1, 3], True)])
-def test_a_wave_fails_only_if_no_client_gets_an_answer_in_time(monkeypatch, answer_counts, hangs):
+@pytest.mark.parametrize(("finished_per_poll", "hangs"), [([1, 1, 1], False), ([1, 0, 2], True)])
+def test_a_wave_fails_only_if_no_client_finishes_in_time(monkeypatch, finished_per_poll, hangs):
     monkeypatch.setattr("overload.run.PATIENCE", -1)
-    crowd, watch, counts = MagicMock(outcomes={}, answer_count=answer_counts[0]), MagicMock(), iter(answer_counts[1:])
-
-    def poll():
-        crowd.answer_count = next(counts)
-        crowd.is_active = crowd.answer_count < 3
-
-    watch.check = poll
+    watch, counts = MagicMock(), iter(finished_per_poll)
+    crowd = CrowdRun(Crowd("postgres_long_query", 0), watch.cluster, ledger=None)
+    done = crowd.outcomes[Outcome.DONE]
+    crowd.threads = [MagicMock(is_alive=lambda: len(done) < 3)]
+    watch.check = lambda: done.extend([""] * next(counts))
     with pytest.raises(TimeoutError) if hangs else nullcontext():
         Run(draw(0), watch, pool=None).finish([crowd])
     assert crowd.is_active == hangs

@@ -6,7 +6,8 @@ import sys
 import pytest
 from rig.processes import ROOT
 
-# The formatting of a traceback parses source code, as pytest does for an exception in a finalizer.
+# If a finalizer raises, pytest formats its traceback, which parses source code. This finalizer parses code directly.
+# Only an interpreter with the bug, such as Python 3.11.7, needs the hook in conftest.py to pass.
 FAILING_TEST = """\
 import ast
 import gc
