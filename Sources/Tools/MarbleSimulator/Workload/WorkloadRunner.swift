@@ -174,7 +174,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
             if let node = cluster.randomNode(), await attempt(node) { return }
             if !cluster.isHealed { start = cluster.now }
             if cluster.now - start > Self.recoveryTimeMax {
-                cluster.fail("timed out waiting until \(goal)")
+                cluster.timeOut(waitingUntil: goal)
             }
         } while (try? await cluster.sleep(for: .milliseconds(100))) != nil
     }

@@ -10,19 +10,20 @@ extension ShardWorld {
     ) {
         let deadline = now + timeMax
         while violation == nil, !isReached() {
-            guard now < deadline else {
-                for replica in processes.flatMap(\.replicas) where !replica.driver.isDormant {
-                    note(replica.summary)
-                }
-                if profile.placement != nil {
-                    PlacementGoals(world: self).summary.forEach(note)
-                }
-                return fail(invariant, "timed out waiting until \(goal)")
-            }
+            guard now < deadline else { return timeOut(waitingUntil: goal, violating: invariant) }
             let pause = now + profile.heartbeatInterval
             while now < pause, violation == nil { runNextEvent() }
         }
         if violation == nil { note(goal) }
+    }
+
+    /// Ends the run, and adds the state of every replica and copy to the trace.
+    func timeOut(waitingUntil goal: String, violating invariant: InvariantViolation.Invariant) {
+        for replica in processes.flatMap(\.replicas) where !replica.driver.isDormant {
+            note(replica.summary)
+        }
+        if profile.placement != nil { PlacementGoals(world: self).summary.forEach(note) }
+        fail(invariant, "timed out waiting until \(goal)")
     }
 }
 

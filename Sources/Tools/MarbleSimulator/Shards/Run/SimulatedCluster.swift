@@ -115,4 +115,9 @@ struct SimulatedCluster: Sendable {
 
     /// Ends the run. It has no effect in a task of a node that has ended.
     func fail(_ detail: String) { world.fail(.matchesModel, detail) }
+
+    /// Ends the run because the healed cluster has not reached a goal.
+    func timeOut(waitingUntil goal: String) {
+        world.timeOut(waitingUntil: goal, violating: .progress)
+    }
 }

@@ -190,7 +190,7 @@ final class WindowWorkload: ClusterWorkload, @unchecked Sendable {
             if case .success(true) = answer { return }
             if !cluster.isHealed { start = cluster.now }
             if cluster.now - start > Self.recoveryTimeMax {
-                cluster.fail("timed out waiting until \(goal): \(String(describing: answer))")
+                cluster.timeOut(waitingUntil: "\(goal): \(String(describing: answer))")
             }
         } while (try? await cluster.sleep(for: .milliseconds(100))) != nil
     }
